@@ -53,8 +53,8 @@ func (a *attributes) ofHandler(name []byte) (value string, ok, known bool) {
 		return value, ok, true
 	}
 	if rest, found := cutPrefix(name, "section."); found {
-		section, ok := r.m.program.sections[string(rest)]
-		return string(section), ok, true
+		value, ok = r.m.program.sections.text(rest)
+		return value, ok, true
 	}
 	if rest, found := cutPrefix(name, "secret."); found {
 		value, ok = a.secret(rest)
@@ -88,7 +88,7 @@ func (a *attributes) noteOmitted(section []byte) {
 		return
 	}
 	if why, ok := a.c.run.m.program.sections["omitted."+string(section)]; ok {
-		a.c.run.refusals.note(capability.Refusal{Class: capability.Fatal, Why: string(why)})
+		a.c.run.refusals.note(capability.Refusal{Class: capability.Fatal, Why: why.Value()})
 	}
 }
 

@@ -25,7 +25,7 @@ func TestAttributesOfAStart(t *testing.T) {
 	want(t, "the attribute durable", read("durable"), "0")
 	r.wasi("clock_time_get", clockRealtime, 0, answerAt)
 	want(t, "what a message adds to the start's reads", *start, startReads{})
-	r.run.m.program.sections["a"] = []byte("text")
+	r.run.m.program.sections = keepSections(map[string][]byte{"a": []byte("text")})
 	value, ok, known := r.run.attributes.ofHandler([]byte("section.a"))
 	want(t, "ofHandler(section.a)", fmt.Sprintf("%s %t %t", value, ok, known), "text true true")
 

@@ -3,8 +3,6 @@ package engine
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -94,7 +92,11 @@ func (e *Engine) Close(ctx context.Context) error {
 // loaded, Inspect returns what it found so far and a *RefusedError.
 func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 	cfg := Config{Memory: math.MaxUint64}.withDefaults()
-	l, info, err := e.examine(wasm, cfg)
+	f, err := splitFile(wasm)
+	if err != nil {
+		return f.describe(), err
+	}
+	info, err := e.examine(f, cfg)
 	if err != nil {
 		return info, err
 	}
@@ -103,7 +105,7 @@ func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 		info.Warning = fmt.Sprintf("the module needs %s of memory to start, and the limit is %s by default: "+
 			"raise memory under [handlers.JOB]", sizeText(info.MinMemory), sizeText(limit))
 	}
-	_, err = e.codes.Read(l.Core)
+	_, err = e.codes.Read(f.Core)
 	switch {
 	case err == nil:
 		info.Metered = true
@@ -137,19 +139,15 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		Job: cfg.Job, Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
 		CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime,
 	}
-	level, err := e.compilers.Try(ctx, wasm, settings)
-	if err != nil {
-		return nil, withLimits(refused(err), wasm, cfg)
-	}
-	l, info, err := e.examine(wasm, cfg)
+	f, err := splitFile(wasm)
 	if err != nil {
 		return nil, err
 	}
-	c, err := e.codes.Acquire(ctx, l.Core, l.Outline.ImportedFunctions, cfg.CallDepth, level)
+	c, info, err := e.acquireCode(ctx, f, cfg, settings)
 	if err != nil {
-		return nil, refused(err)
+		return nil, err
 	}
-	carried, err := e.innerLoader().Load(ctx, l.Sections, settings)
+	carried, err := e.innerLoader().Load(ctx, f.Sections, settings)
 	if err != nil {
 		e.codes.Release(c)
 		return nil, refused(err)
@@ -160,7 +158,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		e.logger.Warn("plugin may not do what its author intends", logkey.Job, cfg.Job, "warning", info.Warning)
 	}
 	cfg.Instances = cmp.Or(cfg.Instances, info.Instances)
-	m := newModule(e, withLambdaVariables(cfg, l.Sections), newProgram(l, &info, c, carried), info)
+	m := newModule(e, withLambdaVariables(cfg, f.Sections), newProgram(f.Module, &info, c, carried), info)
 	e.mu.Lock()
 	closed := e.closed
 	if !closed {
@@ -172,6 +170,28 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		return nil, compile.ErrClosed
 	}
 	return m, nil
+}
+
+// acquireCode checks a module, and returns its compiled code. Code that is in use needs no trial in another process.
+func (e *Engine) acquireCode(ctx context.Context, f file, cfg Config, s compile.Settings) (*compile.Code, ModuleInfo, error) {
+	if c := e.codes.Compiled(f.coreDigest, s.CallDepth, s.Level); c != nil {
+		info, err := e.examine(f, cfg)
+		if err != nil {
+			e.codes.Release(c)
+			return nil, info, err
+		}
+		return c, info, nil
+	}
+	level, err := e.compilers.Try(ctx, f.wasm, s)
+	if err != nil {
+		return nil, ModuleInfo{}, withLimits(refused(err), f.wasm, cfg)
+	}
+	info, err := e.examine(f, cfg)
+	if err != nil {
+		return nil, info, err
+	}
+	c, err := e.codes.Acquire(ctx, f.Core, f.Outline.ImportedFunctions, s.CallDepth, level)
+	return c, info, refused(err)
 }
 
 // unload gives up a module's compiled code, and forgets the module.
@@ -198,41 +218,14 @@ func (e *Engine) closeIdle() {
 }
 
 // examine reads a module and makes all checks that need no compilation. After an error, info has what was found so far.
-func (e *Engine) examine(wasm []byte, cfg Config) (*check.Module, ModuleInfo, error) {
-	l, err := check.Read(wasm)
-	if err != nil {
-		return l, describe(wasm, l), refused(err)
+func (e *Engine) examine(f file, cfg Config) (ModuleInfo, error) {
+	if err := f.Read(); err != nil {
+		return f.describe(), refused(err)
 	}
-	err = l.Check(check.Settings{Function: cfg.Function, Memory: cfg.Memory, Imports: e.codes.Metered.Imports})
-	info := describe(wasm, l)
-	info.Instances, info.InstancesWhy = expectedInstances(l, cfg)
-	return l, info, refused(err)
-}
-
-// describe lists the facts about a module that need no compilation.
-func describe(wasm []byte, l *check.Module) ModuleInfo {
-	digest := sha256.Sum256(wasm)
-	info := ModuleInfo{
-		Digest: hex.EncodeToString(digest[:]), Size: len(wasm),
-		Dialect: Dialect(l.Dialect), Entry: l.Entry, Warning: l.Warning,
-	}
-	if l.Core != nil {
-		info.Sections = make(map[string]int, len(l.Sections))
-	}
-	for name, data := range l.Sections {
-		info.Sections[name] = len(data)
-	}
-	for _, im := range l.Outline.Imports {
-		info.Imports = append(info.Imports, im.Module+"."+im.Name)
-	}
-	for _, ex := range l.Outline.Exports {
-		info.Exports = append(info.Exports, ex.Name)
-	}
-	if mem := l.Outline.Memory; mem != nil {
-		info.MinMemory = mem.Min
-		info.MaxMemory = mem.Max
-	}
-	return info
+	err := f.Check(check.Settings{Function: cfg.Function, Memory: cfg.Memory, Imports: e.codes.Metered.Imports})
+	info := f.describe()
+	info.Instances, info.InstancesWhy = expectedInstances(f.Module, cfg)
+	return info, refused(err)
 }
 
 // refused converts a *check.Refusal to the public *RefusedError. It returns any other error, or nil, unchanged.

@@ -23,7 +23,7 @@ func LimitsFor(wasm []byte, cfg Config, start *StartInfo) (lines []string) {
 	}
 	if start == nil {
 		start = &StartInfo{}
-		if l, err := check.Read(wasm); err == nil && l.Outline.Memory != nil {
+		if l, err := check.Split(wasm); err == nil && l.Read() == nil && l.Outline.Memory != nil {
 			start.Memory = l.Outline.Memory.Min * 5 / 4 // a start usually grows the initial memory
 		}
 	}

@@ -56,8 +56,8 @@ func attributeRead(c *Call, mod api.Module, stack []uint64) {
 	name := c.slice(mod, "attribute_read", stack[0], stack[1])
 	dst := c.slice(mod, "attribute_read", stack[2], stack[3])
 	c.run.watchdog.charge(len(name) + len(dst))
-	if rest, ok := cutPrefix(name, "section."); ok { // a section may have megabytes, so it is not converted to a string
-		section, ok := c.run.m.program.sections[string(rest)]
+	if rest, ok := cutPrefix(name, "section."); ok {
+		section, ok := c.run.m.program.sections.text(rest)
 		if !ok {
 			c.run.attributes.noteOmitted(rest)
 		}

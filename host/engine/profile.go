@@ -13,6 +13,6 @@ type (
 // engine must have Options.Profile, and must run nothing else at that time.
 func (m *Module) Profiler(add func(ProfileSample)) func(work func()) {
 	p := m.program
-	guest := &profile.Guest{Outline: &p.outline, Names: p.sections["name"], Shift: p.code.Shift}
+	guest := &profile.Guest{Outline: &p.outline, Names: p.sections.names(), Shift: p.code.Shift}
 	return func(work func()) { m.engine.sampler.Record(guest, add, work) }
 }

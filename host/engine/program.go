@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"crypto/rand"
 
 	"github.com/tetratelabs/wazero"
@@ -16,8 +15,8 @@ import (
 // program is a module's compiled code, with the facts that were read from its file. It never changes after the load.
 type program struct {
 	code     *compile.Code
-	inner    []inner.Module    // the WebAssembly modules that a script carries
-	sections map[string][]byte // the custom sections
+	inner    []inner.Module // the WebAssembly modules that a script carries
+	sections sections
 	outline  rewrite.Outline
 	digest   string
 	dialect  Dialect
@@ -31,15 +30,10 @@ type program struct {
 }
 
 func newProgram(l *check.Module, info *ModuleInfo, code *compile.Code, carried []inner.Module) *program {
-	// The sections share memory with the module's bytes, which the engine does not keep.
-	sections := make(map[string][]byte, len(l.Sections))
-	for name, data := range l.Sections {
-		sections[name] = bytes.Clone(data)
-	}
 	return &program{
 		code:              code,
 		inner:             carried,
-		sections:          sections,
+		sections:          keepSections(l.Sections),
 		outline:           l.Outline,
 		digest:            info.Digest,
 		dialect:           info.Dialect,
@@ -58,7 +52,7 @@ func (p *program) runsOnce() bool { return p.entry == check.StartExport }
 
 // describeTrap describes a trap in the module's code. err is wazero's error.
 func (p *program) describeTrap(err error) crash.Trap {
-	return crash.Functions{Outline: &p.outline, Names: p.sections["name"], Shift: p.code.Shift}.Describe(err)
+	return crash.Functions{Outline: &p.outline, Names: p.sections.names(), Shift: p.code.Shift}.Describe(err)
 }
 
 // maxMemory returns the size to which an instance's memory may grow under the handler's limit, in bytes.

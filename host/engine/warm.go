@@ -133,7 +133,7 @@ func coldReason(m *Module, err error) string {
 // cost only speed. But a lack of time fails the start, because otherwise the load on a host would decide which memory its
 // messages find.
 func useSamples(ctx context.Context, m *Module) error {
-	section, ok := m.program.sections[samples.Section]
+	section, ok := m.program.sections.bytes(samples.Section)
 	if !ok {
 		return nil
 	}

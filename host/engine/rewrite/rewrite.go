@@ -165,7 +165,14 @@ func Strip(wasm []byte) (core []byte, sections map[string][]byte, err error) {
 	if custom == 0 {
 		return wasm, map[string][]byte{}, nil
 	}
-	core = append(make([]byte, 0, len(wasm)), wasm[:len(Header)]...)
+	end := len(Header)
+	for ; secs[0].id != secCustom; secs = secs[1:] {
+		end += len(secs[0].raw)
+	}
+	core = wasm[:end:end] // it is only copied if a custom section comes before others
+	if len(secs) > custom {
+		core = append(make([]byte, 0, len(wasm)), core...)
+	}
 	sections = make(map[string][]byte, custom)
 	for _, s := range secs {
 		if s.id != secCustom {

@@ -34,8 +34,8 @@ type Settings struct {
 	Imports  Imports
 }
 
-// Read reads a module. After an error, the Module has what was found so far.
-func Read(wasm []byte) (*Module, error) {
+// Split is the first step of reading a module: it sets Core and Sections. Its effort follows the size of the file.
+func Split(wasm []byte) (*Module, error) {
 	m := &Module{}
 	if err := Header(wasm); err != nil {
 		return m, err
@@ -44,16 +44,22 @@ func Read(wasm []byte) (*Module, error) {
 	if err != nil {
 		return m, Refuse("the file is incomplete or damaged: %v", err)
 	}
-	m.Core, m.Sections = core, sections
-	m.Outline, err = rewrite.ReadOutline(core)
+	m.Core = core
+	m.Sections = sections
+	return m, nil
+}
+
+// Read follows Split, and reads the core. After an error, the Module has what was found so far.
+func (m *Module) Read() (err error) {
+	m.Outline, err = rewrite.ReadOutline(m.Core)
 	m.Dialect = dialectOf(&m.Outline)
 	if foreign := checkHost(m.Outline.Imports); foreign != nil {
-		return m, foreign
+		return foreign
 	}
 	if err != nil {
-		return m, Invalid(err)
+		return Invalid(err)
 	}
-	return m, nil
+	return nil
 }
 
 // Check decides whether the module can be loaded for a handler, and in which dialect.

@@ -43,6 +43,15 @@ type Code struct {
 	Alters  bool     // the module can change tables or drop segments, and exports whether it did
 }
 
+func (c *Code) isUsable() bool {
+	select {
+	case <-c.ready:
+		return c.err == nil
+	default:
+		return false
+	}
+}
+
 // build compiles a core module into c. If the rewriter understands the module, it gets counters for its
 // deadline; otherwise it runs under wazero's own, slower check.
 func (s *Store) build(c *Code, core []byte, imported int) {

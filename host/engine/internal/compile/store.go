@@ -106,6 +106,18 @@ func (s *Store) Acquire(ctx context.Context, core []byte, imported, depth int, l
 	return c, nil
 }
 
+// Compiled is Acquire for code that is in use already, by the SHA-256 of its core module. It returns nil for other code.
+func (s *Store) Compiled(core [sha256.Size]byte, depth int, level rewrite.Level) *Code {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.codes[codeKey{core: core, depth: depth, level: level}]
+	if s.closed || c == nil || !c.isUsable() {
+		return nil
+	}
+	c.refs++
+	return c
+}
+
 // Release gives up one use of compiled code. The last one drops the code.
 func (s *Store) Release(c *Code) {
 	s.mu.Lock()

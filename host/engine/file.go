@@ -1,0 +1,58 @@
+package engine
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+
+	"github.com/guesthand/guesthand/host/engine/internal/check"
+)
+
+// file is the bytes of a module while it is inspected or loaded.
+type file struct {
+	*check.Module
+	wasm       []byte
+	digest     [sha256.Size]byte
+	coreDigest [sha256.Size]byte // of the module without its custom sections
+}
+
+// splitFile finds the parts of a module and their digests. The file can be described also after an error.
+func splitFile(wasm []byte) (file, error) {
+	m, err := check.Split(wasm)
+	f := file{Module: m, wasm: wasm}
+	h := sha256.New()
+	h.Write(m.Core)
+	h.Sum(f.coreDigest[:0])
+	rest, ok := bytes.CutPrefix(wasm, m.Core) // most files begin with their core, which is then hashed only once
+	if !ok {
+		h.Reset()
+	}
+	h.Write(rest)
+	h.Sum(f.digest[:0])
+	return f, refused(err)
+}
+
+// describe lists the facts about a module that need no compilation.
+func (f file) describe() ModuleInfo {
+	info := ModuleInfo{
+		Digest: hex.EncodeToString(f.digest[:]), Size: len(f.wasm),
+		Dialect: Dialect(f.Dialect), Entry: f.Entry, Warning: f.Warning,
+	}
+	if f.Core != nil {
+		info.Sections = make(map[string]int, len(f.Sections))
+	}
+	for name, data := range f.Sections {
+		info.Sections[name] = len(data)
+	}
+	for _, im := range f.Outline.Imports {
+		info.Imports = append(info.Imports, im.Module+"."+im.Name)
+	}
+	for _, ex := range f.Outline.Exports {
+		info.Exports = append(info.Exports, ex.Name)
+	}
+	if mem := f.Outline.Memory; mem != nil {
+		info.MinMemory = mem.Min
+		info.MaxMemory = mem.Max
+	}
+	return info
+}
