@@ -125,6 +125,9 @@ type Result struct {
 	Duration time.Duration
 	// Starting is the part of Duration in which an instance was started for this run.
 	Starting time.Duration
+	// CPU is the processor time of the run, with the start of an instance and the restoring of its memory. It does not
+	// include waits, nor the host's work for calls to the outside.
+	CPU time.Duration
 	// Difference is set if a durable run made another call than the earlier runs of its message, and was ended for that.
 	Difference *Difference
 	// Asleep is true if a durable run ended because the guest began a long sleep. The next run continues after the sleep.

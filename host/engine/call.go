@@ -47,6 +47,10 @@ type run struct {
 	starting  bool         // the instance has not finished its start, so most host functions answer "not granted"
 	needsNew  bool         // the message's previous run has met a limit that earlier work had used; see holdings.go
 
+	// processor is ownProcessor, unless the guest works for a module's start, or is a worker instance that serves a message.
+	processor    *processor
+	ownProcessor processor
+
 	// Each of these parts has one job, and a file of its own.
 	watchdog   watchdog   // ends the run at its limits
 	ending     ending     // knows how the run has ended
@@ -147,11 +151,18 @@ func (c *Call) guestContext() context.Context {
 	return c
 }
 
+// contextForWait returns the context for a wait of a tape or a session, and pauses the processor for that wait.
+func (c *Call) contextForWait() context.Context {
+	c.run.processor.pause()
+	return c.run.scope.context()
+}
+
 // prepare makes c a run of the module, and connects the run's parts. The run has no deadline until watchdog.begin.
 func (c *Call) prepare(m *Module) {
 	r := &c.run
 	r.m = m
 	r.scope = (*messageScope)(c)
+	r.processor = &r.ownProcessor
 	r.watchdog.c = c
 	r.ending.c = c
 	r.calls.c = c

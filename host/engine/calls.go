@@ -100,6 +100,7 @@ func (cs *calls) admit(k *capability.Kind, op *capability.Op, call capability.Ca
 		r.output.toldToStop = false
 	}
 	x.Err = cs.permit(x, open)
+	r.processor.resume() // the session may have paused it
 	if x.Err != nil {
 		cs.reportAnswer(x)
 		return x
@@ -172,6 +173,7 @@ func (cs *calls) do(x *exchange) {
 		return
 	}
 	if r.recording.noteCall(x) {
+		r.processor.pause()
 		if x.Op.Concurrent {
 			cs.announceWait()
 		}
@@ -258,7 +260,9 @@ func (cs *calls) performConcurrently(x *exchange) {
 		growStack(-1)
 		cs.perform(ctx, x)
 	}()
+	cs.c.run.processor.pause()
 	<-copied
+	cs.c.run.processor.resume()
 }
 
 // growStack gives a new goroutine the stack that a request needs. The Go runtime copies a growing stack frame by frame, so
@@ -284,6 +288,7 @@ func (cs *calls) accept(x *exchange) {
 	}
 	cs.c.run.recording.noteAnswer(x)
 	cs.reportAnswer(x)
+	cs.c.run.processor.resume() // the tape or the session may have paused it
 }
 
 // reportAnswer tells the session which answer the guest gets. The guest gets only the code of an error, so reportAnswer
@@ -309,8 +314,10 @@ func (cs *calls) find(id uint32) *exchange {
 // await waits until an open call has its answer.
 func (cs *calls) await(x *tape.Exchange) {
 	for !x.Done && !x.Replayed {
+		cs.c.run.processor.pause()
 		cs.announceWait()
 		(<-cs.answered).Done = true
+		cs.c.run.processor.resume()
 	}
 	x.Done = true
 }
@@ -407,6 +414,8 @@ func (cs *calls) endSessions(inst *instance, end *abi.End) {
 	if len(cs.sessions) == 0 {
 		return
 	}
+	cs.c.run.processor.pause() // a session may have to wait for its server
+	defer cs.c.run.processor.resume()
 	sharesMemory := inst.m.kind.SharesMemory
 	if sharesMemory { // capabilityRun.Kept needs the instance, to tell the sessions that the guest's memory lasts
 		cs.c.run.instance = inst
@@ -441,6 +450,7 @@ func (cs *calls) poll(p *tape.Poll) (timerDue bool) {
 	if p.After == 0 {
 		return true
 	}
+	cs.c.run.processor.pause()
 	if p.After < 0 || p.After >= shortWait {
 		cs.announceWait()
 	}
@@ -451,6 +461,7 @@ func (cs *calls) poll(p *tape.Poll) (timerDue bool) {
 		due = timer.C
 	}
 	for !timerDue && !p.Ready() {
+		cs.c.run.processor.pause()
 		select {
 		case x := <-cs.answered:
 			x.Done = true

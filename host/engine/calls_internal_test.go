@@ -106,7 +106,6 @@ func TestStepsOfACall(t *testing.T) {
 		want(t, "the announced waits", s.waits, 0)
 		want(t, "toldToStop after a quick call", r.run.output.toldToStop, true)
 		want(t, "whether lastAnswer is set", cs.lastAnswer.IsZero(), false)
-		want(t, "the age of the time slice", time.Since(r.run.watchdog.sliceBegan), 0)
 
 		want(t, "the id of a slow call", s.call(r, opSlowRead, OutsideCall{}).ID, 3)
 		want(t, "the announced waits", s.waits, 1)

@@ -21,7 +21,7 @@ func (r *capabilityRun) Seat() Seat                        { return r.Input.Seat
 func (r *capabilityRun) Outbox() (any, string)             { return r.Input.Outbox, r.Queue }
 func (r *capabilityRun) Deferred() []Send                  { return r.run.output.sends }
 func (r *capabilityRun) Starting() bool                    { return (*Call)(r).isolated() }
-func (r *capabilityRun) Context() context.Context          { return r.run.scope.context() }
+func (r *capabilityRun) Context() context.Context          { return (*Call)(r).contextForWait() }
 
 func (r *capabilityRun) Charge(bytes int)                   { r.run.watchdog.charge(bytes) }
 func (r *capabilityRun) Resume()                            { r.run.watchdog.resume() }

@@ -39,6 +39,12 @@ type Config struct {
 	// Home has what Worker instances use between messages.
 	Home Home
 
+	// CPU limits the processor time of a run, without the start of an instance; 0 means no limit.
+	CPU time.Duration
+	// OnCPU, if set, is told of the processor time that no Result has: that of Module.Start, and that of Worker instances
+	// between messages. Several goroutines may call it at once.
+	OnCPU func(time.Duration)
+
 	// SecretsAtStart lets an instance read Secrets while it starts, so they may become part of its image.
 	SecretsAtStart bool
 	// RandomAtStart names the packages and lines whose random numbers from the start all messages may share. While it is

@@ -278,21 +278,21 @@ func TestWatchdogKeepsTime(t *testing.T) {
 		counter := &throttleCounter{scope: r.run.scope}
 		r.run.scope = counter
 		w := &r.run.watchdog
-		ages := func() string { return fmt.Sprint(time.Since(w.sliceBegan), time.Since(w.memoryChecked), counter.calls) }
-		const what = "the ages of the slice and of the memory check, and the throttles, "
-		want(t, what+"at first", ages(), "0s 0s 0")
+		ages := func() string { return fmt.Sprint(time.Since(w.memoryChecked), counter.calls) }
+		const what = "the age of the memory check, and the throttles, "
+		want(t, what+"at first", ages(), "0s 0")
 		time.Sleep(timeSlice / 2)
 		w.yield()
-		want(t, what+"after an early yield", ages(), "500µs 500µs 1")
+		want(t, what+"after an early yield", ages(), "500µs 1")
 		time.Sleep(timeSlice / 2)
 		w.yield()
-		want(t, what+"after a late yield", ages(), "0s 0s 2")
+		want(t, what+"after a late yield", ages(), "0s 2")
 		time.Sleep(timeSlice)
 		w.charge(costlyBytes)
 		w.check()
-		want(t, what+"after a check", ages(), "1ms 0s 3")
+		want(t, what+"after a check", ages(), "0s 3")
 		(*capabilityRun)(r.Call).Resume()
-		want(t, what+"after a wait", ages(), "0s 0s 4")
+		want(t, what+"after a wait", ages(), "0s 4")
 
 		r.SetDrainEnd(time.Now().Add(time.Hour))
 		want(t, "remaining() before a late stop", fmt.Sprint(w.remaining(), r.run.output.toldToStop), "59.998s false")

@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
+	"github.com/guesthand/guesthand/host/engine/internal/cpu"
 	"github.com/guesthand/guesthand/host/engine/internal/peek"
 	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -32,6 +33,7 @@ type Engine struct {
 	budget    *budget.Budget
 	gate      *memoryGate
 	sampler   profile.Sampler
+	scheduler cpu.Scheduler
 
 	mu      sync.Mutex
 	closed  bool
@@ -85,7 +87,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		}
 	}
 	e.compilers.Close()
-	return e.codes.Close()
+	return errors.Join(e.scheduler.Close(), e.codes.Close())
 }
 
 // Inspect describes a module without compiling it, and without a limit on its memory. If the module cannot be

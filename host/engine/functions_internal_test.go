@@ -400,8 +400,7 @@ func TestBackgroundWorkIsThrottled(t *testing.T) {
 		r := beginRun(t, Config{}, Input{})
 		w := newWorker(r.inst)
 		pauseAfter := func(computed time.Duration) time.Duration {
-			w.own.run.watchdog.sliceBegan = time.Now().Add(-computed)
-			w.idle.chargedAt = time.Time{}
+			w.own.run.processor.taken = -computed
 			began := time.Now()
 			w.throttle()
 			return time.Since(began)

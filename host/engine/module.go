@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
@@ -37,8 +38,9 @@ type Module struct {
 	report reporter // tells the operator about the module
 
 	declared   declarations
-	starting   sync.Mutex // held by Start
-	startState sync.Map   // see capability.Run.Started
+	starting   sync.Mutex   // held by Start
+	startCPU   atomic.Int64 // see StartCPU
+	startState sync.Map     // see capability.Run.Started
 }
 
 var errUnloaded = errors.New("the handler was unloaded")
@@ -98,6 +100,10 @@ func (m *Module) release() {
 func (m *Module) Start(ctx context.Context) error {
 	m.starting.Lock()
 	defer m.starting.Unlock()
+	return m.measureStart(ctx, m.start)
+}
+
+func (m *Module) start(ctx context.Context) error {
 	inst, open := m.pool.enter()
 	if !open {
 		return errUnloaded

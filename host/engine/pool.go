@@ -101,7 +101,11 @@ func (p *pool) takeLocked() *instance {
 // leave ends a user's registration. It keeps the instance if another message may use it, and closes it otherwise. inst may
 // be nil. The user counts until the instance is closed, because closing needs the image, which release frees.
 func (p *pool) leave(inst *instance, keep bool) {
-	keep = inst != nil && inst.lifecycle.Recycle(keep)
+	p.leaveRecycled(inst, inst != nil && inst.lifecycle.Recycle(keep))
+}
+
+// leaveRecycled is leave for a caller that has already recycled the instance.
+func (p *pool) leaveRecycled(inst *instance, keep bool) {
 	p.mu.Lock()
 	needed := !p.closed || p.booked > len(p.idle)
 	if keep && needed && !p.images.isStandby(inst.snapshot) {

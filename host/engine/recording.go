@@ -247,17 +247,18 @@ type tapeRun Call
 
 var _ tape.Run = (*tapeRun)(nil)
 
-func (r *tapeRun) Context() context.Context { return r.run.scope.context() }
-func (r *tapeRun) Left() time.Duration      { return r.run.watchdog.timeLeft() }
-func (r *tapeRun) Resume()                  { r.run.watchdog.resume() }
-func (r *tapeRun) Stopped() bool            { return r.stop.Cause() != "" }
-func (r *tapeRun) End(end abi.End)          { r.run.ending.abort(end) }
-func (r *tapeRun) TimeOut()                 { (*Call)(r).abort(abi.Timeout, r.run.watchdog.timeoutText()) }
-func (r *tapeRun) Busy() bool               { return len(r.run.calls.open) > 0 }
-func (r *tapeRun) Poll(p *tape.Poll) bool   { return r.run.scope.poll(p) }
-func (r *tapeRun) Finish(x *tape.Exchange)  { r.run.calls.await(x) }
-func (r *tapeRun) MidStep() bool            { return r.run.recording.stepper.MidStep() }
-func (r *tapeRun) CommitStep(name string)   { r.run.recording.stepper.CommitStep(r.Context(), name) }
+func (r *tapeRun) Context() context.Context { return (*Call)(r).contextForWait() }
+
+func (r *tapeRun) Left() time.Duration     { return r.run.watchdog.timeLeft() }
+func (r *tapeRun) Resume()                 { r.run.watchdog.resume() }
+func (r *tapeRun) Stopped() bool           { return r.stop.Cause() != "" }
+func (r *tapeRun) End(end abi.End)         { r.run.ending.abort(end) }
+func (r *tapeRun) TimeOut()                { (*Call)(r).abort(abi.Timeout, r.run.watchdog.timeoutText()) }
+func (r *tapeRun) Busy() bool              { return len(r.run.calls.open) > 0 }
+func (r *tapeRun) Poll(p *tape.Poll) bool  { return r.run.scope.poll(p) }
+func (r *tapeRun) Finish(x *tape.Exchange) { r.run.calls.await(x) }
+func (r *tapeRun) MidStep() bool           { return r.run.recording.stepper.MidStep() }
+func (r *tapeRun) CommitStep(name string)  { r.run.recording.stepper.CommitStep(r.Context(), name) }
 
 func (r *tapeRun) Become(t drivers.Tally, maxAttempts int) {
 	r.Tally = t

@@ -25,6 +25,12 @@ func (m *Module) Run(c *Call) (r Result) {
 		r.End = abi.End{Cause: abi.Load, Text: errUnloaded.Error()}
 		return r
 	}
+	began := r.Started
+	if m.kind.Background { // the run may have waited in the line
+		began = clock.now()
+	}
+	m.engine.scheduler.NoteRun(m.cfg.Job, began)
+	c.run.processor.begin(m, began)
 	keep := false
 	defer func() {
 		if bug := recover(); bug != nil { // in this package or in wazero
@@ -33,7 +39,9 @@ func (m *Module) Run(c *Call) (r Result) {
 			r.End = abi.End{Cause: abi.Trap, Text: fmt.Sprintf("trap: host error: %v", bug)}
 			c.finish()
 		}
-		m.pool.leave(inst, keep)
+		keep = inst != nil && inst.lifecycle.Recycle(keep)
+		r.CPU = c.run.processor.end(r.End.Cause == abi.Returned)
+		m.pool.leaveRecycled(inst, keep)
 		if m.kind.Background {
 			m.line.leave()
 		}
@@ -77,7 +85,7 @@ func startsFromScratch(c *Call) bool { return !c.run.recording.repeats() && len(
 // runMessage runs a message on an instance, and sets r.End and r.Memory. It reports whether the instance may serve another
 // message.
 func runMessage(c *Call, inst *instance, r *Result) (keep bool) {
-	c.run.watchdog.begin(r.Started.Add(r.Starting), inst.m.cfg.Timeout)
+	c.run.watchdog.beginMessage(r.Started.Add(r.Starting))
 	end := &c.run.end
 	*end = abi.End{}
 	shared := inst.m.kind.SharesMemory

@@ -40,7 +40,7 @@ func (s *supplier) acquire(c *Call, idle *instance, r *Result) *instance {
 			return nil
 		}
 		tooOld := c.run.needsNew && inst.idleSince != 0
-		if !tooOld && inst.lifecycle.Acquire(c) {
+		if !tooOld && s.awaitReady(c, inst) {
 			break
 		}
 		inst.lifecycle.Close()
@@ -59,6 +59,15 @@ func (s *supplier) acquire(c *Call, idle *instance, r *Result) *instance {
 		r.Started = now.Add(-r.Starting)
 	}
 	return inst
+}
+
+// awaitReady waits until a worker instance has paused its background work. It reports whether the instance can serve the run.
+func (s *supplier) awaitReady(c *Call, inst *instance) bool {
+	if s.m.kind.Background {
+		c.run.processor.pause()
+		defer c.run.processor.resume()
+	}
+	return inst.lifecycle.Acquire(c)
 }
 
 // replaceWithStarted closes an instance from the image and returns a started instance, which takes over the reserved
@@ -81,7 +90,9 @@ func (s *supplier) replaceWithStarted(c *Call, old *instance, r *Result) *instan
 // reserveAndCreate waits until there is memory for a new instance, and makes the instance. While it waits, it may get an
 // instance that another run no longer needs. If it returns no instance, the end says why.
 func (s *supplier) reserveAndCreate(c *Call) (inst *instance, end abi.End) {
+	c.run.processor.pause()
 	reserved, idle := s.m.memory.reserve(&c.stop)
+	c.run.processor.resume()
 	if idle != nil {
 		return idle, abi.End{}
 	}
@@ -122,6 +133,8 @@ func (s *supplier) takeIdle(c *Call) *instance {
 // takeStartSlot waits until the run may start an instance. It returns false if the run is stopped first. The caller goes on
 // in both cases, because the start itself notices a stop.
 func (s *supplier) takeStartSlot(c *Call) bool {
+	c.run.processor.pause()
+	defer c.run.processor.resume()
 	select {
 	case s.starts <- struct{}{}:
 		return true
@@ -147,6 +160,7 @@ func (s *supplier) start(c *Call) (*instance, abi.End) {
 func (s *supplier) startWithoutMessage(ctx context.Context, c *Call, draws *drawTracker) (*instance, abi.End) {
 	defer context.AfterFunc(ctx, func() { c.Stop(abi.Cancelled) })()
 	c.prepare(s.m)
+	c.countForStart(ctx)
 	c.run.recording.beginStart()
 	c.run.start.draws = draws
 	inst, end := s.start(c)

@@ -66,6 +66,7 @@ func replaySample(ctx context.Context, inst *instance, record tape.Record) (*sam
 	r := new(sampleRun)
 	observer := new(tape.Rehearsal)
 	c := newSampleCall(inst.m, &record, observer)
+	c.countForStart(ctx)
 	observer.Asked = func(x *capability.Exchange, recorded bool) { r.noteCall(c, x, recorded) }
 	defer context.AfterFunc(ctx, func() { c.Stop(abi.Cancelled) })()
 	inst.lifecycle.Serve(c, &r.end)

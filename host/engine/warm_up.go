@@ -174,6 +174,7 @@ func (w *warmUp) collectGarbage(ctx context.Context, inst *instance) error {
 	record := new(samples.Sample).Record(w.clock, w.m.cfg.Timeout)
 	record.Seed = tape.NewOrigin().Seed
 	c := newSampleCall(w.m, &record, new(tape.Rehearsal))
+	c.countForStart(ctx)
 	defer context.AfterFunc(ctx, func() { c.Stop(abi.Cancelled) })()
 	c.run.starting = true // like a start, the guest may make no calls now
 	c.run.function = settle

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"runtime"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
@@ -81,7 +80,6 @@ func procExit(c *Call, _ api.Module, stack []uint64) {
 
 func schedYield(c *Call, _ api.Module, stack []uint64) {
 	c.run.watchdog.check()
-	runtime.Gosched()
 	fail(stack, errnoSuccess)
 }
 

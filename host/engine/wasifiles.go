@@ -85,6 +85,9 @@ func fileFunc(fn tmpfs.Func) hostFunc {
 // currentFiles returns the files of the run, and makes them when the guest first uses one.
 func currentFiles(c *Call) *tmpfs.FS {
 	c.run.watchdog.check()
+	if c.run.m.folders != nil { // the disk may be slow
+		c.run.processor.releaseTurn()
+	}
 	f := c.run.files
 	if f.current != nil {
 		return f.current

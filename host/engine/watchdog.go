@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"runtime"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -22,25 +21,50 @@ const (
 	keptStack = 1 << 20
 )
 
-// watchdog ends a run that was stopped, or that exceeds its deadline, its stack or the host's memory. It has no goroutine:
-// host functions and the guest's injected counters call it. A method that ends the run does not return.
+// watchdog ends a run that was stopped, or that exceeds its deadline, its processor time, its stack or the host's memory.
+// It has no goroutine: host functions and the guest's injected counters call it. A method that ends the run does not return.
 type watchdog struct {
 	c             *Call
-	sliceBegan    time.Time // when the guest last let other goroutines use its processor
 	memoryChecked time.Time
 }
 
 // begin sets the deadline to timeout after now.
 func (w *watchdog) begin(now time.Time, timeout time.Duration) {
 	w.c.stop.Begin(now.Add(timeout))
-	w.sliceBegan = now
 	w.memoryChecked = now
 }
 
-// check ends the run if it was stopped, its deadline has passed, or the host is out of memory.
+// beginMessage sets the limits of a message's run, which has its instance now.
+func (w *watchdog) beginMessage(now time.Time) {
+	m := w.c.run.m
+	if m.hasCPUDeadline() {
+		w.begin(now, m.cfg.CPU)
+		return
+	}
+	w.begin(now, m.cfg.Timeout)
+	if m.cfg.CPU > 0 {
+		w.c.run.processor.limitTo(m.cfg.CPU)
+	}
+}
+
+// hasCPUDeadline reports whether Config.CPU limits the elapsed time of a run. A module without injected counters may never
+// call the host, so only a deadline can stop it.
+func (m *Module) hasCPUDeadline() bool {
+	return m.cfg.CPU > 0 && m.cfg.CPU < m.cfg.Timeout && m.program.code.Machine.ClosesOnDone
+}
+
+// check ends the run if it was stopped or is over a limit, or if the host is out of memory. At the end of a time slice it
+// lets other work use the processor.
 func (w *watchdog) check() {
-	w.checkMemory(w.checkTime())
-	w.c.run.scope.throttle()
+	r := &w.c.run
+	r.processor.resume()
+	now := w.checkTime()
+	w.checkMemory(now)
+	if r.processor.overLimit(now) {
+		w.c.abort(abi.Limit, fmt.Sprintf("processor time of %s exceeded (cpu)", r.m.cfg.CPU))
+	}
+	r.processor.share(now, r.scope)
+	r.scope.throttle()
 }
 
 // charge calls check if a host function has touched many bytes. Otherwise thousands of expensive calls could follow each
@@ -51,24 +75,14 @@ func (w *watchdog) charge(bytes int) {
 	}
 }
 
-// yield is called when the guest has computed for a while. Beyond what check does, it checks the stack, and lets other
-// goroutines run at the end of a time slice.
+// yield is called when the guest has computed for a while. Beyond what check does, it checks the stack.
 func (w *watchdog) yield() {
-	now := w.checkTime()
+	w.check()
 	w.checkStack()
-	w.checkMemory(now)
-	w.c.run.scope.throttle()
-	if now.Sub(w.sliceBegan) >= timeSlice {
-		runtime.Gosched()
-		w.sliceBegan = time.Now()
-	}
 }
 
-// resume must follow every wait. It begins a new time slice, because other goroutines had the processor, and calls check.
-func (w *watchdog) resume() {
-	w.sliceBegan = time.Now()
-	w.check()
-}
+// resume must follow every wait, because the run may have been stopped meanwhile.
+func (w *watchdog) resume() { w.check() }
 
 // checkTime ends the run if it was stopped or its deadline has passed. Otherwise it returns the current time.
 func (w *watchdog) checkTime() time.Time {
@@ -119,6 +133,9 @@ func (w *watchdog) timeoutText() string {
 	cfg := &w.c.run.m.cfg
 	if w.c.run.starting {
 		return fmt.Sprintf("an instance takes longer than %s to start (start_timeout)", cfg.StartTimeout)
+	}
+	if w.c.run.m.hasCPUDeadline() {
+		return fmt.Sprintf("time of %s exceeded (cpu); waits count too, because the host cannot add its counters to this module", cfg.CPU)
 	}
 	return fmt.Sprintf("deadline of %s exceeded", cfg.Timeout)
 }

@@ -149,9 +149,11 @@ func (w *worker) callGuest() error {
 	return callForEffect(&w.own, w.entry)
 }
 
-// follow applies the deadline of c, and a stop of c, to the worker's own Call, until unfollow is called.
+// follow applies the deadline of c, and a stop of c, to the worker's own Call, until unfollow is called. Meanwhile the guest's
+// processor time counts for c.
 func (w *worker) follow(c *Call) (unfollow func()) {
 	w.own.stop.MoveDeadline(c.stop.Deadline())
+	w.own.run.processor = c.run.processor
 	forwarded := make(chan struct{})
 	cancel := context.AfterFunc(c.stop.Context(), func() {
 		defer close(forwarded)
@@ -161,6 +163,7 @@ func (w *worker) follow(c *Call) (unfollow func()) {
 		w.cancel()
 	})
 	return func() {
+		w.own.run.processor = &w.own.run.ownProcessor
 		if !cancel() {
 			<-forwarded
 		}
@@ -176,7 +179,6 @@ func (w *worker) enter(p phase) {
 	r.output = output{}
 	r.streams.stdinPos = 0
 	r.refusals.beginPhase()
-	r.watchdog.sliceBegan = time.Now()
 	w.renewLimits()
 }
 
@@ -229,6 +231,7 @@ func (w *worker) Serve(run context.Context, end *abi.End) {
 
 	for _, s := range own.run.calls.sessions {
 		if settler, ok := s.Session.(capability.Settler); ok {
+			c.run.processor.pause()
 			w.inst.noteLeftover(settler.Settle(end))
 		}
 	}
@@ -283,6 +286,8 @@ func (w *worker) runWithoutMessage(p phase, deadline time.Time) {
 		return
 	}
 	defer w.recoverBug()
+	w.own.run.processor.begin(w.m, clock.now())
+	defer func() { w.m.reportCPU(w.own.run.processor.end(!w.dead)) }()
 	w.enter(p)
 	w.own.stop.MoveDeadline(deadline)
 	err := w.callGuest()

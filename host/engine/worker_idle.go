@@ -35,8 +35,7 @@ type idleState struct {
 	patience   time.Duration // how long the host has waited for a guest that did not return
 	stopping   bool          // the idle phase is a round of the stop
 
-	cpu       background.CPUBudget
-	chargedAt time.Time // until when cpu has counted the guest's processor time
+	cpu background.CPUBudget
 }
 
 func (s *idleState) isRecalled() bool {
@@ -139,6 +138,9 @@ func (w *worker) poll(p *tape.Poll) (timerDue bool) {
 		if p.Ready() || p.After == 0 {
 			return !p.Ready()
 		}
+		w.own.run.processor.pause()
+		w.own.run.processor.leaveTurns(true)
+		w.idle.cpu.Charge(time.Now(), w.reportCPU()) // throttle makes the pause that follows from this
 		calls.announceWait()
 		select {
 		case x := <-calls.answered:
@@ -190,8 +192,7 @@ func (w *worker) throttle() {
 		return
 	}
 	now := time.Now()
-	computed := min(now.Sub(s.chargedAt), now.Sub(w.own.run.watchdog.sliceBegan)) // a new time slice begins after each wait
-	s.chargedAt = now
+	computed := w.reportCPU()
 	pause := s.cpu.Charge(now, computed)
 	if pause < shortWait {
 		return
@@ -201,9 +202,17 @@ func (w *worker) throttle() {
 		return
 	}
 	w.m.report.warnOnce("background work is slowed down, because it needs over a tenth of a processor between messages")
+	w.own.run.processor.pause()
 	select {
 	case <-time.After(pause):
 	case <-s.recalled:
 	}
-	s.chargedAt = time.Now()
+	w.own.run.processor.resume()
+}
+
+// reportCPU reports the processor time that was measured between messages since its last call, and returns that time.
+func (w *worker) reportCPU() time.Duration {
+	used := w.own.run.ownProcessor.take()
+	w.m.reportCPU(used)
+	return used
 }

@@ -159,7 +159,6 @@ func TestWorkerPhaseRenewsTheLimits(t *testing.T) {
 		rigWant(t, "the log's budget", own.log.Left(), 1000)
 		rigWant(t, "starting, warned, strict, stateSet",
 			[]bool{own.starting, own.refusals.warnedBackground, own.refusals.strict, own.output.stateSet}, make([]bool, 4))
-		rigWant(t, "the age of the time slice", time.Since(own.watchdog.sliceBegan), 0)
 		rigWant(t, "the age of the limits", time.Since(r.w.renewedAt), 0)
 		rigWant(t, "the calls of Renew", r.session.renewed, 1)
 	})
@@ -284,7 +283,6 @@ func TestWorkerPoll(t *testing.T) {
 		rigWant(t, "the announced waits", r.session.waits, 0)
 		poll("a timer", time.Second, true, time.Second)
 		rigWant(t, "the announced waits", r.session.waits, 1)
-		rigWant(t, "the age of the time slice", time.Since(w.own.run.watchdog.sliceBegan), 0)
 		calls.answered <- x
 		poll("an answer that has come", 0, false, 0)
 		time.AfterFunc(time.Second, func() { calls.answered <- x })
@@ -320,6 +318,7 @@ func TestWorkerIsChargedOnce(t *testing.T) {
 		r.w.idle.recalled = make(chan struct{})
 		for i, tc := range []struct{ computes, pause time.Duration }{{time.Second, 0}, {0, 0}, {time.Second, 9 * time.Second}, {0, 0}} {
 			time.Sleep(tc.computes)
+			r.w.own.run.processor.taken -= tc.computes
 			began := time.Now()
 			r.w.throttle()
 			if got := time.Since(began); got != tc.pause {
@@ -338,7 +337,6 @@ func TestWorkerSendNow(t *testing.T) {
 			return ctx.Err()
 		}
 		rigWant(t, "SendNow() to a silent broker", run.SendNow(t.Context(), Send{}), context.DeadlineExceeded)
-		rigWant(t, "the age of the time slice", time.Since(r.w.own.run.watchdog.sliceBegan), 0)
 		rigWant(t, "whether SendNow() beyond the budget is too large", errors.Is(run.SendNow(t.Context(), Send{}), capability.ErrTooLarge), true)
 	})
 }

@@ -87,6 +87,7 @@ func (r workerRun) SendNow(ctx context.Context, s Send) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
 	defer cancel()
+	r.run.processor.pause()
 	err := cfg.Home.Send(ctx, s)
 	r.Resume()
 	return err

@@ -141,6 +141,9 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	granted, closeHTTP := WithHTTP(ec, h, d.o.OnHTTP)
 	granted.Origin = origin
+	if d.o.OnCPU != nil {
+		granted.OnCPU = func(used time.Duration) { d.o.OnCPU(&h, used) }
+	}
 	if ec.Instances == engine.Worker {
 		if d.o.Home != nil {
 			if granted.Home, err = d.o.Home(h); err != nil {

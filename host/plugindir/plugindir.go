@@ -67,6 +67,8 @@ type Options struct {
 	// OnHTTP is called after each HTTP request of a handler. result is one of the words in
 	// egress.Options.OnCall. May be nil.
 	OnHTTP func(job, result string)
+	// OnCPU is told of the processor time that a handler has used outside of runs; see engine.Config.OnCPU. May be nil.
+	OnCPU func(h *config.Handler, used time.Duration)
 	// Origin returns what the module of a durable handler finds while it starts. If it is nil, that is different in each
 	// process.
 	Origin func(digest string) (*engine.Origin, error)

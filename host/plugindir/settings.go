@@ -17,6 +17,7 @@ func EngineConfig(h config.Handler) engine.Config {
 		Job:     h.Job,
 		Memory:  h.Memory,
 		Timeout: h.Timeout,
+		CPU:     h.CPU,
 
 		SecretsAtStart: h.SecretsAtStart,
 		RandomAtStart:  h.RandomAtStart,

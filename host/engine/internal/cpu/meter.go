@@ -1,0 +1,88 @@
+// Package cpu measures the processor time of guests, and divides the processors among the jobs that compute for long.
+package cpu
+
+import (
+	"runtime"
+	"sync"
+	"time"
+	_ "unsafe" // for go:linkname
+)
+
+// Only the system knows how long a thread has really run, and asking it can cost as much as a small run. So a Meter
+// takes the elapsed time for a short stretch of work, in which the system can hardly have run anything else. For a longer
+// stretch it needs the thread's clock at both ends. The stretches on one thread share a recent reading as their beginning.
+const (
+	// shortStretch is the elapsed time up to which a stretch counts without a reading.
+	shortStretch = 100 * time.Microsecond
+	// readingLife is how old a reading may be at the beginning of a stretch. It bounds the error of a long stretch.
+	readingLife = 250 * time.Microsecond
+)
+
+// reading is the processor time that a thread had used at some moment.
+type reading struct {
+	thread uintptr
+	at     time.Time
+	used   time.Duration
+}
+
+// readings has about one reading for each of Go's processors, which mostly stays on the same thread.
+var readings = sync.Pool{New: func() any { return new(reading) }}
+
+// currentThread identifies the caller's thread without a system call. Go has promised to keep this function.
+//
+//go:linkname currentThread runtime.getm
+func currentThread() uintptr
+
+// Meter adds up the processor time of one goroutine between Start and Stop. Meanwhile the goroutine has its thread to
+// itself, so the result is right even if the goroutine blocks or is preempted. But it then occupies that thread, so a
+// goroutine should stop its meter before it waits. The zero value is a stopped meter.
+type Meter struct {
+	used  time.Duration
+	began time.Time // of the current stretch
+	base  *reading  // nil while the meter is stopped
+}
+
+// Running reports whether the meter was started and not stopped.
+func (m *Meter) Running() bool { return m.base != nil }
+
+// Start starts a stopped meter. The same goroutine must call Stop.
+func (m *Meter) Start(now time.Time) {
+	runtime.LockOSThread()
+	base := readings.Get().(*reading)
+	thread := currentThread()
+	age := now.Sub(base.at)
+	if base.thread != thread || age < 0 || age > readingLife {
+		*base = reading{thread: thread, at: now, used: threadTime()}
+	}
+	m.base = base
+	m.began = now
+}
+
+// Stop stops a running meter.
+func (m *Meter) Stop(now time.Time) {
+	m.Update(now)
+	readings.Put(m.base)
+	m.base = nil
+	runtime.UnlockOSThread()
+}
+
+// Update ends the current stretch of a running meter and begins the next one, so that Used covers the time until now.
+func (m *Meter) Update(now time.Time) {
+	computed := max(0, now.Sub(m.began))
+	if computed > shortStretch {
+		used := threadTime()
+		if sinceReading := used - m.base.used; sinceReading < computed { // the thread has not run all the time
+			computed = max(0, sinceReading-m.began.Sub(m.base.at))
+		}
+		m.base.at = now
+		m.base.used = used
+	}
+	m.used += computed
+	m.began = now
+}
+
+// Used returns the processor time until the last Update or Stop.
+func (m *Meter) Used() time.Duration { return m.used }
+
+// AtMost returns an upper bound for the processor time of a running meter. It needs no system call.
+func (m *Meter) AtMost(now time.Time) time.Duration { return m.used + now.Sub(m.began) }

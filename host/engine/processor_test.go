@@ -1,0 +1,52 @@
+package engine_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine"
+)
+
+func TestProcessorTimeOfARun(t *testing.T) {
+	const limit = 50 * time.Millisecond
+	e := newEngine(t, engine.Options{})
+	start := func(timeout time.Duration) *engine.Module {
+		m := load(t, e, goGuest(t, "native"), engine.Config{CPU: limit, Timeout: timeout})
+		if err := m.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	m := start(time.Minute)
+	r := run(m, "loop")
+	if !strings.Contains(r.End.Text, "of 50ms exceeded (cpu)") {
+		t.Errorf("a loop ended with %s %q, want a text that names cpu", r.End.Cause, r.End.Text)
+	}
+	if !m.Info().Metered {
+		return
+	}
+	if r.End.Cause != abi.Limit || r.CPU < limit || r.CPU > 10*limit {
+		t.Errorf("a loop ended with the cause %s after %s of processor time, want %s after about %s", r.End.Cause, r.CPU, abi.Limit, limit)
+	}
+	if r := run(start(6*limit), "sleep"); r.End.Cause != abi.Timeout || r.CPU <= 0 || r.CPU > limit {
+		t.Errorf("a sleep ended with the cause %s after %s of processor time, want %s after nearly none", r.End.Cause, r.CPU, abi.Timeout)
+	}
+}
+
+func TestProcessorTimeOfAFailedStart(t *testing.T) {
+	var reported atomic.Int64
+	cfg := engine.Config{StartTimeout: 200 * time.Millisecond, OnCPU: func(d time.Duration) { reported.Add(int64(d)) }}
+	m := load(t, newEngine(t, engine.Options{}), wat(t, "init_loop"), cfg)
+	if err := m.Start(t.Context()); err == nil {
+		t.Fatal("Start() of a module that loops = nil, want an error")
+	}
+	if got := m.StartCPU(); got < time.Millisecond || got != time.Duration(reported.Load()) {
+		t.Errorf("StartCPU() = %s, and OnCPU got %s; want the same, and at least 1ms", got, time.Duration(reported.Load()))
+	}
+	if r := run(m, ""); r.CPU < time.Millisecond || m.StartCPU() != time.Duration(reported.Load()) {
+		t.Errorf("a start for a message: CPU = %s, and OnCPU has got %s; want it only in the result", r.CPU, time.Duration(reported.Load()))
+	}
+}
