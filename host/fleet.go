@@ -105,15 +105,7 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 
 // report is what this host tells others about itself.
 func (h *Host) report() peers.Report {
-	sections := h.Config().Sections(h.plugins.Handlers())
-	r := h.reportWithoutSettings()
-	r.Sections = sections
-	return r
-}
-
-// reportWithoutSettings saves the hashes of the settings, which take a second for 10,000 handlers.
-func (h *Host) reportWithoutSettings() peers.Report {
-	r := peers.Report{HostStatus: h.status()}
+	r := peers.Report{Sections: h.sections.all(h.Config(), h.plugins), HostStatus: h.status()}
 	r.Changing = peers.Changing(h.plugins.Status()) // read after the digests, so that it covers each change in them
 	r.Now = time.Now()
 	return r

@@ -84,6 +84,7 @@ type Host struct {
 	metrics   *metrics.Metrics
 	tracer    *tracing.Tracer // nil if nothing is traced
 	states    stateCache
+	sections  sectionCache
 	dead      map[string]*dead.Index // by queue
 	indexing  *lazy.Refresher        // updates dead
 	surveyed  atomic.Pointer[peers.Survey]
@@ -409,16 +410,16 @@ func (h *Host) messageEnded(queue string, d *drivers.Delivery, outcome, settleme
 
 // pluginChanged is called for each version of a plug-in that took over, was refused or was removed.
 func (h *Host) pluginChanged(c plugindir.Change) {
+	h.sections.outdate(c.Job)
 	ev := events.Event{Kind: events.Reloaded, Job: c.Job, Digest: c.Digest}
 	switch c.Kind {
 	case plugindir.Loaded:
-		h.expectRuns(c.Job)
-		h.metrics.Reloaded(c.Job, true)
+		h.countVersion(c.Job, true)
 		if !c.Recalled {
 			h.ledger.Loaded(ledger.Version{Job: c.Job, Digest: c.Digest, Loaded: time.Now()})
 		}
 	case plugindir.Refused:
-		h.metrics.Reloaded(c.Job, false)
+		h.countVersion(c.Job, false)
 		h.refused.Store(c.Job, time.Now().UTC())
 		ev.Error = c.Err.Error()
 	case plugindir.Removed:

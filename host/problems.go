@@ -61,7 +61,7 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 // Problems implements Service.
 func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
 	h.shipping.Audit(ctx)
-	others := peers.Take(ctx, h.peers, h.reportWithoutSettings())
+	others := peers.Take(ctx, h.peers, h.report())
 	h.states.expire()
 	queues, away := h.brokerStates(ctx)
 	if err := h.indexDead(ctx, queues, true); err != nil {

@@ -21,10 +21,38 @@ func (h *Host) Settled() int64 { return h.worker.Settled() }
 
 // openMetrics connects the metrics to the host, and creates the counters that need no module.
 func (h *Host) openMetrics() {
+	h.metrics.SumByPlan(h.planOf)
 	h.metrics.Watch(scraped{h})
 	h.metrics.WatchDatabases(h.databaseStates)
 	h.metrics.ExpectEvents(events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled)
 	h.expectRuns(metrics.Unknown)
+}
+
+// planOf returns the plan of a job's handler, or "".
+func (h *Host) planOf(job string) string {
+	p, _ := h.plugins.Acquire(job)
+	if p == nil {
+		return ""
+	}
+	defer p.Release()
+	return p.Handler().Plan
+}
+
+// countVersion counts a version that has taken over or was refused. If not all handlers can have series of their own, a version
+// gives its job none: they are left for the jobs that run.
+func (h *Host) countVersion(job string, ok bool) {
+	if ok {
+		h.metrics.Replaced(job)
+	}
+	// Customers can have any number of first versions refused, whose plan is not known.
+	mayBeCustomers := !h.worker.HasHandler(job) && h.Config().Store.Handlers
+	if h.planOf(job) == "" && !h.metrics.Names(job) && (mayBeCustomers || h.plugins.Len() > metrics.MaxJobs) {
+		job = metrics.Other
+	}
+	if ok {
+		h.expectRuns(job)
+	}
+	h.metrics.Reloaded(job, ok)
 }
 
 // expectRuns creates the counters of a job on all queues that can have it.
@@ -71,7 +99,7 @@ func (s scraped) HandlerStates() []metrics.HandlerState {
 	states := make([]metrics.HandlerState, len(all))
 	for i, p := range all {
 		states[i] = metrics.HandlerState{Job: p.Job, State: strings.ToLower(p.State.String()), Dialect: string(p.Dialect),
-			Instances: string(p.Instances), Digest: p.Digest}
+			Instances: string(p.Instances), Digest: p.Digest, Plan: p.Plan, Idle: p.Idle}
 	}
 	return states
 }

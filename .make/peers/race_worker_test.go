@@ -117,3 +117,21 @@ func (w *raceWorker) memory() (sum float64) {
 	}
 	return sum
 }
+
+// cpuOf returns the CPU time of a process in seconds.
+func cpuOf(t *testing.T, pid int) float64 {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
+	ticks := 0.0
+	for _, f := range fields[11:13] { // utime, stime
+		n, err := strconv.ParseFloat(f, 64)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ticks += n
+	}
+	return ticks / 100 // USER_HZ is 100 on every Linux that Go runs on
+}

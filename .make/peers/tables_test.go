@@ -83,7 +83,6 @@ leases for each message. For SQS the server is an emulator, for Cloudflare a par
 	part("database", func(t *testing.T) { databaseTable(t, host, &p) })
 	part("webassembly", func(t *testing.T) { webAssemblyTable(t, host, &p) })
 	part("redis command", func(t *testing.T) { redisCommandTable(t, host, &p) })
-	part("handlers", func(t *testing.T) { handlersTable(t, host, &p) })
 	if len(skipped) > 0 {
 		p.line("\nNot measured, because a program was not found: %s.", strings.Join(skipped, ", "))
 	}

@@ -12,19 +12,13 @@ const (
 	// liveTick is the interval of updates for a dashboard, and maxLive the most open dashboards.
 	liveTick = time.Second
 	maxLive  = 32
+	// liveHandlers is the limit that the dashboard asks for.
+	liveHandlers = 200
 )
 
-func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
-	s.answer(w, http.StatusOK, s.view.Overview(r.Context()))
-}
-
-func (s *Server) setup(w http.ResponseWriter, r *http.Request) {
-	s.answer(w, http.StatusOK, s.view.Setup(r.Context()))
-}
-
 // live streams the overview as server-sent events, until the client closes the connection, the host stops, or the
-// rights of the token change.
-func (s *Server) live(w http.ResponseWriter, r *http.Request) {
+// rights of the token change. Of the selection, only the limit counts.
+func (s *Server) live(w http.ResponseWriter, r *http.Request, sel selection) {
 	select {
 	case s.lives <- struct{}{}:
 		defer func() { <-s.lives }()
@@ -38,12 +32,14 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	out := http.NewResponseController(w)
 	tick := time.NewTicker(liveTick)
 	defer tick.Stop()
-	latest := &s.latest
-	if callerOf(r).limited() {
-		latest = &recent[[]byte]{} // its overview differs from the shared one
+	latest := &recent[[]byte]{} // for a stream whose overview differs from the shared ones
+	if limited := callerOf(r).limited(); !limited && sel.limit == 0 {
+		latest = &s.latest
+	} else if !limited && sel.limit == liveHandlers {
+		latest = &s.notable
 	}
 	for !s.rightsChanged(r) {
-		b := latest.get(liveTick*9/10, func() []byte { return s.snapshot(r.Context()) })
+		b := latest.get(liveTick*9/10, func() []byte { return s.snapshot(r.Context(), sel.limit) })
 		// The server's write timeout is for a whole answer, but this answer never ends.
 		err := out.SetWriteDeadline(time.Now().Add(10 * liveTick))
 		if err == nil {
@@ -63,8 +59,8 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 }
 
 // snapshot returns the overview as JSON. All clients share it, so it does not end with one client's request.
-func (s *Server) snapshot(ctx context.Context) []byte {
-	b, err := json.Marshal(s.view.Overview(context.WithoutCancel(ctx)))
+func (s *Server) snapshot(ctx context.Context, limit int) []byte {
+	b, err := json.Marshal(withNotable(s.view.Overview(context.WithoutCancel(ctx)), limit))
 	if err != nil {
 		s.log.Error("could not write the overview as JSON", "error", err)
 	}

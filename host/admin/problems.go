@@ -9,12 +9,6 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 )
 
-// problems handles GET /v1/problems.
-func (s *Server) problems(w http.ResponseWriter, r *http.Request) {
-	ps, err := s.view.Problems(r.Context())
-	respond(s, w, orEmpty(ps), err)
-}
-
 // causes handles GET /v1/causes?queue=Q.
 func (s *Server) causes(w http.ResponseWriter, r *http.Request) {
 	cs, err := s.view.Causes(r.Context(), r.URL.Query().Get("queue"))

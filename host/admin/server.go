@@ -68,7 +68,8 @@ type Server struct {
 	refusals *rate.Sometimes // limits the log lines about refused requests
 
 	unready    recent[[]string]
-	latest     recent[[]byte] // the current overview, which all dashboards share
+	latest     recent[[]byte] // the current overview, which streams share
+	notable    recent[[]byte] // the same with the limit of dashboards
 	lives      chan struct{}  // one token for each open dashboard
 	waiters    chan struct{}  // one token for each request that waits for the end of a message
 	describing chan struct{}  // one token for each wait that is over, and asks where its message is
@@ -234,11 +235,6 @@ func (r *recent[T]) get(fresh time.Duration, ask func() T) T {
 func (s *Server) queues(w http.ResponseWriter, r *http.Request) {
 	qs, err := s.view.Queues(r.Context())
 	respond(s, w, orEmpty(qs), err)
-}
-
-func (s *Server) handlers(w http.ResponseWriter, r *http.Request) {
-	hs, err := s.view.Handlers(r.Context())
-	respond(s, w, orEmpty(hs), err)
 }
 
 func (s *Server) runs(w http.ResponseWriter, r *http.Request) {

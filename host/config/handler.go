@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -191,12 +192,20 @@ func hasDefault(key string) bool {
 
 // field returns the field of a key.
 func (h *Handler) field(key string) reflect.Value {
-	key = strings.ReplaceAll(key, "_", "")
-	if f := reflect.ValueOf(h).Elem().FieldByNameFunc(func(name string) bool { return strings.EqualFold(name, key) }); f.IsValid() {
-		return f
+	if index, ok := fieldIndexes()[strings.ReplaceAll(key, "_", "")]; ok {
+		return reflect.ValueOf(h).Elem().Field(index)
 	}
 	return reflect.ValueOf(&h.Grants).Elem()
 }
+
+// fieldIndexes has the fields of Handler by their names in lower case.
+var fieldIndexes = sync.OnceValue(func() map[string]int {
+	indexes := map[string]int{}
+	for f := range reflect.TypeFor[Handler]().Fields() {
+		indexes[strings.ToLower(f.Name)] = f.Index[0]
+	}
+	return indexes
+})
 
 // overlay replaces values of h with the written values of from. It merges config and secrets name
 // by name.

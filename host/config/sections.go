@@ -31,10 +31,11 @@ func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 			texts[name] = append(texts[name], key, settingText(all[key].value))
 		}
 	}
+	keys := slices.Sorted(maps.Keys(handlerFields(new(Handler))))
 	for job, h := range handlers {
 		name := "handlers." + job
 		h.Grants = withoutLinkSettings(h.Grants)
-		for _, key := range slices.Sorted(maps.Keys(handlerFields(&h))) {
+		for _, key := range keys {
 			if slices.Contains(laterKeys, key) && h.field(key).IsZero() {
 				continue
 			}

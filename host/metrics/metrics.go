@@ -3,7 +3,7 @@
 // The package counts what a host does and exports it to Prometheus. Names follow its
 // conventions: base units, and _total for counters. The number of label values is bounded: queues
 // and handlers that exist, known outcomes, and "unknown" for every job without a handler, since
-// producers can send any job.
+// producers can send any job. The handlers of a plan share a label, and so do all jobs beyond MaxJobs.
 //
 // The labels job and handler have the same value. Prometheus has its own label job, and renames ours to exported_job.
 //
@@ -40,6 +40,8 @@ var (
 // Metrics has the metrics of one host. Its methods may be called concurrently.
 type Metrics struct {
 	registry *prometheus.Registry
+	labels   labels
+	queues   sync.Map // has each *Queue as a key
 
 	runs, leaseLost, renewals, renewalErrors, settleErrors *prometheus.CounterVec
 	deadLetters, reloads, calls, httpCalls                 *prometheus.CounterVec
@@ -106,6 +108,7 @@ func (m *Metrics) Handler() http.Handler {
 
 // Reloaded counts a plug-in version that was loaded or refused.
 func (m *Metrics) Reloaded(job string, ok bool) {
+	job = m.labels.of(job)
 	result := "ok"
 	if !ok {
 		result = "error"
@@ -118,6 +121,7 @@ func (m *Metrics) Reloaded(job string, ok bool) {
 // Expect creates the counters of a job that may run on these queues, at 0. Prometheus does not see the increase with which a
 // series begins. Histograms have many series and no alert needs their first event, so they begin with it.
 func (m *Metrics) Expect(job string, queues []string) {
+	job = m.labels.of(job)
 	for _, queue := range queues {
 		m.deadLetters.WithLabelValues(queue, job, job)
 		for _, word := range abi.Words() {
@@ -141,6 +145,7 @@ func (m *Metrics) ExpectEvents(kinds ...string) {
 
 // Call counts a handler's call of a capability.
 func (m *Metrics) Call(job, capability string, ok bool) {
+	job = m.labels.of(job)
 	result := "ok"
 	if !ok {
 		result = "failed"
@@ -150,11 +155,15 @@ func (m *Metrics) Call(job, capability string, ok bool) {
 
 // CallTook records the duration of such a call.
 func (m *Metrics) CallTook(job, capability string, d time.Duration) {
+	job = m.labels.of(job)
 	m.callSeconds.WithLabelValues(job, job, capability).Observe(d.Seconds())
 }
 
 // HTTPCall counts a handler's HTTP call.
-func (m *Metrics) HTTPCall(job, result string) { m.httpCalls.WithLabelValues(job, job, result).Inc() }
+func (m *Metrics) HTTPCall(job, result string) {
+	job = m.labels.of(job)
+	m.httpCalls.WithLabelValues(job, job, result).Inc()
+}
 
 // Refused counts a request that the API refused.
 func (m *Metrics) Refused(reason string) { m.refused.WithLabelValues(reason).Inc() }
@@ -177,12 +186,14 @@ type Queue struct {
 
 // Queue returns a queue's counters. Their series exist from the start, with zero.
 func (m *Metrics) Queue(name string) *Queue {
-	return &Queue{m: m, name: name,
+	q := &Queue{m: m, name: name,
 		inFlight:  m.inFlight.WithLabelValues(name),
 		LeaseLost: m.leaseLost.WithLabelValues(name),
 		Renewed:   m.renewals.WithLabelValues(name), NotRenewed: m.renewalErrors.WithLabelValues(name),
 		SettleErrors: m.settleErrors.WithLabelValues(name),
 	}
+	m.queues.Store(q, nil)
+	return q
 }
 
 // Start counts a run that begins.
@@ -203,7 +214,7 @@ func (q *Queue) Running() int { return int(q.running.Load()) }
 // Job has the counters of one job on one queue.
 type Job struct {
 	q         *Queue
-	name      string
+	label     string
 	outcomes  sync.Map // of *outcome by its word
 	run, wait prometheus.Observer
 	dead      prometheus.Counter
@@ -225,9 +236,10 @@ func (q *Queue) Job(name string) *Job {
 	if j, ok := q.jobs.Load(name); ok {
 		return j.(*Job)
 	}
-	j, _ := q.jobs.LoadOrStore(name, &Job{q: q, name: name,
-		run: q.m.runSeconds.WithLabelValues(q.name, name, name), wait: q.m.waitSeconds.WithLabelValues(q.name, name, name),
-		dead: q.m.deadLetters.WithLabelValues(q.name, name, name), memory: q.m.memory.WithLabelValues(name, name)})
+	label := q.m.labels.of(name)
+	j, _ := q.jobs.LoadOrStore(name, &Job{q: q, label: label,
+		run: q.m.runSeconds.WithLabelValues(q.name, label, label), wait: q.m.waitSeconds.WithLabelValues(q.name, label, label),
+		dead: q.m.deadLetters.WithLabelValues(q.name, label, label), memory: q.m.memory.WithLabelValues(label, label)})
 	return j.(*Job)
 }
 
@@ -235,7 +247,7 @@ func (q *Queue) Job(name string) *Job {
 func (j *Job) Ended(word string) {
 	c, ok := j.outcomes.Load(word)
 	if !ok {
-		c, _ = j.outcomes.LoadOrStore(word, &outcome{counter: j.q.m.runs.WithLabelValues(j.q.name, j.name, j.name, word)})
+		c, _ = j.outcomes.LoadOrStore(word, &outcome{counter: j.q.m.runs.WithLabelValues(j.q.name, j.label, j.label, word)})
 	}
 	o := c.(*outcome)
 	o.counter.Inc()

@@ -21,7 +21,11 @@ type QueueState struct {
 }
 
 // HandlerState is the state of one handler in the plug-in directory.
-type HandlerState struct{ Job, State, Dialect, Instances, Digest string }
+type HandlerState struct {
+	Job, State, Dialect, Instances, Digest string
+	Plan                                   string
+	Idle                                   bool // it is ready, but not in memory
+}
 
 // Source provides the current state. Each scrape calls it.
 type Source interface {
@@ -40,7 +44,7 @@ func (m *Metrics) Watch(s Source) {
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, nil)
 	}
-	m.registry.MustRegister(&state{source: s,
+	m.registry.MustRegister(&state{source: s, labels: &m.labels,
 		depth:   d("queue_depth", "Unfinished messages at the broker, in flight and delayed included.", labels...),
 		leased:  d("queue_leased", "Messages the broker has handed out, to any host.", labels...),
 		delayed: d("queue_delayed", "Delayed messages that are not due yet.", labels...),
@@ -49,6 +53,7 @@ func (m *Metrics) Watch(s Source) {
 		up:      d("queue_up", "1 if the broker answered for the queue, else 0.", labels...),
 		stuck:   d("queue_stuck", "1 if the broker answers, but this host cannot get messages of the queue on, else 0.", labels...),
 		info:    d("handler_info", "A handler in the plug-in directory; always 1.", "job", "handler", "state", "dialect", "instances", "digest"),
+		count:   d("handlers", "Handlers by plan and state: loaded, idle, loading or broken.", "plan", "state"),
 		dropped: d("ledger_dropped_total", "Runs missing from the ledger because it could not keep up."),
 	})
 }
@@ -57,11 +62,12 @@ func (m *Metrics) Watch(s Source) {
 type state struct {
 	source                                         Source
 	depth, leased, delayed, dead, oldest, up, info *prometheus.Desc
-	stuck, dropped                                 *prometheus.Desc
+	labels                                         *labels
+	stuck, count, dropped                          *prometheus.Desc
 }
 
 func (s *state) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{s.depth, s.leased, s.delayed, s.dead, s.oldest, s.up, s.stuck, s.info, s.dropped} {
+	for _, d := range []*prometheus.Desc{s.depth, s.leased, s.delayed, s.dead, s.oldest, s.up, s.stuck, s.info, s.count, s.dropped} {
 		ch <- d
 	}
 }
@@ -94,8 +100,36 @@ func (s *state) Collect(ch chan<- prometheus.Metric) {
 			gauge(s.oldest, 0, q.Queue)
 		}
 	}
-	for _, h := range s.source.HandlerStates() {
+	infos, counts := s.sumHandlers()
+	for h := range infos {
 		gauge(s.info, 1, h.Job, h.Job, h.State, h.Dialect, h.Instances, h.Digest)
 	}
+	for h, n := range counts {
+		gauge(s.count, float64(n), h.Plan, h.State)
+	}
 	ch <- prometheus.MustNewConstMetric(s.dropped, prometheus.CounterValue, float64(s.source.LedgerDropped()))
+}
+
+// sumHandlers returns the labels of guesthand_handler_info, and the values of guesthand_handlers.
+func (s *state) sumHandlers() (infos map[HandlerState]bool, counts map[HandlerState]int) {
+	infos = map[HandlerState]bool{}
+	counts = map[HandlerState]int{}
+	all := s.source.HandlerStates()
+	for _, h := range all {
+		state := h.State
+		if state == "ready" && h.Idle {
+			state = "idle"
+		} else if state == "ready" {
+			state = "loaded"
+		}
+		counts[HandlerState{Plan: h.Plan, State: state}]++
+		switch {
+		case h.Plan != "":
+			h = HandlerState{Job: planLabel(h.Plan), State: h.State}
+		case len(all) > MaxJobs && !s.labels.names(h.Job):
+			h = HandlerState{Job: Other, State: h.State}
+		}
+		infos[h] = true
+	}
+	return infos, counts
 }

@@ -33,6 +33,9 @@ type Status struct {
 	Warning      string           `json:"warning"` // about the module and its sidecar
 	// Idle is true while the version is not in memory. Its next message loads it.
 	Idle bool `json:"idle,omitempty"`
+	// Plan and Customer are "" unless the handler was deployed within a plan.
+	Plan     string `json:"plan,omitempty"`
+	Customer string `json:"customer,omitempty"`
 
 	err      error
 	fileless bool // see job.onlyRefusal
@@ -48,6 +51,13 @@ func (d *Directory) Status() []Status {
 	}
 	slices.SortFunc(all, func(a, b Status) int { return cmp.Compare(a.Job, b.Job) })
 	return all
+}
+
+// Len returns the length of Status.
+func (d *Directory) Len() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.jobs)
 }
 
 // Handlers returns the settings of every serving handler, by job.
@@ -84,6 +94,7 @@ func (d *Directory) statusLocked(j *job) Status {
 		s.Dialect, s.Instances, s.InstancesWhy = f.Dialect, f.Instances, f.InstancesWhy
 		s.Warning = j.serving.warning()
 		s.Idle = j.isIdle()
+		s.Plan, s.Customer = j.serving.handler.Plan, j.serving.handler.Customer
 		if j.wakeErr != nil {
 			s.State = Broken
 			s.Error = j.wakeErr.Error()

@@ -242,7 +242,7 @@ async function follow() {
     let why = 'The host does not answer';
     try {
       const sent = token;
-      const res = await ask('/v1/live', {signal: quit.signal});
+      const res = await ask('/v1/live?limit=200', {signal: quit.signal});
       if (res.status === 401 || res.status === 403) {
         await askToken(sent, res.status === 403 ? (await res.json()).error.text : undefined);
         wait = 1;
@@ -298,6 +298,24 @@ function hear(o) {
 }
 
 const sum = (counts) => Object.values(counts).reduce((a, b) => a + b, 0);
+
+// crowded says whether the overview lacks some handlers. It then has the ones with errors, canaries and the latest failures.
+const crowded = () => overview.total > overview.handlers.length;
+
+// jobField is a field for the name of a job, where a list of all would be too long.
+const jobField = (value, onchange) => el('input', {type: 'search', 'aria-label': 'Job', placeholder: 'all jobs', value, onchange, autocomplete: 'off'});
+
+// finder returns the search and the links to other pages for a list at a path. page has its total, and its next if there is one.
+function finder(path, params, page) {
+  const search = params.get('search') || '';
+  const find = (e) => { e.preventDefault(); location.hash = address(path, {search: e.target.elements.search.value.trim()}); };
+  return el('div', {key: 'finder', class: 'filters'},
+    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'search', type: 'search', placeholder: 'a part of a name, then Enter', value: search, autocomplete: 'off'}))),
+    muted(many(page.total, 'handler')), params.get('after') && link('First page', address(path, {search})), page.next && link('Next page', address(path, {search, after: page.next})));
+}
+
+// pageAt returns the address of the page that the parameters of a view select.
+const pageAt = (path, params) => address(path, {search: params.get('search'), after: params.get('after'), limit: 100});
 
 // ended changes whenever a run has ended on any host.
 const ended = () => sum(overview.queues.map((s) => s.ended));

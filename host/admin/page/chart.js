@@ -119,8 +119,9 @@ function historyPart(params, changed) {
   };
   return () => {
     const h = latest();
+    const onchange = (e) => { location.hash = address('#/overview', {span: name, job: e.target.value.trim()}); };
     return [heading('History',
-      el('select', {'aria-label': 'Job', onchange: (e) => { location.hash = address('#/overview', {span: name, job: e.target.value}); }},
+      crowded() ? jobField(job, onchange) : el('select', {'aria-label': 'Job', onchange},
         el('option', {value: ''}, 'All jobs'), overview.handlers.map((x) => el('option', {selected: x.job === job}, x.job))),
       el('div', {class: 'switch'}, Object.entries(spans).map(([key, s]) => el('a', {href: address('#/overview', {span: key, job}), 'aria-current': key === name && 'true'}, s.name)))),
     el('div', {key: 'history', class: 'panel'}, h.failed ? muted(h.failed) : pictures(h))];

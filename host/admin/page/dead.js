@@ -49,7 +49,7 @@ async function deadView(show, queue, params) {
   if (!queue) return causesView(show);
   const stands = (name) => overview.queues.find((x) => x.queue === name) || {dead: 0};
   const base = `/v1/queues/${q(queue)}/dead`, cause = params.get('cause') || '', customer = params.get('customer') || '';
-  const sampled = !(await api('/v1/setup')).queues.find((x) => x.queue === queue)?.caps.BrowseDead;
+  const sampled = !(await api('/v1/setup?limit=1')).queues.find((x) => x.queue === queue)?.caps.BrowseDead;
   const chosen = new Set();
   let open = params.get('open'), rows = [], more = false, at = 0, asked = 0, counted = 0, problem = null;
 

@@ -69,8 +69,8 @@ const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.exa
 const small = (...c) => el('div', {class: 'muted'}, c);
 
 // servingOf returns the versions of a job, each as [digest, number of hosts].
-const servingOf = (job) => overview.serving.filter((m) => m.job === job).map((m) => [m.digest, m.hosts]);
-const spread = (job) => servingOf(job).map(([digest, n]) => el('div', {class: 'warn'}, version(digest), ` on ${many(n, 'host')}`));
+const servingOf = (job, serving = overview.serving) => serving.filter((m) => m.job === job).map((m) => [m.digest, m.hosts]);
+const spread = (job, serving) => servingOf(job, serving).map(([digest, n]) => el('div', {class: 'warn'}, version(digest), ` on ${many(n, 'host')}`));
 
 // fixOf counts the hosts that have the job of a cause, and those where its first version was replaced.
 function fixOf(p) {

@@ -53,7 +53,9 @@ async function runsView(show, params) {
     onchange: (e) => { if (!e.target.value.startsWith('0')) go({[name]: fromField(e.target.value)}); }})); // not while the year is being typed
   const bar = () => [heading('Runs'), el('div', {class: 'filters'},
     el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, key, customer or error, then Enter', value: filter.text, autocomplete: 'off'}))),
-    pick('queue', 'Queue', overview.queues.map((x) => x.queue)), pick('job', 'Job', overview.handlers.map((h) => h.job)), result(), time('since', 'Finished since'), time('before', 'Finished before'))];
+    pick('queue', 'Queue', overview.queues.map((x) => x.queue)),
+    crowded() ? el('label', {}, 'Job', jobField(filter.job, (e) => go({job: e.target.value.trim()}))) : pick('job', 'Job', overview.handlers.map((h) => h.job)),
+    result(), time('since', 'Finished since'), time('before', 'Finished before'))];
 
   const still = filter.text || filter.end || filter.customer; // such a search may read whole ledgers, so it is not repeated by itself
   let rows = [], silent, more = false, older = false, at = 0;
@@ -127,7 +129,7 @@ async function waitingView(show, _, params) {
   const most = 1000, shown = 200, chosen = new Set(), keyOf = (w) => w.queue + ' ' + w.id;
   const filter = Object.fromEntries(['queue', 'job', 'customer', 'text', 'why', 'nobody'].map((name) => [name, params.get(name)]));
   let items = [], silent, full = false, asked = 0;
-  const timeouts = new Map((await api('/v1/setup')).handlers.map((h) => [h.job, h.timeout_ms]));
+  const timeouts = new Map((await api(address('/v1/setup', {limit: 1000, search: filter.job}))).handlers.map((h) => [h.job, h.timeout_ms]));
   const time = (w) => (w.why === 'running' ? [`for ${age(w.since)}`, timeouts.has(w.job) && muted(`, timeout ${length(timeouts.get(w.job))}`)]
     : reason(w) === 'signal' ? [el('code', {title: w.awaits}, clip(w.awaits)), ' until ', when(w.until)]
       : hasTime(w) ? el('span', {title: w.until}, 'runs ' + inTime(w.until)) : ['since ', when(w.since)]);

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/shipping/modules"
 	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
@@ -25,6 +27,10 @@ const (
 	collectEvery = 10 * time.Minute
 	// lastCountsBudget is how long a host that stops tries to store its counts.
 	lastCountsBudget = 2 * time.Second
+	// countsPerSecond is for how many jobs a host stores counts each second, on average. With more jobs in use, the counts are older.
+	countsPerSecond = 16
+	// restPerContent is the pause between two searches for unneeded pieces, for each module and sidecar whose list they read.
+	restPerContent = 5 * time.Millisecond
 )
 
 // chores is the work that no command waits for.
@@ -33,9 +39,21 @@ type chores struct {
 	// storing is held for writing while usage is on its way from the meter to its bucket, so that no reader misses it.
 	storing sync.RWMutex
 
+	// Only tidy uses these fields.
+	sweeps, collections pacer
+	lastCounted         string // the job whose counts were stored last
+
 	mu      sync.Mutex
 	restore map[string]bool // jobs whose modules the store may have lost
 }
+
+// pacer keeps a chore that grows with the number of versions to a small share of the time.
+type pacer struct{ next time.Time }
+
+func (p *pacer) resting() bool { return time.Now().Before(p.next) }
+
+// rest begins the pause after a chore that has gone through so many contents.
+func (p *pacer) rest(contents int) { p.next = time.Now().Add(time.Duration(contents) * restPerContent) }
 
 func (c *chores) init() {
 	c.restore = map[string]bool{}
@@ -72,7 +90,7 @@ func (s *Shipper) tidy(ctx context.Context) {
 			s.findLostModules(ctx)
 			s.chores.collectLater()
 		}
-		err := errors.Join(s.tidyStore(ctx), s.storeAllUsage(ctx), s.sweep(ctx))
+		err := errors.Join(s.tidyStore(ctx), s.storeSomeUsage(ctx, int(every.Seconds())*countsPerSecond), s.sweep(ctx))
 		if err != nil && !failed && ctx.Err() == nil {
 			s.log.Warn("could not tidy up the versions of handlers, trying again", logkey.Error, err)
 		}
@@ -92,9 +110,10 @@ func (s *Shipper) tidyStore(ctx context.Context) (err error) {
 			s.chores.restoreLater(record.Record{Job: job})
 		}
 	}
-	if !s.chores.collect.Swap(false) {
+	if s.chores.collections.resting() || !s.chores.collect.Swap(false) {
 		return err
 	}
+	s.chores.collections.rest(len(idsOf(s.store.catalog.All())))
 	collectErr := s.collect(ctx)
 	if collectErr != nil {
 		s.chores.collectLater()
@@ -105,8 +124,24 @@ func (s *Shipper) tidyStore(ctx context.Context) (err error) {
 	return errors.Join(err, collectErr)
 }
 
-func (s *Shipper) storeAllUsage(ctx context.Context) error {
+// storeSomeUsage stores the counts of durable jobs, which say what versions must stay, and of at most so many others, in turns.
+func (s *Shipper) storeSomeUsage(ctx context.Context, most int) error {
+	var durable, others []string
 	for _, job := range s.Usage.Jobs() {
+		if s.config().Handlers[job].Durable != nil {
+			durable = append(durable, job)
+		} else {
+			others = append(others, job)
+		}
+	}
+	slices.Sort(others)
+	next, _ := slices.BinarySearch(others, s.chores.lastCounted+"\x00")
+	others = slices.Concat(others[next:], others[:next])[:min(most, len(others))]
+	for _, job := range append(durable, others...) {
+		if ctx.Err() != nil { // the disk does not look at it
+			return ctx.Err()
+		}
+		s.chores.lastCounted = job
 		s.chores.storing.Lock()
 		err := s.storeUsage(ctx, job)
 		s.chores.storing.Unlock()
@@ -121,47 +156,72 @@ func (s *Shipper) storeAllUsage(ctx context.Context) error {
 func (s *Shipper) storeLastCounts(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastCountsBudget)
 	defer cancel()
-	errs := []error{s.storeAllUsage(ctx)}
+	var errs []error
 	for _, name := range s.jobs.watchedNames() {
 		if j, _ := s.jobs.look(name); j.record.Running() != nil {
 			_, err := s.storeMessages(ctx, j)
 			errs = append(errs, err)
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err := errors.Join(append(errs, s.storeSomeUsage(ctx, math.MaxInt))...); err != nil {
 		s.log.Warn("could not store the last counts of runs for the versions of handlers", logkey.Error, err)
 	}
 }
 
-// sweep deletes the pieces on this host's disk that no version has.
-func (s *Shipper) sweep(ctx context.Context) error {
-	if !s.chores.sweep.Load() {
-		return nil
-	}
-	s.jobs.mu.Lock()
-	served := slices.Collect(maps.Values(s.jobs.served))
-	s.jobs.mu.Unlock()
-	if !s.disk.inUse.TryLock() { // a writer that waited would hold up all loads
-		return nil
-	}
-	defer s.disk.inUse.Unlock()
-	s.chores.sweep.Store(false)
-	records := s.history.all()
-	if s.store != nil {
-		records = append(records, s.store.catalog.All()...)
-	}
-	ids := record.IDs(served...)
+func idsOf(records []record.Record) (ids []string) {
 	for _, r := range records {
 		ids = append(ids, record.IDs(r.Versions...)...)
 	}
-	used, err := pieces.Source{Own: s.disk.pieces}.Keys(ctx, ids)
+	return ids
+}
+
+// neededOnDisk returns the ids of all contents that this host must keep.
+func (s *Shipper) neededOnDisk() []string {
+	s.jobs.mu.Lock()
+	ids := record.IDs(slices.Collect(maps.Values(s.jobs.served))...)
+	s.jobs.mu.Unlock()
+	ids = append(ids, idsOf(s.history.all())...)
+	if s.store != nil {
+		ids = append(ids, idsOf(s.store.catalog.All())...)
+	}
+	return ids
+}
+
+// sweep deletes the pieces on this host's disk that no version has.
+func (s *Shipper) sweep(ctx context.Context) error {
+	if s.chores.sweeps.resting() || !s.chores.sweep.Swap(false) {
+		return nil
+	}
+	// Loads wait while the lock is held, so the lists of the versions that exist already are read before.
+	own := pieces.Source{Own: s.disk.pieces}
+	keys, err := s.disk.pieces.Keys()
 	if err != nil {
 		return err
 	}
-	keys, err := s.disk.pieces.Keys()
+	early := slices.DeleteFunc(s.neededOnDisk(), func(id string) bool {
+		_, onDisk := slices.BinarySearch(keys, id)
+		return !onDisk
+	})
+	s.chores.sweeps.rest(len(early))
+	used, err := own.Keys(ctx, early)
+	if err != nil {
+		return err
+	}
+	if !s.disk.inUse.TryLock() { // a writer that waited would hold up all loads
+		s.chores.sweepLater()
+		return nil
+	}
+	defer s.disk.inUse.Unlock()
+	late, err := own.Keys(ctx, slices.DeleteFunc(s.neededOnDisk(), func(id string) bool { return used[id] }))
+	if err != nil {
+		return err
+	}
 	for _, key := range keys {
-		if !used[key] {
-			err = errors.Join(err, s.disk.pieces.Delete(ctx, []byte(key)))
+		if used[key] || late[key] {
+			continue
+		}
+		if deleteErr := s.disk.pieces.Delete(ctx, []byte(key)); !errors.Is(deleteErr, drivers.ErrNotFound) { // a write has renamed its file
+			err = errors.Join(err, deleteErr)
 		}
 	}
 	return err

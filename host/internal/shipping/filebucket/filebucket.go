@@ -76,7 +76,7 @@ func (b *Bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 // Delete implements drivers.Bucket.
 func (b *Bucket) Delete(_ context.Context, key []byte) error { return notFound(os.Remove(b.file(key))) }
 
-// Keys returns the names of all files. A name that begins with a dot belongs to a write that has not ended.
+// Keys returns the names of all files, in their order. A name that begins with a dot belongs to a write that has not ended.
 func (b *Bucket) Keys() ([]string, error) {
 	entries, err := os.ReadDir(b.dir)
 	if errors.Is(err, fs.ErrNotExist) {
