@@ -337,8 +337,8 @@ func (h *Host) Run(ctx context.Context) error {
 	watching.Go(func() { h.surveys.Run(watchCtx, surveyEvery, h.refreshSurvey) })
 	watching.Go(func() { h.indexing.Run(watchCtx, time.Second, h.refreshDead) })
 	watching.Go(func() { h.resources.Run(watchCtx) })
-	h.awaitHandlers(ctx)
-	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", len(h.plugins.Handlers()))
+	handlers := h.awaitHandlers(ctx)
+	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", handlers)
 	watching.Go(func() { h.runSchedules(ctx) })
 	watching.Go(func() { h.noteScheduledEnds(watchCtx) })
 	watching.Go(func() { h.watchProgress(ctx) })
@@ -353,9 +353,10 @@ func (h *Host) Run(ctx context.Context) error {
 
 // awaitHandlers gives the modules a second to load, and up to ten while none is ready. Without that, the first messages
 // would find their handlers still loading and be put back. On a crowded host, the messages say which modules to load.
-func (h *Host) awaitHandlers(ctx context.Context) {
+// It returns how many handlers can get messages.
+func (h *Host) awaitHandlers(ctx context.Context) int {
 	if h.plugins.Crowded() {
-		return
+		return h.plugins.Len()
 	}
 	for range 10 {
 		loading, cancel := context.WithTimeout(ctx, time.Second)
@@ -363,9 +364,10 @@ func (h *Host) awaitHandlers(ctx context.Context) {
 		done := loading.Err() == nil
 		cancel()
 		if done || ctx.Err() != nil || len(h.plugins.Handlers()) > 0 {
-			return
+			break
 		}
 	}
+	return len(h.plugins.Handlers())
 }
 
 // closeBudget is how long Close may take.

@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
@@ -141,8 +142,12 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	granted, closeHTTP := WithHTTP(ec, h, d.o.OnHTTP)
 	granted.Origin = origin
-	if d.o.OnCPU != nil {
-		granted.OnCPU = func(used time.Duration) { d.o.OnCPU(&h, used) }
+	var cpu atomic.Int64
+	granted.OnCPU = func(used time.Duration) {
+		cpu.Add(int64(used))
+		if d.o.OnCPU != nil {
+			d.o.OnCPU(&h, used)
+		}
 	}
 	if ec.Instances == engine.Worker {
 		if d.o.Home != nil {
@@ -158,7 +163,7 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	began := time.Now()
 	if err := m.Start(ctx); err != nil {
-		err = fmt.Errorf("start: %w", err)
+		err = &costlyError{fmt.Errorf("start: %w", err), time.Duration(cpu.Load())}
 		if time.Since(began) >= ec.StartTimeout {
 			err = &retriedError{cause: err, reason: errSlowStart}
 		} else if ec.Instances == engine.Worker {

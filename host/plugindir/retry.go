@@ -18,10 +18,7 @@ var errSlowStart = errors.New("the machine may have been busy, so a running host
 var errWorkerStart = errors.New("a running host tries again, in case a server was away")
 
 // retriedError is a failed load with the reason for another try: errSlowStart, errWorkerStart or ErrUnread.
-type retriedError struct {
-	cause, reason error
-	cpu           time.Duration // what the start has used of a processor
-}
+type retriedError struct{ cause, reason error }
 
 func (e *retriedError) Error() string   { return e.cause.Error() + "; " + e.reason.Error() }
 func (e *retriedError) Unwrap() []error { return []error{e.cause, e.reason} }
@@ -45,9 +42,17 @@ const (
 	maxDoublings = 6
 )
 
+// costlyError is a failed start with the processor time that it has used.
+type costlyError struct {
+	error
+	cpu time.Duration
+}
+
+func (e *costlyError) Unwrap() error { return e.error }
+
 // backOff returns the time until the next try of a start that has failed with err, after so many earlier failures.
 func backOff(least time.Duration, err error, failures int) time.Duration {
-	if failed, ok := errors.AsType[*retriedError](err); ok {
+	if failed, ok := errors.AsType[*costlyError](err); ok {
 		least = max(least, pausePerCPU*failed.cpu)
 	}
 	return least << min(failures, maxDoublings)
