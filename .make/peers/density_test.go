@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -17,8 +18,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/guesthand/guesthand/drivers/drivertest"
 )
 
 const (
@@ -106,6 +105,15 @@ func TestDensityTable(t *testing.T) {
 	}
 }
 
+func freeAddress(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().String()
+}
+
 func writeIn(t *testing.T, dir, name, text string) {
 	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -116,7 +124,7 @@ func writeIn(t *testing.T, dir, name, text string) {
 func startWorkerd(t *testing.T, scripts int) *dense {
 	const service = `(name = %q, worker = (modules = [(name = "main.js", esModule = embed "%[1]s.js")], ` +
 		`compatibilityDate = "2025-01-01", globalOutbound = "nowhere", bindings = [%s]))`
-	dir, address := t.TempDir(), drivertest.FreeAddress(t)
+	dir, address := t.TempDir(), freeAddress(t)
 	services := []string{`(name = "nowhere", network = (allow = []))`}
 	var bindings []string
 	for i := range scripts {
@@ -151,7 +159,7 @@ type denseSite struct {
 
 // newDenseSite builds one script, and fills the cache with its interpreter.
 func newDenseSite(t *testing.T, host *measuredHost) *denseSite {
-	s := &denseSite{t: t, host: host, dir: t.TempDir(), address: drivertest.FreeAddress(t)}
+	s := &denseSite{t: t, host: host, dir: t.TempDir(), address: freeAddress(t)}
 	writeIn(t, s.dir, "config.toml", fmt.Sprintf("[admin]\nlisten = %q\n[brokers.b]\ndriver = 'embedded'\n[queues.q]\nbroker = 'b'\n", s.address))
 	writeIn(t, s.dir, "job.js", "export default (message) => { const order = message.json(); return "+fmt.Sprintf(densityAnswer, scriptName(0))+"; };")
 	file := filepath.Join(s.dir, "plugins", scriptName(0)+".wasm")

@@ -24,7 +24,7 @@ func TestPageOfManyHandlers(t *testing.T) {
 		b.Until(fmt.Sprintf("document.querySelectorAll('[aria-label=Handlers] tbody tr').length === %d", n))
 	}
 	search := func(text string) {
-		b.Until(fmt.Sprintf("(f => { f.value = %q; f.form.requestSubmit(); return true })(document.querySelector('[name=search]'))", text))
+		b.Until(fmt.Sprintf("[...document.querySelectorAll('main[aria-busy=false] [name=search]')].some((f) => (f.value = %q) && !f.form.requestSubmit())", text))
 	}
 
 	b.Sees("251 handlers", "h099", "idle")
@@ -41,8 +41,8 @@ func TestPageOfManyHandlers(t *testing.T) {
 	rows(10)
 
 	b.Open("#/runs")
-	b.Sees("h249")
-	b.Until("(f => { f.value = 'h248'; f.dispatchEvent(new Event('change')); return true })(document.querySelector('input[aria-label=Job]'))")
+	b.Sees("succeeded", "h249")
+	b.Until("[...document.querySelectorAll('input[aria-label=Job]')].some((f) => (f.value = 'h248') && f.dispatchEvent(new Event('change')))")
 	b.Sees("No runs match.")
 	b.Inspect("#/handlers", "#/overview")
 }
