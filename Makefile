@@ -189,6 +189,9 @@ soak-cohorts: ## 20,000 members of a cohort on three hosts through 30 kills, on 
 soak-deploys: ## 50 deploys, rollbacks and canaries on three hosts under load, through 20 kills, on four stores (about 4 minutes)
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestChangesUnderKills$$' -v $(E2E)/shipping
 
+soak-plans: ## deploy 1,000 handlers with their secrets to two hosts, and run them while few stay loaded (about 4 minutes)
+	@GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestManyCustomers$$' -v $(E2E)/shipping
+
 soak-celery: ## send 11,000 tasks with Celery through Redis, kill the host 10 times, and read each result
 	@found=$$(.make/brokers; .make/libraries celery); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestResultsUnderKill$$' -v $(E2E)/celery

@@ -22,7 +22,7 @@ const programToken = "[program]"
 
 // DeployFrom is Deploy for a module that is still arriving.
 func (h *Host) DeployFrom(job string, module io.Reader) error {
-	return h.shipping.DeployLater(shipping.Upload{Job: job, Module: module, Token: programToken})
+	return h.shipping.DeployLater(shipping.Upload{Job: job, Module: module, Token: programToken}, shipping.Scope{})
 }
 
 // Shipping returns the host's versions of handlers, for the API. Its type is internal, and may change.
@@ -84,10 +84,10 @@ func (h *Host) deployPeers(ctx context.Context) (all []shipping.Peer, err error)
 }
 
 // clearValues implements shipping.Options.ClearValues.
-func (h *Host) clearValues(ctx context.Context, job string) error {
+func (h *Host) clearValues(ctx context.Context, job, bucket string) error {
 	c := h.Config()
-	var kv config.KV // a sidecar's bucket has the default name
-	if own := c.Handlers[job].KV; own != nil {
+	kv := config.KV{Bucket: bucket} // a sidecar's bucket has the default name
+	if own := c.Handlers[job].KV; own != nil && bucket == "" {
 		kv = *own
 	}
 	name := kv.BucketName(job)

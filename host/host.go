@@ -187,7 +187,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		Cohorts: cohortstage.Cohorts{StoreOf: h.cohortsOf, Opened: h.cohortsOpened}, Journals: h.journal, Merges: h.mergesOf,
 		Records: h.records, Kept: h.keptOf, Canaries: &h.shipping.Canaries, Usage: &h.shipping.Usage})
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
-		Events: h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
+		Customers: h.shipping.Owners.CustomerOf,
+		Events:    h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
 		OnEnd: h.messageEnded})
 	if err := h.openStore(ctx, c); err != nil {
 		return err

@@ -59,6 +59,7 @@ func withLogins(old, read []config.Resource, restart []string) []config.Resource
 // reloaded returns the old configuration with the parts of the new one that can change while queues are open.
 func reloaded(old, c *config.Config) *config.Config {
 	r := *old
+	r.Plans = c.Plans
 	r.Handlers, r.Limits, r.Log, r.Customer = c.Handlers, c.Limits, c.Log, c.Customer
 	// If the new target is a queue that only opens with the next start, keep the old target until then.
 	if _, open := old.Queues[c.Events]; open || c.Events == "" {

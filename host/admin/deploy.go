@@ -48,6 +48,11 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusForbidden, err)
 		return
 	}
+	if len(c.scope.Plans) > 0 {
+		s.fail(w, http.StatusForbidden, fmt.Errorf("%w: token %s is limited to plans, and this route cannot name one; "+
+			"use POST /v1/handlers/JOB/versions?plan=NAME", errForbidden, c.name))
+		return
+	}
 	arrived, err := s.admitModule(w)
 	if err != nil {
 		s.fail(w, http.StatusServiceUnavailable, err)
@@ -55,7 +60,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request) {
 	}
 	defer arrived()
 	module := &upload{body: http.MaxBytesReader(w, uncounted(r.Body), maxModule)}
-	switch err := s.install(job, c.name, module); {
+	switch err := s.install(job, c, module); {
 	case module.err != nil:
 		s.badBody(w, module.err)
 	case err != nil:
@@ -72,9 +77,9 @@ type streamingHost interface {
 
 var _ streamingHost = (*host.Host)(nil)
 
-func (s *Server) install(job, token string, module io.Reader) error {
+func (s *Server) install(job string, c caller, module io.Reader) error {
 	if h, ok := s.host.(shippingHost); ok {
-		return h.Shipping().DeployLater(shipping.Upload{Job: job, Module: module, Token: token})
+		return h.Shipping().DeployLater(shipping.Upload{Job: job, Module: module, Token: c.name}, c.scope)
 	}
 	if h, ok := s.host.(streamingHost); ok {
 		return h.DeployFrom(job, module)

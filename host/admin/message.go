@@ -116,7 +116,7 @@ func (s *Server) answerQuestion(ctx context.Context, q question) (Fate, error) {
 		if err != nil && !q.browses { // the ledgers could answer with an earlier message of this id
 			return Fate{}, err
 		}
-		if m != nil {
+		if m != nil && callerIn(ctx).covers(m.Queue, m.Job) {
 			return s.keptFate(ctx, l, q, m)
 		}
 	}

@@ -26,17 +26,19 @@ type keepingHost interface{ Lookup() peers.Lookup }
 var _ keepingHost = (*host.Host)(nil)
 
 // ownRefs returns the messages that r can name for the caller. So the messages of other jobs with the id do not exist for it.
+// A Ref cannot have a prefix, so the caller must check the job of a message that it finds by a Ref without a job.
 func (c caller) ownRefs(r kept.Ref) (refs []kept.Ref) {
 	if !c.limited() {
 		return []kept.Ref{r}
 	}
 	for _, place := range c.places {
+		queue, job, _ := strings.Cut(place, "/")
 		own := r
-		queue, job, named := strings.Cut(place, "/")
-		if own.Queue = queue; named {
-			own.Job = job
+		own.Queue = queue
+		if r.Job == "" {
+			own.Job, _ = jobOrPrefix(job)
 		}
-		if (r.Queue == "" || r.Queue == queue) && (r.Job == "" || r.Job == own.Job) {
+		if placeHas(queue, job, r.Queue, r.Job) && (own.Job == "" || c.owns(own.Job)) {
 			refs = append(refs, own)
 		}
 	}

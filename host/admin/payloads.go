@@ -27,6 +27,9 @@ func (s *Server) sendFitting(ctx context.Context, queue string, ms []drivers.Mes
 	if err := callerIn(ctx).allowSends(queue, ms); err != nil {
 		return nil, err
 	}
+	if err := s.bindCustomers(ctx, queue, ms); err != nil {
+		return nil, err
+	}
 	limiter, ok := s.host.(payloadLimiter)
 	if !ok {
 		return s.host.Send(ctx, queue, ms)

@@ -80,6 +80,7 @@ func (s *Server) routes() []route {
 		{"DELETE /v1/handlers/{job}", deploy, byJob, s.changing(removeJob)},
 		{"GET /v1/handlers/{job}/versions", read | deploy, byJob, s.versions},
 		{"POST /v1/handlers/{job}/versions", deploy, byJob, s.changing(s.addVersion)},
+		{"POST /v1/handlers/{job}/secrets", deploy, byJob, s.changing(changeSecrets)},
 		{"POST /v1/handlers/{job}/rollback", deploy, byJob, s.changing(rollback)},
 		{"POST /v1/handlers/{job}/canary/accept", deploy, byJob, s.changing(deciding(true))},
 		{"POST /v1/handlers/{job}/canary/reject", deploy, byJob, s.changing(deciding(false))},

@@ -2,11 +2,14 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/jobname"
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // targetOf returns the messages that a request's path and query select.
@@ -29,7 +32,7 @@ func targetPath(queue string, t host.Target, verb string) string {
 }
 
 // ownTarget narrows a target to the caller's jobs. It refuses a target that names another job, whatever messages exist.
-func ownTarget(ctx context.Context, queue string, t host.Target) (host.Target, error) {
+func (v view) ownTarget(ctx context.Context, queue string, t host.Target) (host.Target, error) {
 	c := callerIn(ctx)
 	if c.covers(queue, "") {
 		return t, nil
@@ -43,12 +46,41 @@ func ownTarget(ctx context.Context, queue string, t host.Target) (host.Target, e
 		return t, nil
 	}
 	for _, place := range c.places {
-		if job, ok := strings.CutPrefix(place, queue+"/"); ok {
+		job, ok := strings.CutPrefix(place, queue+"/")
+		if _, isPrefix := jobname.Prefix(job); ok && isPrefix {
+			return v.withKnownJobs(ctx, queue, t)
+		}
+		if ok && c.owns(job) {
 			t.Jobs = append(t.Jobs, job)
 		}
 	}
 	if len(t.Jobs) == 0 {
 		return t, c.allow(queue, "")
+	}
+	return t, nil
+}
+
+// withKnownJobs narrows a target to the caller's jobs that have had a message with its id. A prefix stands for too many jobs to
+// list them all.
+func (v view) withKnownJobs(ctx context.Context, queue string, t host.Target) (host.Target, error) {
+	f := ledger.Filter{Queue: queue, ID: t.ID, Limit: maxPage, MaxResult: 1}
+	waiting, err := v.AllWaiting(ctx, f)
+	if err != nil {
+		return t, err
+	}
+	runs, err := v.AllRuns(ctx, f)
+	if err != nil && !errors.Is(err, host.ErrNoLedger) {
+		return t, err
+	}
+	t.Jobs = nil
+	for _, w := range waiting.Items {
+		t.Jobs = append(t.Jobs, w.Job)
+	}
+	for _, r := range runs.Items {
+		t.Jobs = append(t.Jobs, r.Job)
+	}
+	if len(t.Jobs) == 0 {
+		return t, callerIn(ctx).outside("a message that no host knows for these jobs (name its job if it still waits at the broker)")
 	}
 	return t, nil
 }

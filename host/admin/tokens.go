@@ -4,13 +4,16 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
-	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/jobname"
+	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
 )
 
 // role is a set of rights.
@@ -40,13 +43,16 @@ func (r role) names() []string {
 }
 
 // errForbidden means that the token is valid, but lacks a right.
-var errForbidden = errors.New("not allowed")
+var errForbidden = shipping.ErrForbidden
 
 // caller is the client of a request. The zero value is a stranger, who may only use public routes.
 type caller struct {
 	name   string
 	roles  role
-	places []string // QUEUE or QUEUE/JOB; empty if there is no limit
+	places []string // QUEUE, QUEUE/JOB or QUEUE/PREFIX*; empty if there is no limit
+	// scope is zero if there is no limit. If it has plans, then only their handlers count within the places, and ownerOf finds them.
+	scope   shipping.Scope
+	ownerOf func(job string) record.Owner
 }
 
 // The names of callers without a named token. The configuration allows no brackets in a name.
@@ -72,7 +78,17 @@ func (c caller) limited() bool { return len(c.places) > 0 }
 
 // covers reports whether the caller's roles apply to a job of a queue, or for job "" to the whole queue.
 func (c caller) covers(queue, job string) bool {
-	return c.anyPlace(func(q, j string) bool { return q == queue && (j == "" || j == job) })
+	return c.anyPlace(func(q, j string) bool { return q == queue && (j == "" || jobname.Matches(j, job)) }) && c.owns(job)
+}
+
+// owns reports whether a job's handler belongs to one of the caller's plans, or the caller is not limited to plans.
+func (c caller) owns(job string) bool {
+	return len(c.scope.Plans) == 0 || c.scope.Covers(c.ownerOf(job))
+}
+
+// names reports whether one of the caller's places has the job or its prefix, in any queue, or the caller has no limit.
+func (c caller) names(job string) bool {
+	return c.anyPlace(func(_, j string) bool { return jobname.Matches(j, job) })
 }
 
 // touches reports whether the caller's roles apply to at least one job of a queue.
@@ -82,7 +98,12 @@ func (c caller) touches(queue string) bool {
 
 // sees reports whether the caller may know about a queue, a handler, or a job of a queue. The other name is "".
 func (c caller) sees(queue, job string) bool {
-	return c.anyPlace(func(q, j string) bool { return (queue == "" || q == queue) && (job == "" || j == "" || j == job) })
+	return c.anyPlace(func(q, j string) bool { return placeHas(q, j, queue, job) }) && (job == "" || c.owns(job))
+}
+
+// placeHas reports whether the place q/j has a part of what a filter's queue and job select. Both may be "".
+func placeHas(q, j, queue, job string) bool {
+	return (queue == "" || q == queue) && (job == "" || j == "" || jobname.Matches(j, job))
 }
 
 // anyPlace reports whether one of the caller's places matches, or it has no limit.
@@ -105,7 +126,11 @@ func (c caller) allow(queue, job string) error {
 }
 
 func (c caller) outside(what string) error {
-	return fmt.Errorf("%w: this concerns %s, but token %s is limited to %s", errForbidden, what, c.name, strings.Join(c.places, ", "))
+	reach := strings.Join(c.places, ", ")
+	if len(c.scope.Plans) > 0 {
+		reach = "its handlers of plan " + strings.Join(c.scope.Plans, " or ") + " in " + reach
+	}
+	return fmt.Errorf("%w: this concerns %s, but token %s is limited to %s", errForbidden, what, c.name, reach)
 }
 
 // credential is a token with its rights.
@@ -126,7 +151,14 @@ func (s *Server) SetTokens(c config.Admin) {
 		all = append(all, credential{sha256.Sum256([]byte(c.Token)), owner})
 	}
 	for name, t := range c.Tokens {
-		all = append(all, credential{sha256.Sum256([]byte(t.Token)), caller{name, rolesOf(t), slices.Clone(t.Queues)}})
+		named := caller{name: name, roles: rolesOf(t), places: slices.Clone(t.Queues), ownerOf: s.ownerOf}
+		if len(t.Plans) > 0 && !named.limited() { // only a program can make such a Token, and it must not get all rights
+			named.places = []string{"/"}
+		}
+		if named.limited() {
+			named.scope = shipping.Scope{Token: name, Plans: slices.Clone(t.Plans), Customer: t.Customer}
+		}
+		all = append(all, credential{sha256.Sum256([]byte(t.Token)), named})
 	}
 	s.credentials.Store(&all)
 }
@@ -172,17 +204,19 @@ func (s *Server) withCaller(next http.Handler) http.Handler {
 // rightsChanged reports whether a reload has changed or removed the token of an open request.
 func (s *Server) rightsChanged(r *http.Request) bool {
 	was, is := callerOf(r), s.identify(r)
-	return was.roles != is.roles || !slices.Equal(was.places, is.places)
+	return was.roles != is.roles || !slices.Equal(was.places, is.places) || !reflect.DeepEqual(was.scope, is.scope)
 }
 
 // rights is the answer to GET /v1/token.
 type rights struct {
-	Name   string   `json:"name"`
-	Roles  []string `json:"roles"`
-	Queues []string `json:"queues"`
+	Name     string   `json:"name"`
+	Roles    []string `json:"roles"`
+	Queues   []string `json:"queues"`
+	Plans    []string `json:"plans,omitempty"`
+	Customer string   `json:"customer,omitempty"`
 }
 
 func (s *Server) token(w http.ResponseWriter, r *http.Request) {
 	c := callerOf(r)
-	s.answer(w, http.StatusOK, rights{c.name, c.roles.names(), orEmpty(c.places).Items})
+	s.answer(w, http.StatusOK, rights{c.name, c.roles.names(), orEmpty(c.places).Items, c.scope.Plans, c.scope.Customer})
 }

@@ -44,12 +44,12 @@ func (s *Server) shipper(w http.ResponseWriter) *shipping.Shipper {
 func (s *Server) versions(w http.ResponseWriter, r *http.Request) {
 	c := callerOf(r)
 	job := r.PathValue("job")
-	if own := s.view.ownHandlers(r.Context()); !own(job) {
+	if own := s.view.ownHandlers(r.Context()); !c.names(job) && !own(job) { // the Shipper checks the caller's plans
 		s.fail(w, http.StatusForbidden, c.outsideHandler(job))
 		return
 	}
 	if shipper := s.shipper(w); shipper != nil {
-		all, err := shipper.Versions(r.Context(), job)
+		all, err := shipper.Versions(shipping.Within(r.Context(), c.scope), job)
 		respond(s, w, c.visibleVersions(all), err)
 	}
 }
@@ -71,7 +71,7 @@ func (s *Server) changing(change changer) http.HandlerFunc {
 		}
 		// This fails only if the connection is closed or has no deadlines.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(changeBudget))
-		done, err := change(w, r, shipper, job)
+		done, err := change(w, r.WithContext(shipping.Within(r.Context(), callerOf(r).scope)), shipper, job)
 		var body *bodyError
 		switch {
 		case errors.As(err, &body):

@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"mime/multipart"
@@ -31,8 +32,10 @@ func (s remoteShipper) Versions(ctx context.Context, job string) (all shipping.V
 
 func (s remoteShipper) Deploy(ctx context.Context, u shipping.Upload) (done shipping.Change, err error) {
 	q := url.Values{}
-	if u.Label != "" {
-		q.Set("label", u.Label)
+	for name, value := range map[string]string{"label": u.Label, "plan": u.Plan, "customer": u.Customer} {
+		if value != "" {
+			q.Set(name, value)
+		}
 	}
 	if u.Canary != nil {
 		q.Set("canary", strconv.FormatFloat(u.Canary.Percent, 'f', -1, 64))
@@ -54,6 +57,15 @@ func formOf(u shipping.Upload) (form io.Reader, contentType string, err error) {
 	parts := multipart.NewWriter(&frame)
 	if u.Sidecar != nil {
 		if err := parts.WriteField(sidecarPart, string(u.Sidecar)); err != nil {
+			return nil, "", err
+		}
+	}
+	if len(u.Secrets) > 0 {
+		text, err := json.Marshal(map[string]string(u.Secrets)) // config.Secrets would hide the values
+		if err == nil {
+			err = parts.WriteField(secretsPart, string(text))
+		}
+		if err != nil {
 			return nil, "", err
 		}
 	}

@@ -17,14 +17,15 @@ import (
 // The parts of the form with a new version, in their order.
 const (
 	sidecarPart = "sidecar"
+	secretsPart = "secrets"
 	modulePart  = "module"
 )
 
-// maxForm is the size of that form, with room for the sidecar and the heads of both parts.
-const maxForm = maxModule + 2*shipping.MaxSidecar
+// maxForm is the size of that form, with room for the sidecar, the secrets and the heads of all parts.
+const maxForm = maxModule + 2*shipping.MaxSidecar + maxSecretsText
 
 // formRule tells the sender of a wrong form what would be right.
-const formRule = "send multipart/form-data with the optional part sidecar first, and the part module last"
+const formRule = "send multipart/form-data with the optional parts sidecar and secrets first, and the part module last"
 
 // addVersion is the changer of POST /v1/handlers/JOB/versions.
 func (s *Server) addVersion(w http.ResponseWriter, r *http.Request, shipper *shipping.Shipper, job string) (shipping.Change, error) {
@@ -46,7 +47,7 @@ func (s *Server) addVersion(w http.ResponseWriter, r *http.Request, shipper *shi
 	defer func() { _, _ = io.Copy(io.Discard, body) }()
 
 	form := &versionForm{parts: multipart.NewReader(body, attributes["boundary"]), arrived: arrived}
-	if u.Sidecar, err = form.readUntilModule(); err != nil {
+	if err := form.readUntilModule(&u); err != nil {
 		return shipping.Change{}, &bodyError{err}
 	}
 	module := &upload{body: form}
@@ -61,11 +62,16 @@ func (s *Server) addVersion(w http.ResponseWriter, r *http.Request, shipper *shi
 // describeUpload returns what the query says about a new version.
 func describeUpload(r *http.Request, job string) (shipping.Upload, error) {
 	u := shipping.Upload{Job: job, Token: callerOf(r).name}
-	q, err := strictQuery(r, "label", "canary", "successes", "failures")
+	q, err := strictQuery(r, "label", "canary", "successes", "failures", "plan", "customer")
 	if err != nil {
 		return u, err
 	}
 	u.Label = q.Get("label")
+	u.Plan = q.Get("plan")
+	u.Customer = q.Get("customer")
+	if (q.Has("plan") && u.Plan == "") || (q.Has("customer") && u.Customer == "") { // probably a variable that is not set
+		return u, fmt.Errorf("plan or customer is empty; name one, or leave it out: %w", drivers.ErrInvalid)
+	}
 	if !q.Has("canary") {
 		if q.Get("successes") != "" || q.Get("failures") != "" {
 			return u, fmt.Errorf("successes and failures need canary, for example canary=10: %w", drivers.ErrInvalid)
@@ -94,24 +100,27 @@ type versionForm struct {
 	arrived func() // is called at the end of the form
 }
 
-// readUntilModule returns the sidecar, or nil if the form has none.
-func (f *versionForm) readUntilModule() (sidecar []byte, err error) {
+// readUntilModule adds the sidecar and the secrets to u, if the form has them.
+func (f *versionForm) readUntilModule(u *shipping.Upload) error {
 	for {
 		part, err := f.parts.NextRawPart()
 		switch {
 		case errors.Is(err, io.EOF):
-			return nil, errors.New("the form has no module; " + formRule)
+			return errors.New("the form has no module; " + formRule)
 		case err != nil:
-			return nil, err
 		case part.FormName() == modulePart:
 			f.module = part
-			return sidecar, nil
-		case part.FormName() != sidecarPart || sidecar != nil:
-			return nil, fmt.Errorf("the form has an unexpected part %.100q; %s", part.FormName(), formRule)
+			return nil
+		case part.FormName() == sidecarPart && u.Sidecar == nil:
+			// The result of ReadAll is not nil for an empty part. Upload.Validate refuses the byte beyond the limit.
+			u.Sidecar, err = io.ReadAll(io.LimitReader(part, shipping.MaxSidecar+1))
+		case part.FormName() == secretsPart && u.Secrets == nil:
+			err = readSecrets(part, &u.Secrets, `{"API_KEY":"..."}`)
+		default:
+			err = fmt.Errorf("the form has an unexpected part %.100q; %s", part.FormName(), formRule)
 		}
-		// The result of ReadAll is not nil for an empty part. Upload.Validate refuses the byte beyond the limit.
-		if sidecar, err = io.ReadAll(io.LimitReader(part, shipping.MaxSidecar+1)); err != nil {
-			return nil, err
+		if err != nil {
+			return err
 		}
 	}
 }

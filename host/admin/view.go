@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/base/jobname"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/metrics"
@@ -115,37 +116,51 @@ func (v view) Overview(ctx context.Context) host.Overview {
 
 // eachPlace calls f for each of the caller's places within a filter's queue and job, which may be "". Filtering one
 // answer instead would not work: a busy queue of others could fill its limit.
+// The job that f gets can be a pattern with a prefix. f must then drop the jobs that the caller does not cover.
 func (c caller) eachPlace(queue, job string, f func(queue, job string) error) error {
 	if !c.limited() {
 		return f(queue, job)
 	}
-	if !c.sees(queue, job) {
+	if _, isPattern := jobname.Prefix(job); isPattern || !c.sees(queue, job) {
 		return c.outside(fmt.Sprintf("%.200q", strings.Trim(queue+"/"+job, "/")))
 	}
 	for _, place := range c.places {
-		if !(caller{places: []string{place}}).sees(queue, job) {
+		q, j, _ := strings.Cut(place, "/")
+		if !placeHas(q, j, queue, job) {
 			continue
 		}
-		q, j, _ := strings.Cut(place, "/")
-		if err := f(q, cmp.Or(j, job)); err != nil {
+		if err := f(q, cmp.Or(job, j)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// jobOrPrefix returns the fields Job and JobPrefix of a filter for a job that eachPlace has given.
+func jobOrPrefix(pattern string) (job, prefix string) {
+	if prefix, ok := jobname.Prefix(pattern); ok {
+		return "", prefix
+	}
+	return pattern, ""
+}
+
 // lister lists runs or unfinished messages.
 type lister[T any] func(context.Context, ledger.Filter) (host.Gathered[T], error)
 
-// gather joins the lists of all the caller's places.
-func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], order func(a, b T) int) (all host.Gathered[T], err error) {
+// gather joins the lists of all the caller's places. jobOf returns the job of an item.
+func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], jobOf func(T) string, order func(a, b T) int) (
+	all host.Gathered[T], err error) {
 	c := callerIn(ctx)
 	if !c.limited() {
 		return list(ctx, f)
 	}
 	err = c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
-		f.Queue, f.Job = queue, job
+		f.Queue = queue
+		f.Job, f.JobPrefix = jobOrPrefix(job)
 		part, err := list(ctx, f)
+		if f.Job != job { // an older host ignores the prefix, and no host knows the caller's plans
+			part.Items = keep(part.Items, func(item T) bool { return jobname.Matches(job, jobOf(item)) && c.owns(jobOf(item)) })
+		}
 		all.Items = append(all.Items, part.Items...)
 		all.Silent = union(all.Silent, part.Silent)
 		return err
@@ -177,7 +192,8 @@ func (v view) AllRuns(ctx context.Context, f ledger.Filter) (host.Gathered[ledge
 }
 
 func visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) (host.Gathered[ledger.Row], error) {
-	all, err := gather(ctx, f, list, func(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) })
+	all, err := gather(ctx, f, list, func(r ledger.Row) string { return r.Job },
+		func(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) })
 	all.Items = slices.Clone(all.Items)
 	for i, row := range all.Items {
 		all.Items[i] = callerIn(ctx).visibleRun(row)
@@ -198,13 +214,15 @@ func (c caller) visibleRun(row ledger.Row) ledger.Row {
 }
 
 func (v view) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
-	own, err := gather(ctx, f, ofThisHost(v.host.Waiting), byNextRun)
+	own, err := gather(ctx, f, ofThisHost(v.host.Waiting), jobOfWaiting, byNextRun)
 	return own.Items, err
 }
 
 func (v view) AllWaiting(ctx context.Context, f ledger.Filter) (host.Gathered[worker.Waiting], error) {
-	return gather(ctx, f, v.host.AllWaiting, byNextRun)
+	return gather(ctx, f, v.host.AllWaiting, jobOfWaiting, byNextRun)
 }
+
+func jobOfWaiting(w worker.Waiting) string { return w.Job }
 
 func byNextRun(a, b worker.Waiting) int {
 	switch aRuns, bRuns := a.Why == worker.WhyRunning, b.Why == worker.WhyRunning; {
@@ -224,8 +242,7 @@ func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History
 	own := v.ownHandlers(ctx)
 	all := host.History{Versions: []ledger.Version{}}
 	err := c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
-		f.Queue, f.Job = queue, job
-		part, err := v.host.History(ctx, f)
+		part, err := v.historyOf(ctx, f, queue, job)
 		all.Items = append(all.Items, part.Items...)
 		all.Silent = union(all.Silent, part.Silent)
 		all.Versions = append(all.Versions, keep(part.Versions, func(v ledger.Version) bool {
@@ -234,6 +251,24 @@ func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History
 		return err
 	})
 	all.Items = sumPeriods(all.Items)
+	return all, err
+}
+
+// historyOf returns the history of a place that eachPlace has given.
+func (v view) historyOf(ctx context.Context, f ledger.HistoryFilter, queue, job string) (host.History, error) {
+	f.Queue = queue
+	if f.Job, f.JobPrefix = jobOrPrefix(job); f.Job == job {
+		return v.host.History(ctx, f)
+	}
+	byJob := f.ByJob
+	f.ByJob = true // a sum would include jobs that the caller does not cover
+	all, err := v.host.History(ctx, f)
+	all.Items = keep(all.Items, func(p ledger.Period) bool { return jobname.Matches(job, p.Job) && callerIn(ctx).owns(p.Job) })
+	if !byJob {
+		for i := range all.Items {
+			all.Items[i].Job = ""
+		}
+	}
 	return all, err
 }
 

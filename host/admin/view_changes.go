@@ -90,7 +90,7 @@ func (v view) allowBatch(ctx context.Context, id string) error {
 }
 
 func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
-	t, err := ownTarget(ctx, queue, t)
+	t, err := v.ownTarget(ctx, queue, t)
 	if err != nil {
 		return "", err
 	}
@@ -99,7 +99,7 @@ func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Can
 }
 
 func (v view) Promote(ctx context.Context, queue string, t host.Target) error {
-	t, err := ownTarget(ctx, queue, t)
+	t, err := v.ownTarget(ctx, queue, t)
 	if err != nil {
 		return err
 	}

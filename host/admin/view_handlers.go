@@ -27,21 +27,19 @@ func (v view) ownHandlers(ctx context.Context) func(job string) bool {
 	c := callerIn(ctx)
 	own := map[string]bool{}
 	for _, place := range c.places {
-		queue, job, named := strings.Cut(place, "/")
-		if named {
-			own[job] = true
-		} else if finder, ok := v.host.(handlerFinder); ok {
-			for _, job := range finder.HandlersOf(queue) {
+		if finder, ok := v.host.(handlerFinder); ok && !strings.Contains(place, "/") {
+			for _, job := range finder.HandlersOf(place) {
 				own[job] = true
 			}
 		}
 	}
-	return func(job string) bool { return !c.limited() || own[job] }
+	return func(job string) bool { return (own[job] || c.names(job)) && c.owns(job) }
 }
 
 // allowDeploy refuses a change of a handler by a limited caller that does not name the job, because a handler serves all queues.
+// The Shipper checks the caller's plans.
 func (c caller) allowDeploy(job string) error {
-	if c.anyPlace(func(_, named string) bool { return named == job }) {
+	if c.names(job) {
 		return nil
 	}
 	return c.outsideHandler(job)

@@ -42,11 +42,11 @@ func Diff(old, new *Config) (applies, needsRestart []string) {
 	return applies, needsRestart
 }
 
-// partOfNew reports whether a key belongs to a queue or broker that only one configuration has. Diff then returns
-// only the queue or broker, not each of its keys.
+// partOfNew reports whether a key belongs to a queue, broker or plan that only one configuration has. Diff then returns
+// only that section, not each of its keys.
 func partOfNew(a, b map[string]setting, key string) bool {
 	parts := strings.SplitN(key, ".", 3) // these sections' names have no dots
-	if len(parts) < 3 || parts[0] != "queues" && parts[0] != "brokers" {
+	if len(parts) < 3 || !slices.Contains([]string{"queues", "brokers", "plans"}, parts[0]) {
 		return false
 	}
 	section := parts[0] + "." + parts[1]
@@ -133,6 +133,12 @@ func (c *Config) settings() map[string]setting {
 		}
 	}
 	live(c.Limits.instances(), "limits", "instances") // "auto" differs from "fresh"
+	for name, p := range c.Plans {
+		live(true, "plans", name)
+		for key := range p.given {
+			live(p.field(key).Interface(), "plans", name, key)
+		}
+	}
 	for job, h := range c.Handlers {
 		for key := range h.given {
 			live(h.field(key).Interface(), "handlers", job, key)

@@ -132,6 +132,7 @@ func (c *Config) check(root node) {
 		if !root.misshapen("queues") {
 			c.checkQueues(root)
 			c.checkSends(root)
+			c.checkPlans(root)
 			c.checkSchedules(root)
 			c.checkDurable(root)
 			c.checkMerges(root)

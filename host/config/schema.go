@@ -76,6 +76,7 @@ func (c *Config) read(root node) {
 		"brokers":        named(c.Brokers, readBroker),
 		"queues":         named(c.Queues, readQueue),
 		"handlers":       named(c.Handlers, readHandler),
+		"plans":          func(n node) { readPlans(n, c) },
 		"schedules":      named(c.Schedules, readSchedule),
 		"limits":         func(n node) { limits = n.table(limitFields(&c.Limits)) },
 		"admin":          func(n node) { readAdmin(n, &c.Admin) },
@@ -90,6 +91,7 @@ func (c *Config) read(root node) {
 	}))
 	c.complete(ledger, limits)
 	c.check(root)
+	c.completePlans()
 }
 
 // named reads a table whose keys are names, such as [queues.NAME].

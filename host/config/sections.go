@@ -18,7 +18,7 @@ import (
 // have the same hash for the same configuration.
 var laterKeys = []string{"cpu", secretsAtStart, randomAtStart, sendAsCustomer, scheduledElsewhere}
 
-// Sections returns a hash for each queue, schedule and handler. Hosts with the same settings have the same hashes.
+// Sections returns a hash for each queue, schedule, plan and handler. Hosts with the same settings have the same hashes.
 // Secrets count only by their names.
 func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 	hashes := map[string]string{}
@@ -26,7 +26,7 @@ func (c *Config) Sections(handlers map[string]Handler) map[string]string {
 	all := c.settings()
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		parts := strings.SplitN(key, ".", 3)
-		if parts[0] == "queues" || parts[0] == "schedules" {
+		if parts[0] == "queues" || parts[0] == "schedules" || parts[0] == "plans" {
 			name := parts[0] + "." + parts[1]
 			texts[name] = append(texts[name], key, settingText(all[key].value))
 		}

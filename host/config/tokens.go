@@ -1,17 +1,47 @@
 package config
 
 import (
+	"errors"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/jobname"
 )
 
 // Token is [admin.tokens.NAME].
 type Token struct {
 	Token Secret
 	Roles []string // send, read, operate or deploy
-	// Queues limits the roles. Each entry is QUEUE or QUEUE/JOB, and no two overlap. Without entries there is no limit.
+	// Queues limits the roles. Each entry is QUEUE, QUEUE/JOB or QUEUE/PREFIX*, and no two overlap. Without entries there is no limit.
 	Queues []string
+	// Plans limits the roles to the handlers of these plans. Queues is never empty then.
+	Plans []string
+	// Customer limits Plans to the handlers of one customer, who also gets the handlers that the token adds. With AnyCustomer, each
+	// deploy may name one. With "", new handlers belong to a customer with the token's name.
+	Customer string
+}
+
+// AnyCustomer is the Customer of a token that deploys for all customers.
+const AnyCustomer = "*"
+
+var customerName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,127}$`)
+
+// CheckCustomer returns an error if a handler cannot belong to a customer of this name. The error continues a sentence that
+// begins with the name.
+func CheckCustomer(name string) error {
+	if !customerName.MatchString(name) {
+		return errors.New("is not a name for a customer; use 1 to 128 letters, digits, dots, @, _ and -, and start with a letter or digit")
+	}
+	return nil
+}
+
+func parseTokenCustomer(name string) (string, error) {
+	if name == AnyCustomer {
+		return name, nil
+	}
+	return name, CheckCustomer(name)
 }
 
 func validRole(name string) bool {
@@ -22,6 +52,12 @@ func validRole(name string) bool {
 func validPlace(place string) bool {
 	queue, job, named := strings.Cut(place, "/")
 	return validQueue(queue) && (!named || job != "") && !strings.Contains(job, "*")
+}
+
+// validTokenPlace also allows a * at the end of the job.
+func validTokenPlace(place string) bool {
+	start, isPrefix := jobname.Prefix(place)
+	return validPlace(place) || (isPrefix && strings.Contains(start, "/") && validPlace(start+"a"))
 }
 
 func readTokens(n node, a *Admin) {
@@ -38,10 +74,15 @@ func readTokens(n node, a *Admin) {
 
 func readToken(n node) (t Token) {
 	given := n.table(fields{
-		"token":  secret((*string)(&t.Token)),
-		"roles":  filled(list(&t.Roles, "send", must(validRole, "is not a role; write send, read, operate or deploy"))),
-		"queues": filled(list(&t.Queues, "default", must(validPlace, "is neither QUEUE nor QUEUE/JOB"))),
+		"token":    secret((*string)(&t.Token)),
+		"roles":    filled(list(&t.Roles, "send", must(validRole, "is not a role; write send, read, operate or deploy"))),
+		"queues":   filled(list(&t.Queues, "default", must(validTokenPlace, "is not QUEUE, QUEUE/JOB or QUEUE/PREFIX*"))),
+		"plans":    filled(list(&t.Plans, "basic", must(queueName.MatchString, "is not a name for a plan"))),
+		"customer": parsed(&t.Customer, "acme", parseTokenCustomer),
 	})
+	if given["customer"] && !given["plans"] {
+		n.key("customer").fail(`needs plans, because only their handlers belong to a customer; add a list such as plans = ["basic"]`)
+	}
 	if !given["token"] {
 		n.fail(`has no token; add token = "env:NAME"`)
 	}
@@ -70,6 +111,9 @@ func (c *Config) checkTokens(root node) {
 		}
 		owners[t.Token] = "admin.tokens." + name
 		c.checkPlaces(n.key("queues"), t)
+		for _, plan := range t.Plans {
+			refer(n.key("plans"), "plans", plan, c.Plans)
+		}
 	}
 }
 
@@ -78,17 +122,31 @@ func (c *Config) checkPlaces(n node, t Token) {
 	for _, place := range t.Queues {
 		queue, job, named := strings.Cut(place, "/")
 		refer(n, "queues", queue, c.Queues)
-		if named {
-			c.referToJob(n, queue, job)
+		if !named {
+			if len(t.Plans) > 0 {
+				n.fail("has the whole queue %s, which includes jobs outside the token's plans; write %q", queue, queue+"/*")
+			}
+			continue
 		}
-		if named && slices.Contains(t.Queues, queue) {
-			n.fail("has %q, which includes %q; remove one of them", queue, place)
+		namesJob = true
+		for _, other := range t.Queues {
+			if other != place && (other == queue || jobname.Matches(other, place)) {
+				n.fail("has %q, which includes %q; remove one of them", other, place)
+			}
 		}
 		q := c.Queues[queue]
-		if handler := queue + "/" + q.Route(job); named && !slices.Contains(t.Queues, handler) {
-			n.fail("has %q, but its runs and results are kept under the name of its handler; add %q", place, handler)
+		jobs := []string{job}
+		if _, isPrefix := jobname.Prefix(job); !isPrefix {
+			c.referToJob(n, queue, job)
+		} else if q.Handler == "" {
+			jobs = slices.DeleteFunc(slices.Sorted(maps.Keys(q.Jobs)), func(name string) bool { return !jobname.Matches(job, name) })
 		}
-		namesJob = namesJob || named
+		for _, job := range jobs {
+			handler := queue + "/" + q.Route(job)
+			if !slices.ContainsFunc(t.Queues, func(other string) bool { return jobname.Matches(other, handler) }) {
+				n.fail("has %q, but its runs and results are kept under the name of its handler; add %q", place, handler)
+			}
+		}
 	}
 	if slices.Contains(t.Roles, "deploy") && len(t.Queues) > 0 && !namesJob {
 		n.fail("names no job that the role deploy could replace; write QUEUE/JOB")

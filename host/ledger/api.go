@@ -84,6 +84,7 @@ type Filter struct {
 	Dead                    bool      // only runs after which the message became a dead letter
 	Text                    string    // only rows with this text in their id, key, customer, signal or error, in any case
 	Customer                string    // only rows of this customer
+	JobPrefix               string    // only rows whose job begins with this
 	Limit                   int       // of the newest rows; 0: DefaultLimit
 	MaxResult               int       // larger results are left out of their rows, in bytes; 0: no limit
 
@@ -118,7 +119,7 @@ func (f Filter) maxResult() int {
 }
 
 func (f Filter) matches(r *Row) bool {
-	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) &&
+	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) && strings.HasPrefix(r.Job, f.JobPrefix) &&
 		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
 		(!f.Dead || r.Settlement == DeadLettered) &&

@@ -14,6 +14,7 @@ import (
 type HistoryFilter struct {
 	Step       time.Duration // Minute or Hour
 	Queue, Job string        // "": all
+	JobPrefix  string        // with Queue and without Job: only the jobs that begin with this
 	Since      time.Time
 	// Each time, queue or job has a Period of its own if its field is set.
 	ByTime, ByQueue, ByJob bool
@@ -94,7 +95,7 @@ func (f HistoryFilter) query() (query string, args []any) {
 	case f.Queue != "" && f.Job != "":
 		return query + " AND queue = ? AND job = ?", append(args, f.Queue, f.Job)
 	case f.Queue != "":
-		return query + " AND queue = ?", append(args, f.Queue)
+		return query + " AND queue = ? AND (? = '' OR instr(job, ?) = 1)", append(args, f.Queue, f.JobPrefix, f.JobPrefix)
 	case f.Job != "": // with the names of the queues, SQLite can use the primary key
 		return query + " AND queue IN (SELECT queue FROM history WHERE step = ? AND time >= ?) AND job = ?",
 			append(args, int64(Hour.Seconds()), f.Since.Truncate(Hour).Unix(), f.Job)

@@ -139,6 +139,10 @@ func conditions(f Filter) (where string, args []any) {
 			args = append(args, c.value)
 		}
 	}
+	if f.JobPrefix != "" {
+		parts = append(parts, "instr(job, ?) = 1")
+		args = append(args, f.JobPrefix)
+	}
 	if !f.Since.IsZero() {
 		parts = append(parts, "finished >= ?")
 		args = append(args, f.Since.UnixNano())
@@ -250,7 +254,7 @@ func (r *reader) unpacked(ctx context.Context, n int64) ([]Row, error) {
 
 // named reports whether a block may have rows with the filter's queue, job and outcome.
 func named(f Filter, names string) (bool, error) {
-	if f.Queue == "" && f.Job == "" && f.Outcome == "" && !f.again && !f.Failed {
+	if f.Queue == "" && f.Job == "" && f.JobPrefix == "" && f.Outcome == "" && !f.again && !f.Failed {
 		return true, nil
 	}
 	var list []name
@@ -258,7 +262,7 @@ func named(f Filter, names string) (bool, error) {
 		return false, err
 	}
 	return slices.ContainsFunc(list, func(n name) bool {
-		return (f.Queue == "" || f.Queue == n.Queue) && (f.Job == "" || f.Job == n.Job) &&
+		return (f.Queue == "" || f.Queue == n.Queue) && (f.Job == "" || f.Job == n.Job) && strings.HasPrefix(n.Job, f.JobPrefix) &&
 			(f.Outcome == "" || f.Outcome == n.Outcome) && (!f.again || mayRunAgain(n.Outcome)) &&
 			(!f.Failed || slices.Contains(failures, n.Outcome))
 	}), nil

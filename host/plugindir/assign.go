@@ -70,6 +70,7 @@ func (d *Directory) Assign(name string, a *Assignment) {
 		j.seen = now
 		j.since = time.Time{} // nothing is still being written
 		j.turns = 0
+		j.withdrawn = a != nil && a.Read == nil && j.serving != nil
 		j.shownUntil = time.Time{}
 		if j.loading {
 			j.interrupt()

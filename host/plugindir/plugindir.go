@@ -187,6 +187,7 @@ type job struct {
 
 	upload     *upload   // a deployed module that is to replace the file; nil if there is none
 	expected   int       // calls of Expect that have not ended
+	withdrawn  bool      // an empty Assignment has ended the serving version, which must not wait for an expected one
 	shownUntil time.Time // until when Status shows a refused upload, if the job has no file
 
 	serving *Plugin // nil: no version

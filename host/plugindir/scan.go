@@ -160,7 +160,8 @@ func (d *Directory) removeGone(now time.Time) {
 	var gone []*job
 	for name, j := range d.active {
 		ended := j.seen.absent() && now.Sub(j.since) >= d.o.Still
-		if ended && j.upload == nil && j.expected == 0 && !j.onlyRefusal() {
+		awaited := j.upload != nil || (j.expected > 0 && !j.withdrawn)
+		if ended && !awaited && !j.onlyRefusal() {
 			gone = append(gone, j)
 			delete(d.jobs, name)
 			if j.loading {

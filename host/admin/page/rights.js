@@ -11,14 +11,26 @@ let rights = {name: '', roles: [], queues: []};
  */
 function may(role, queue, job) {
   const limited = queue && rights.queues.length > 0;
-  return rights.roles.includes(role) && (!limited || rights.queues.includes(queue) || rights.queues.includes(`${queue}/${job}`));
+  const covers = (/** @type {string} */ place) => place === queue || (place.startsWith(queue + '/') && namesJob(place, job));
+  return rights.roles.includes(role) && (!limited || rights.queues.some(covers));
+}
+
+/**
+ * namesJob reports whether an entry of the token has a job, by its name or by a prefix.
+ * @param {string} place
+ * @param {string} [job]
+ */
+function namesJob(place, job) {
+  if (!job || !place.includes('/')) return false;
+  const pattern = place.slice(place.indexOf('/') + 1);
+  return pattern.endsWith('*') ? job.startsWith(pattern.slice(0, -1)) : job === pattern;
 }
 
 /**
  * mayDeploy reports whether the token may change a job's handler. A handler serves all queues, so a limited token must name the job.
  * @param {string} job
  */
-const mayDeploy = (job) => may('deploy') && (!rights.queues.length || rights.queues.some((place) => place.endsWith('/' + job)));
+const mayDeploy = (job) => may('deploy') && (!rights.queues.length || rights.queues.some((place) => namesJob(place, job)));
 
 // learnRights runs whenever the stream of overviews opens. The host ends that stream if the rights change.
 async function learnRights() {

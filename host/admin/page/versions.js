@@ -7,7 +7,7 @@
  *   began: string, ended?: string, reason?: string, succeeded: number, failed: number, failed_both: number, message?: string, error?: string}} Canary
  * @typedef {{worker: string, state: string, why: string}} HostState
  * @typedef {{job: string, shared: boolean, serving: number, previous: number, versions: Version[], canary: Canary | null,
- *   hosts: HostState[], incomplete: string}} Versions
+ *   hosts: HostState[], incomplete: string, plan?: string, customer?: string, secrets?: string[]}} Versions
  */
 
 /**
@@ -98,11 +98,16 @@ function versionRow(all, v, change) {
 
 /**
  * @param {string} job
- * @param {boolean} shared
+ * @param {Versions | null} all
  * @param {Change} change
  */
-async function removeJob(job, shared, change) {
-  const yes = await sure(`Remove ${job}?`, `Its handler and its versions are deleted, and its messages have no handler. ${shared ? '' : otherHostsNote}`, 'Remove', 'danger',
+async function removeJob(job, all, change) {
+  if (all?.plan) {
+    const text = 'Its handler, versions, secrets and stored values are deleted permanently, and its messages have no handler.';
+    if (await sure(`Remove ${job}?`, text, 'Remove', 'danger')) await change('', 'DELETE', undefined, () => `${job} is removed, with its secrets and values.`);
+    return;
+  }
+  const yes = await sure(`Remove ${job}?`, `Its handler and its versions are deleted, and its messages have no handler. ${all?.shared ? '' : otherHostsNote}`, 'Remove', 'danger',
     [['', 'keep them'], ['true', 'delete them permanently']], '', 'Its stored values');
   if (yes) await change(address('', {values: yes.value}), 'DELETE', undefined, () => `${job} is removed` + (yes.value ? ', with its values.' : '.'));
 }
@@ -138,6 +143,8 @@ function deployForm(job, change) {
 const versionParts = (all, change) => [
   all.serving ? el('p', {class: 'muted'}, all.shared ? 'The store gives these versions to all hosts. The counts are those of all hosts.' : 'These are the versions and the counts of this host.')
     : empty('No version of this job serves. It was removed, or its module cannot be used.'),
+  all.plan && el('dl', {key: 'owner', class: 'panel columns'}, fact('Plan', all.plan), fact('Customer', all.customer),
+    fact('Secrets', all.secrets?.join(', ') || muted('none'))),
   all.incomplete && el('p', {class: 'warn'}, 'This may be incomplete or out of date: ', all.incomplete),
   all.canary?.state === 'running' && runningCanary(all.job, all.canary, change),
   all.versions.length > 0 && table('Versions', [['Version'], ['Digest'], ['Label'], ['Token'], ['Added'], ['Runs', 'number'], ['Failures', 'number'], ['']],
@@ -163,7 +170,7 @@ async function versionsView(show, job) {
     if (mine !== asked) return; // this answer may be older than a change
     const refusal = refusalOf(job);
     const removable = mayDeploy(job) && (all?.serving || refusal);
-    show(heading('Versions of ' + clip(job), link('Runs', address('#/runs', {job})), Boolean(removable) && act('Remove', () => removeJob(job, Boolean(all?.shared), change), 'danger')),
+    show(heading('Versions of ' + clip(job), link('Runs', address('#/runs', {job})), Boolean(removable) && act('Remove', () => removeJob(job, all, change), 'danger')),
       refusal && el('p', {class: 'bad'}, 'This host has refused the newest module: ', refusal),
       servingOf(job).length > 1 && el('div', {class: 'words'}, 'The hosts serve:', spread(job)),
       all ? versionParts(all, change) : empty('This host has no versions of this job.'),

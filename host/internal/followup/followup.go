@@ -3,7 +3,7 @@
 // A run only collects its follow-up messages. They are sent after the run has succeeded, and the success counts only when the
 // broker has confirmed them all. Their ids are derived from the id of their parent, so a repeated run sends the same ids.
 //
-// A run can also send messages at once (flush.go). grants.go checks which messages a handler may send, and shares.go bounds how
+// A run can also send messages at once (flush.go). grants.go and plans.go check which messages a handler may send, and shares.go bounds how
 // many may follow from one message.
 package followup
 
@@ -97,6 +97,7 @@ func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.
 		m := s.Message
 		suffix := inherited.infix + strconv.Itoa(i)
 		m.ID = drivers.Shorten(parent + suffix) // each generation of messages has longer ids
+		m.Key = ownKey(a, m.Key)
 		m.Headers = m.Headers.Clone()
 		m.Headers.Set(abi.HeaderParent, parent)
 		inheritCustomer(a, s.Queue, m.Headers)

@@ -1,6 +1,7 @@
 package followup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -49,7 +50,7 @@ func checkGrants(a *stage.Attempt, queue string, m *drivers.Message) error {
 	if err := to.CheckJob(m.Job); err != nil {
 		return errors.New(err.Error()) // the error wraps drivers.ErrInvalid, which the handler would see as a malformed call
 	}
-	if err := onetask.Check(&to, m, a.Handler); err != nil {
+	if err := cmp.Or(checkPlan(a, &to, m), onetask.Check(&to, m, a.Handler)); err != nil {
 		return err
 	}
 	for _, rule := range customerRules(a, queue) {
@@ -86,7 +87,7 @@ type customerRule struct {
 }
 
 // customerRules returns the rules that keep a follow-up message for a queue with the customer of its parent. There are none
-// unless the handler has the setting send_as_customer.
+// unless the handler has the setting send_as_customer. Each handler of a plan has it, and then its owner is that customer.
 func customerRules(a *stage.Attempt, to string) (rules []customerRule) {
 	if !a.Handler.SendAsCustomer {
 		return nil
@@ -104,7 +105,11 @@ func customerRules(a *stage.Attempt, to string) (rules []customerRule) {
 		if !parentUses && len(parentKeys) > 0 { // another queue reads the same customer from another place
 			from = parentKeys[0]
 		}
-		rules = append(rules, customerRule{key, from.Of(a.Headers, a.Payload), parentUses || key == c.Queues[to].Fair})
+		customer := a.Handler.Customer
+		if customer == "" {
+			customer = from.Of(a.Headers, a.Payload)
+		}
+		rules = append(rules, customerRule{key, customer, parentUses || key == c.Queues[to].Fair})
 	}
 	return rules
 }

@@ -130,7 +130,7 @@ func (l Lookup) unfinished(ctx context.Context, f ledger.Filter) ([]ledger.Row, 
 		return nil, ErrNoLedger
 	}
 	return l.Ledger.Unfinished(ctx, ledger.Filter{Queue: f.Queue, Job: f.Job, ID: f.ID, Customer: f.Customer, Text: f.Text,
-		Limit: worker.MaxWaiting})
+		JobPrefix: f.JobPrefix, Limit: worker.MaxWaiting})
 }
 
 // waitingRow describes a message that waits at the broker after this run.

@@ -17,5 +17,6 @@ type Shipping interface {
 	Deploy(ctx context.Context, u shipping.Upload) (shipping.Change, error)
 	Rollback(ctx context.Context, job, version string) (shipping.Change, error)
 	Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error)
+	ChangeSecrets(ctx context.Context, job string, c shipping.SecretChange) (shipping.Change, error)
 	Remove(ctx context.Context, job string, how shipping.Removal) (shipping.Change, error)
 }

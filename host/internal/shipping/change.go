@@ -32,7 +32,7 @@ func (s *Shipper) Rollback(ctx context.Context, job, version, token string) (Cha
 		if err := s.checkAdoption(r, deployed); err != nil {
 			return Change{}, err
 		}
-		if err := s.try(ctx, job, func(ctx context.Context) (_, _ []byte, _ error) { return s.read(ctx, v) }); err != nil {
+		if err := s.try(ctx, job, r.Owner, func(ctx context.Context) (_, _ []byte, _ error) { return s.read(ctx, v) }); err != nil {
 			return Change{}, err
 		}
 		return s.apply(ctx, r, deployed, func(next *record.Record) {
@@ -132,7 +132,8 @@ func (s *Shipper) decideByHand(ctx context.Context, r record.Record, deployed bo
 
 // Removal says what Remove removes.
 type Removal struct {
-	// Values also deletes what the handler has stored, after its last run has ended on all hosts.
+	// Values also deletes what the handler has stored, after its last run has ended on all hosts. The values of a plan's
+	// handler are always deleted.
 	Values bool
 	// UseFile removes only the deployed versions, so that each host serves the job's file again.
 	UseFile bool
@@ -148,6 +149,10 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 		if err := s.checkRemoval(r, deployed, how); err != nil {
 			return Change{}, err
 		}
+		if how.UseFile && r.Owner.Exists() && (r.Serving != 0 || scopeIn(ctx).limited()) {
+			return Change{}, fail(ErrRefused, "%s belongs to plan %s; first remove it, and then return to its file with a token without a limit",
+				job, r.Owner.Plan)
+		}
 		counts := s.knownCounts(ctx, r, deployed)
 		end := func(next *record.Record) {
 			now := time.Now().UTC()
@@ -155,6 +160,13 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 			next.Serve(0, now)
 			next.UsesFile = how.UseFile
 			s.trim(ctx, next, 0)
+			if next.Owner.Exists() {
+				next.Owner.Secrets = nil
+				next.Versions = nil
+			}
+			if how.UseFile {
+				next.Owner = record.Owner{}
+			}
 		}
 		var err error
 		if s.store != nil {
@@ -162,8 +174,12 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 		} else if err = s.removeFiles(ctx, job); err == nil {
 			err = s.history.change(ctx, job, func(next *record.Record) error { end(next); return nil })
 		}
-		if err == nil && how.Values {
-			err = s.removeValues(ctx, job)
+		switch {
+		case err != nil || how.UseFile:
+		case r.Owner.Exists():
+			err = s.removeValues(ctx, job, r.Owner.Bucket())
+		case how.Values:
+			err = s.removeValues(ctx, job, "")
 		}
 		return Change{Job: job}, err
 	})
@@ -185,7 +201,7 @@ func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal) erro
 // drainBudget is how long the removal of values waits for the job's last runs.
 const drainBudget = time.Minute
 
-func (s *Shipper) removeValues(ctx context.Context, job string) error {
+func (s *Shipper) removeValues(ctx context.Context, job, bucket string) error {
 	s.follow()
 	waiting, cancel := context.WithTimeout(ctx, drainBudget)
 	defer cancel()
@@ -201,7 +217,7 @@ func (s *Shipper) removeValues(ctx context.Context, job string) error {
 			return fmt.Errorf("%s is removed, but its values stay until you remove it again: %w", job, err)
 		}
 	}
-	if err := s.o.ClearValues(ctx, job); err != nil {
+	if err := s.o.ClearValues(ctx, job, bucket); err != nil {
 		return fmt.Errorf("%s is removed, but not all of its values: %w", job, err)
 	}
 	return nil

@@ -55,7 +55,7 @@ type outcome struct {
 
 // start begins a command, which goes on even if its caller leaves. A job has one command at a time on each host.
 // last gets the command's error before the next command can begin.
-func (s *Shipper) start(job string, do work, last func(error)) (<-chan outcome, error) {
+func (s *Shipper) start(job string, scope Scope, do work, last func(error)) (<-chan outcome, error) {
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *Shipper) start(job string, do work, last func(error)) (<-chan outcome, 
 	go func() {
 		ctx, cancel := context.WithTimeout(s.life, commandBudget)
 		defer cancel()
-		c, err := s.carryOut(ctx, job, do)
+		c, err := s.carryOut(ctx, job, scope, do)
 		last(err)
 		release()
 		ended <- outcome{c, err}
@@ -75,7 +75,7 @@ func (s *Shipper) start(job string, do work, last func(error)) (<-chan outcome, 
 	return ended, nil
 }
 
-func (s *Shipper) carryOut(ctx context.Context, job string, do work) (Change, error) {
+func (s *Shipper) carryOut(ctx context.Context, job string, scope Scope, do work) (Change, error) {
 	if s.store != nil {
 		if err := s.store.catalog.Read(ctx, job); err != nil {
 			return Change{}, fmt.Errorf("nothing was changed, because the store does not answer: %w", err)
@@ -87,6 +87,9 @@ func (s *Shipper) carryOut(ctx context.Context, job string, do work) (Change, er
 	defer s.follow()
 	s.Plugins.AwaitReports() // a file serves before the history has it
 	r, deployed := s.recordOf(job)
+	if err := scope.admit(r); err != nil {
+		return Change{}, err
+	}
 	return do(ctx, r, deployed)
 }
 
@@ -104,7 +107,7 @@ func changeOf(r record.Record) Change {
 
 // run carries out a command, and waits for it until ctx ends.
 func (s *Shipper) run(ctx context.Context, job string, do work) (Change, error) {
-	ended, err := s.start(job, do, func(error) {})
+	ended, err := s.start(job, scopeIn(ctx), do, func(error) {})
 	if err != nil {
 		return Change{}, err
 	}

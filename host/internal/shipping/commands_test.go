@@ -120,7 +120,7 @@ func TestBadInputLeavesTheVersion(t *testing.T) {
 			wantError(t, "a deploy beside a canary", errorOf(h.try('C', u)), shipping.ErrConflict, "runs as a canary")
 		}
 		if !f.shared { // with the store, only the status has the error
-			wantError(t, "DeployLater() beside a canary", h.DeployLater(shipping.Upload{Job: "job"}), shipping.ErrConflict, "runs as a canary")
+			wantError(t, "DeployLater() beside a canary", h.DeployLater(shipping.Upload{Job: "job"}, shipping.Scope{}), shipping.ErrConflict, "runs as a canary")
 		}
 		wantError(t, "another canary's id", errorOf(h.Decide(ctx, "job", "old", true, "")), shipping.ErrConflict, "another one runs")
 		h.await('A')

@@ -1,6 +1,7 @@
 package shipping
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -15,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -34,12 +36,16 @@ const (
 type Upload struct {
 	Job    string
 	Module io.Reader
-	// Sidecar is nil if the version keeps the sidecar of the serving one, and empty if it has none. It cannot grant access.
+	// Sidecar is nil if the version keeps the sidecar of the serving one, and empty if it has none. It cannot grant access
+	// beyond a plan.
 	Sidecar []byte
 	Token   string // the name of the deployer's token
 	Label   string
 	// Canary is nil if the version takes over at once.
 	Canary *record.Rules
+	// Plan and Customer are "" if the job keeps the ones that it has. Secrets replace the job's secrets of the same names.
+	Plan, Customer string
+	Secrets        config.Secrets
 }
 
 // Validate checks all fields but Module. The error is drivers.ErrInvalid.
@@ -53,14 +59,19 @@ func (u Upload) Validate() error {
 		return fail(drivers.ErrInvalid, "a canary's share is more than 0%% and at most 100%%, not %v%%", c.Percent)
 	case c != nil && (c.Successes < 0 || c.Failures < 0):
 		return fail(drivers.ErrInvalid, "the successes and failures of a canary cannot be negative; 0 leaves the decision to you")
+	case u.Plan != "" && !config.ValidJob(u.Plan):
+		return fail(drivers.ErrInvalid, "%.100q is not the name of a plan", u.Plan)
 	}
-	return checkJob(u.Job)
+	if err := config.CheckCustomer(u.Customer); err != nil && u.Customer != "" {
+		return fail(drivers.ErrInvalid, "%.100q %v", u.Customer, err)
+	}
+	return cmp.Or(checkJob(u.Job), SecretChange{Set: u.Secrets}.Validate())
 }
 
 // Deploy starts a version once on this host, and then makes it serve, or makes it a canary. It returns when the change is
 // stored; Versions tells when all hosts have followed. An error of u.Module is returned as it is.
 func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
-	ended, err := s.startDeploy(u, false)
+	ended, err := s.startDeploy(u, scopeIn(ctx), false)
 	if err != nil {
 		return Change{}, err
 	}
@@ -69,7 +80,7 @@ func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
 
 // DeployLater is Deploy for a version that takes over at once. It returns when the module has arrived, and the Status of Plugins
 // tells how the deploy ends.
-func (s *Shipper) DeployLater(u Upload) error {
+func (s *Shipper) DeployLater(u Upload, scope Scope) error {
 	if s.store == nil { // a later module then takes the place of one that is still being loaded
 		if r, _ := s.recordOf(u.Job); r.Running() != nil {
 			return checkDeploy(u, r)
@@ -77,7 +88,7 @@ func (s *Shipper) DeployLater(u Upload) error {
 		_, err := s.Plugins.InstallUpload(u.Job, plugindir.Upload{Module: u.Module, Note: origin{token: u.Token, label: u.Label}})
 		return s.explainWrite(err)
 	}
-	_, err := s.startDeploy(u, true)
+	_, err := s.startDeploy(u, scope, true)
 	return err
 }
 
@@ -88,9 +99,12 @@ type spooled struct {
 }
 
 // startDeploy begins a deploy. If unattended is true, nothing else tells the deployer of an error, so Status shows each one.
-func (s *Shipper) startDeploy(u Upload, unattended bool) (<-chan outcome, error) {
+func (s *Shipper) startDeploy(u Upload, scope Scope, unattended bool) (<-chan outcome, error) {
 	if err := u.Validate(); err != nil {
 		return nil, err
+	}
+	if r, _ := s.recordOf(u.Job); scope.admit(r) != nil { // the job's owner must not see this deploy in Status
+		return nil, scope.admit(r)
 	}
 	up, err := s.spool(u)
 	if err != nil {
@@ -108,9 +122,9 @@ func (s *Shipper) startDeploy(u Upload, unattended bool) (<-chan outcome, error)
 		expected(up.digest, err)
 	}
 	deploy := func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
-		return s.deploy(ctx, up, r, deployed)
+		return s.deploy(ctx, up, scope, r, deployed)
 	}
-	ended, err := s.start(u.Job, deploy, last)
+	ended, err := s.start(u.Job, scope, deploy, last)
 	if err != nil {
 		last(nil)
 	}
@@ -145,19 +159,26 @@ func (s *Shipper) removeSpooled(file string) {
 	}
 }
 
-func (s *Shipper) deploy(ctx context.Context, up spooled, r record.Record, deployed bool) (Change, error) {
-	if err := checkDeploy(up.Upload, r); err != nil {
+func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.Record, deployed bool) (Change, error) {
+	owner, err := s.ownerAfter(up.Upload, r, scope)
+	if err := cmp.Or(err, checkDeploy(up.Upload, r)); err != nil {
 		return Change{}, err
 	}
 	from := origin{token: up.Token, label: up.Label}
 	if s.store == nil && up.Canary == nil {
 		return s.deployFile(ctx, up, from)
 	}
-	sidecar, err := s.sidecarOf(ctx, up, r, deployed)
+	var sidecar []byte
+	if !owner.Exists() {
+		sidecar, err = s.sidecarOf(ctx, up, r, deployed)
+	} else if sidecar, err = s.sidecarInPlan(ctx, up.Upload, r, owner); err == nil {
+		owner, err = s.withSecrets(r.Job, owner, SecretChange{Set: up.Secrets})
+	}
 	if err != nil {
 		return Change{}, err
 	}
-	if serving, _ := r.Version(r.Serving); up.Canary != nil && serving.Same(record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar)}) {
+	serving, _ := r.Version(r.Serving)
+	if up.Canary != nil && serving.Same(record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar), Owner: owner.ID}) {
 		// There is nothing to try, and a pipeline that runs twice must not fail. But other hosts may still lack the version.
 		if s.store == nil {
 			return changeOf(r), nil
@@ -165,12 +186,17 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, r record.Record, deplo
 		up.Canary = nil
 	}
 	var module []byte
-	err = s.try(ctx, r.Job, func(context.Context) (_, _ []byte, err error) {
+	err = s.try(ctx, r.Job, owner, func(context.Context) (_, _ []byte, err error) {
 		module, err = os.ReadFile(up.file)
 		return module, sidecar, err
 	})
 	if err != nil {
 		return Change{}, err
+	}
+	if r.Owner.Exists() && r.Owner.ID != owner.ID { // its removal may have ended early, and the new record forgets its bucket
+		if err := s.o.ClearValues(ctx, r.Job, r.Owner.Bucket()); err != nil {
+			return Change{}, fmt.Errorf("delete the values of the removed handler of that name: %w", err)
+		}
 	}
 	s.disk.inUse.RLock()
 	defer s.disk.inUse.RUnlock()
@@ -179,8 +205,10 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, r record.Record, deplo
 	if err != nil {
 		return Change{}, fmt.Errorf("keep the version in the data directory: %w", err)
 	}
+	v.Owner = owner.ID
 	return s.apply(ctx, r, deployed, func(next *record.Record) {
 		now := time.Now().UTC()
+		next.Own(owner)
 		number := next.Add(v)
 		if up.Canary == nil {
 			next.Serve(number, now)
@@ -215,9 +243,9 @@ func (r *refusal) Unwrap() error { return ErrRefused }
 
 // try loads and starts a version once. read may be called again if the load makes way for another, but never after try has
 // succeeded. The caller has claimed the job.
-func (s *Shipper) try(ctx context.Context, job string, read func(context.Context) (module, sidecar []byte, err error)) error {
+func (s *Shipper) try(ctx context.Context, job string, owner record.Owner, read func(context.Context) (module, sidecar []byte, err error)) error {
 	loaded := make(chan error, 1)
-	s.trials.Assign(job, &plugindir.Assignment{Read: read, Trusted: s.store == nil, OnLoad: func(err error) {
+	s.trials.Assign(job, &plugindir.Assignment{Read: read, Resolve: resolverOf(job, owner), Trusted: s.store == nil, OnLoad: func(err error) {
 		select {
 		case loaded <- err:
 		default:

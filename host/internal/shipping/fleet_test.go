@@ -245,7 +245,7 @@ func TestDeployLaterShowsItsEndInTheStatus(t *testing.T) {
 		h := f.join("")
 		ends := func(module []byte) (s plugindir.Status) {
 			hosttest.Eventually(t, patience, "the deploy to begin", func() bool {
-				return h.DeployLater(shipping.Upload{Job: "job", Module: bytes.NewReader(module), Token: "ci"}) == nil
+				return h.DeployLater(shipping.Upload{Job: "job", Module: bytes.NewReader(module), Token: "ci"}, shipping.Scope{}) == nil
 			})
 			hosttest.Eventually(t, patience, "the deploy to end", func() bool { s = h.Plugins.Status()[0]; return !s.Pending })
 			return s

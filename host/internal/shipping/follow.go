@@ -1,6 +1,7 @@
 package shipping
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -24,10 +26,12 @@ type following struct {
 	marking sync.Mutex // guards marked. Callbacks take it, so its holder calls nothing.
 	marked  map[string]bool
 
-	mu      sync.Mutex // guards what follows, and each job
-	all     map[string]*job
-	watched map[string]bool           // the jobs that watch has work for
-	served  map[string]record.Version // as in disk.served
+	mu       sync.Mutex // guards what follows, and each job
+	all      map[string]*job
+	watched  map[string]bool           // the jobs that watch has work for
+	served   map[string]record.Version // as in disk.served
+	plans    map[string]config.Handler // as the last reload left them
+	editions map[string]int            // by plan; see terms
 }
 
 // job is what this host has done about one record.
@@ -42,8 +46,11 @@ type job struct {
 // version is a version that this host has assigned.
 type version struct {
 	record.Version // zero if the job is removed
-	serves         atomic.Bool
-	err            atomic.Pointer[error] // of the latest load that has failed
+	terms          terms
+	// urgent is true if what served before had other terms, and so must end even if this version cannot be loaded. following.mu guards it.
+	urgent bool
+	serves atomic.Bool
+	err    atomic.Pointer[error] // of the latest load that has failed
 }
 
 // failure returns why the version has never served, or nil if it serves or has not been tried yet.
@@ -73,6 +80,7 @@ func (f *following) init() {
 	f.all = map[string]*job{}
 	f.watched = map[string]bool{}
 	f.served = map[string]record.Version{}
+	f.editions = map[string]int{}
 }
 
 // mark notes that the record of a job has changed, or that one of its loads has ended.
@@ -117,6 +125,12 @@ func (s *Shipper) follow() {
 // followServing assigns the version that should serve. If the record has changed, a refused version gets another try.
 func (s *Shipper) followServing(name string, j *job, changed bool) {
 	want, _ := j.record.Version(j.record.Serving)
+	now := s.jobs.termsOf(j)
+	before := cmp.Or(j.main, &version{}) // without one, a file may serve
+	urgent := !before.terms.equal(now) || (before.urgent && !before.serves.Load())
+	// Old settings and secrets may serve while the new ones are loaded, but not after that has failed. The version of another owner
+	// must not get a single further message.
+	withdraw := before.Owner != want.Owner || (urgent && before.failure() != nil)
 	switch {
 	case !j.deployed && j.main != nil:
 		j.main = nil
@@ -124,22 +138,36 @@ func (s *Shipper) followServing(name string, j *job, changed bool) {
 		return
 	case !j.deployed:
 		return
-	case j.main != nil && j.main.Same(want) && !(changed && j.main.failure() != nil):
+	case withdraw:
+		urgent = false
+		if s.isServed(name) {
+			s.Plugins.Assign(name, &plugindir.Assignment{})
+		}
+	case j.main != nil && j.main.Same(want) && j.main.terms.equal(now) && !(changed && j.main.failure() != nil):
 		return
 	}
-	j.main = &version{Version: want}
+	j.main = &version{Version: want, terms: now, urgent: urgent}
 	a := &plugindir.Assignment{}
 	if want.Number != 0 {
 		a = s.assignment(name, j.main, false)
-		if last, ok := s.jobs.served[name]; ok && !last.Same(want) {
-			a.Fallback = s.assignment(name, &version{Version: last}, false)
+		if last, ok := s.jobs.served[name]; ok && !last.Same(want) && last.Owner == want.Owner {
+			a.Fallback = s.assignment(name, &version{Version: last, terms: now}, false)
 		}
 	}
 	s.Plugins.Assign(name, a)
 }
 
+// isServed reports whether a version of the job gets its messages on this host.
+func (s *Shipper) isServed(job string) bool {
+	p, _ := s.Plugins.Acquire(job)
+	if p != nil {
+		p.Release()
+	}
+	return p != nil
+}
+
 func (s *Shipper) assignment(name string, v *version, trusted bool) *plugindir.Assignment {
-	return &plugindir.Assignment{Trusted: trusted,
+	return &plugindir.Assignment{Trusted: trusted, Resolve: resolverOf(name, v.terms.owner),
 		Read:    func(ctx context.Context) (module, sidecar []byte, err error) { return s.read(ctx, v.Version) },
 		Digest:  v.Digest,
 		Sidecar: func(ctx context.Context) ([]byte, error) { return s.content(ctx, v.Sidecar) },
@@ -167,11 +195,19 @@ func (s *Shipper) followCanary(name string, j *job) {
 		s.Canaries.Set(name, nil)
 		s.canaries.Assign(name, nil)
 	}
-	if want == nil || j.canary != nil {
+	if want == nil {
 		return
 	}
 	v, _ := j.record.Version(want.Version)
-	j.canary = &running{id: want.ID, version: &version{Version: v}, stage: &canary.Canary{Digest: v.Digest, Rules: want.Rules,
+	next := &version{Version: v, terms: s.jobs.termsOf(j)}
+	if j.canary != nil {
+		if !j.canary.terms.equal(next.terms) { // if the canary cannot be loaded under them, the hosts reject it
+			j.canary = &running{id: want.ID, version: next, stage: j.canary.stage}
+			s.canaries.Assign(name, s.assignment(name, next, !j.deployed))
+		}
+		return
+	}
+	j.canary = &running{id: want.ID, version: next, stage: &canary.Canary{Digest: v.Digest, Rules: want.Rules,
 		Acquire: func() (*plugindir.Plugin, plugindir.State) { return s.canaries.Acquire(name) }}}
 	s.canaries.Assign(name, s.assignment(name, j.canary.version, !j.deployed))
 	s.Canaries.Set(name, j.canary.stage)

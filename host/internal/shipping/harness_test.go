@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,6 +43,7 @@ type fleet struct {
 	t              *testing.T
 	shared         bool
 	key            string // of the hosts that start next; "" is the usual one
+	plans          string // of the hosts that start next
 	board, modules shippingtest.Bucket
 	mu             sync.Mutex
 	living         []*host
@@ -64,6 +66,7 @@ type host struct {
 	dir     string
 	log     stagetest.Log
 	cleared chan string
+	config  atomic.Pointer[config.Config]
 	stop    func()
 }
 
@@ -81,12 +84,14 @@ func (f *fleet) start(dir, settings string) *host {
 	text := settings + "\n[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n"
 	c := stagetest.Must(config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}))(t)
 	c.Store = config.Store{Key: config.Secret(cmp.Or(f.key, "the key of all hosts")), Handlers: f.shared}
+	c.Plans = plansOf(t, f.plans)
+	h.config.Store(c)
 	stagetest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
 	e := stagetest.Must(engine.New(engine.Options{Logger: h.log.Logger()}))(t)
 	h.Shipper = stagetest.Must(shipping.Open(t.Context(), shipping.Options{ID: rand.Text(), Name: filepath.Base(dir),
-		Plugins: plugindir.Options{Dir: c.Plugins, Engine: e, Config: func() *config.Config { return c }, Logger: h.log.Logger(),
+		Plugins: plugindir.Options{Dir: c.Plugins, Engine: e, Config: h.config.Load, Logger: h.log.Logger(),
 			Still: 50 * time.Millisecond, Poll: 50 * time.Millisecond},
-		Bucket: f.bucket, Peers: h.peers, ClearValues: func(_ context.Context, job string) error { h.cleared <- job; return nil }}))(t)
+		Bucket: f.bucket, Peers: h.peers, ClearValues: func(_ context.Context, job, bucket string) error { h.cleared <- cmp.Or(bucket, job); return nil }}))(t)
 	if err := h.Sync(t.Context()); err != nil {
 		t.Logf("Sync(): %v", err)
 	}

@@ -33,6 +33,7 @@ func Deployed(ctx context.Context, c *config.Config) (map[string]*plugindir.Assi
 		}
 		all[r.Job] = &plugindir.Assignment{}
 		if v, ok := r.Version(r.Serving); ok {
+			all[r.Job].Resolve = resolverOf(r.Job, r.Owner)
 			all[r.Job].Read = func(ctx context.Context) (module, sidecar []byte, err error) { return s.read(ctx, v) }
 		}
 	}

@@ -10,6 +10,7 @@
 //	the modules      on this host's disk                  in the store (package modules), and on the disk as they are needed
 //
 // deploy.go and change.go have the commands. judge.go ends canaries, and hosts.go tells how far each host has come.
+// A job in the store can belong to a plan and a customer (plans.go), and then has secrets (secrets.go).
 package shipping
 
 import (
@@ -60,8 +61,8 @@ type Options struct {
 	Bucket func(drivers.BucketOptions) cas.ReadBucket
 	// Peers lists the other hosts that are alive.
 	Peers func(context.Context) ([]Peer, error)
-	// ClearValues deletes the values that a job's handler has stored.
-	ClearValues func(ctx context.Context, job string) error
+	// ClearValues deletes the values that a job's handler has stored. bucket is "" unless the handler belongs to a plan.
+	ClearValues func(ctx context.Context, job, bucket string) error
 }
 
 // Shipper has the handlers of one host, with their versions. Its methods may be called concurrently.
@@ -71,6 +72,8 @@ type Shipper struct {
 	// Canaries and Usage are for the stages.
 	Canaries canary.Table
 	Usage    usage.Meter
+	// Owners is for the stages and the API.
+	Owners Owners
 
 	o      Options
 	config func() *config.Config
@@ -120,6 +123,7 @@ func Open(ctx context.Context, o Options) (_ *Shipper, err error) {
 	s := &Shipper{o: o, config: o.Plugins.Config, log: o.Plugins.Logger, claimed: map[string]bool{}}
 	s.life, s.end = context.WithCancel(context.WithoutCancel(ctx))
 	s.jobs.init()
+	s.jobs.notePlans(s.config().Plans)
 	s.chores.init()
 	defer func() {
 		if err != nil {
@@ -178,9 +182,14 @@ func (s *Shipper) openDisk(ctx context.Context) error {
 	st.counts = counter{bucket: st.board, key: st.key}
 	var err error
 	st.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: st.board, Key: st.key, Own: in(deployedDir), Logger: s.log,
-		Changed: func(r record.Record) { s.jobs.mark(r.Job) }, Restored: s.chores.restoreLater})
+		Changed: s.recordChanged, Restored: s.chores.restoreLater})
 	s.store = st
 	return err
+}
+
+func (s *Shipper) recordChanged(r record.Record) {
+	s.Owners.note(r)
+	s.jobs.mark(r.Job)
 }
 
 // HasDeployed reports whether the host knows jobs from the store.
@@ -230,6 +239,9 @@ func (s *Shipper) poll(ctx context.Context) {
 
 // Reconfigure is plugindir.Directory.Reconfigure for the versions that serve, and for canaries.
 func (s *Shipper) Reconfigure(ctx context.Context) []error {
+	s.jobs.notePlans(s.config().Plans)
+	s.follow()
+	defer s.follow() // which withdraws the versions that cannot work within their changed plans
 	errs := s.Plugins.Reconfigure(ctx)
 	for _, err := range s.canaries.Reconfigure(ctx) {
 		errs = append(errs, fmt.Errorf("the canary of %w", err))

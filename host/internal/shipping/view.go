@@ -3,6 +3,7 @@ package shipping
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,10 @@ type Versions struct {
 	Previous int            `json:"previous"` // what a rollback returns to by default; 0 if there is no such version
 	Versions []Version      `json:"versions"` // newest first
 	Canary   *record.Canary `json:"canary"`   // the latest one, which may have ended; nil if there was none
+	// Plan, Customer and the names of the Secrets are empty unless a handler of a plan serves.
+	Plan     string   `json:"plan,omitempty"`
+	Customer string   `json:"customer,omitempty"`
+	Secrets  []string `json:"secrets,omitempty"`
 	// Hosts says how far each living host has come with the job's last change. It is empty if the job is shared, and that
 	// change is not recent.
 	Hosts []HostState `json:"hosts"`
@@ -60,6 +65,9 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 	if r.Revision == 0 {
 		return Versions{}, cmp.Or(readErr, errNoVersions(job))
 	}
+	if err := scopeIn(ctx).admit(r); err != nil {
+		return Versions{}, err
+	}
 	used, usageErr := s.usageOf(ctx, job)
 	if c := r.Running(); c != nil {
 		c.Counts = s.knownCounts(ctx, r, deployed)
@@ -67,6 +75,11 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 	hosts, hostsErr := s.hostStates(ctx, r, deployed)
 	all := Versions{Job: job, Shared: deployed, Serving: r.Serving, Previous: r.Previous(), Versions: []Version{}, Canary: r.Canary,
 		Hosts: append([]HostState{}, hosts...)}
+	if r.Serving != 0 {
+		all.Plan = r.Owner.Plan
+		all.Customer = r.Owner.Customer
+		all.Secrets = slices.Sorted(maps.Keys(r.Owner.Secrets))
+	}
 	if err := cmp.Or(readErr, usageErr, hostsErr); err != nil {
 		all.Incomplete = err.Error()
 	}

@@ -98,6 +98,9 @@ func (a *Attempt) finishedAt() time.Time {
 // Customer returns the customer that a message belongs to, or "". The key of a limit does not name a customer, because its
 // value may be a secret.
 func (q *Queue) Customer(d *drivers.Delivery) string {
+	if owner := q.Host.CustomerOf(q.Config().Route(d.Job)); owner != "" {
+		return owner
+	}
 	customerOf := causes.CustomerAt(cmp.Or(q.Host.Config().Customer, q.Config().Fair))
 	if customerOf == nil {
 		return ""

@@ -18,6 +18,16 @@ type Host struct {
 	Plugins *plugindir.Directory
 	Stages  List
 	Queues  map[string]*Queue
+	// Customers returns the customer that a job's handler belongs to, or "". It is nil if no handler can have one.
+	Customers func(job string) string
+}
+
+// CustomerOf returns the customer that a job's handler belongs to, or "".
+func (h *Host) CustomerOf(job string) string {
+	if h.Customers == nil {
+		return ""
+	}
+	return h.Customers(job)
 }
 
 // Queue is what the stages may use of a queue. It does not change while messages run.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -75,7 +76,8 @@ func (w *Waiting) setReason(s admit.Status) {
 
 // Matches reports whether a filter's queue, job and id select the message.
 func (w Waiting) Matches(f ledger.Filter) bool {
-	return (f.Queue == "" || f.Queue == w.Queue) && (f.Job == "" || f.Job == w.Job) && (f.ID == "" || f.ID == w.ID)
+	return (f.Queue == "" || f.Queue == w.Queue) && (f.Job == "" || f.Job == w.Job) && (f.ID == "" || f.ID == w.ID) &&
+		strings.HasPrefix(w.Job, f.JobPrefix)
 }
 
 // RunningFirst is a comparison function that sorts running messages before all others.

@@ -36,6 +36,8 @@ type Options struct {
 	Ledger  *ledger.Ledger  // if it is nil, no run is recorded
 	Tracer  *tracing.Tracer // if it is nil, no message is traced
 	Logger  *slog.Logger
+	// Customers is stage.Host.Customers.
+	Customers func(job string) string
 	// Bucket returns the key-value bucket of a handler that runs for a queue, or nil if the handler may not store values.
 	Bucket func(queue string, h *config.Handler) drivers.Bucket
 	// Limits returns the limiter through which this host keeps the limits that all hosts share for a queue's messages.
@@ -70,7 +72,8 @@ type Failure struct {
 // New returns a worker without queues. Call Add for each queue, and then Run.
 func New(o Options) *Worker {
 	w := &Worker{Options: o, queues: map[string]*queue{}, rooms: admit.NewHost(), runner: o.Stages.Wrap(runModule),
-		host: stage.Host{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: o.Stages, Queues: map[string]*stage.Queue{}}}
+		host: stage.Host{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: o.Stages, Queues: map[string]*stage.Queue{},
+			Customers: o.Customers}}
 	for _, s := range o.Stages {
 		if s.EarlyRule != nil {
 			w.rooms.Early = append(w.rooms.Early, roomRule(s.EarlyRule))

@@ -170,6 +170,9 @@ func deployedVersion(ctx context.Context, c *config.Config, job string) (module 
 	if err != nil || all[job] == nil || all[job].Read == nil {
 		return nil, nil, err
 	}
+	if all[job].Resolve != nil {
+		return nil, nil, fmt.Errorf("%s is a handler of a plan, and the runs of such handlers are not recorded", job)
+	}
 	module, text, err := all[job].Read(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -23,6 +23,8 @@ import (
 // deployFlags are the flags of deploy.
 type deployFlags struct {
 	job, label, sidecar, timeout string
+	plan, customer               string
+	secrets                      secretFlags
 	noSidecar                    bool
 	canary                       canaryFlags
 }
@@ -38,9 +40,12 @@ func NewDeploy(g *cli.Globals) *cobra.Command {
 			"The exit status is 1 if a host refuses the module; then the old version keeps serving there. A host elsewhere\n" +
 			"accepts modules only from a token with the role deploy, or with deploy = true under [admin].\n\n" +
 			"With --canary, the version first gets a share of the messages. A message that fails there goes to the old\n" +
-			"version at once. The exit status is 0 when the canary has taken over, and 1 when it is rolled back.",
+			"version at once. The exit status is 0 when the canary has taken over, and 1 when it is rolled back.\n\n" +
+			"With --plan, the handler belongs to a customer, and m.toml may allow servers, within [plans.NAME] of the hosts.\n" +
+			"Later deploys keep its plan, its customer and the secrets that they do not replace.",
 		Example: `  guesthand deploy resize.wasm
   guesthand deploy resize.wasm --canary 10% --label v2.1
+  guesthand deploy acme-sync.wasm --plan basic --customer acme --secret API_KEY
   guesthand deploy build/resize.wasm --host https://worker.example.com:7070`,
 		RunE: func(c *cobra.Command, args []string) error { return f.run(c, g, args[0]) },
 	}
@@ -50,13 +55,24 @@ func NewDeploy(g *cli.Globals) *cobra.Command {
 	flags.StringVar(&f.sidecar, "sidecar", "", "the `file` with the module's settings (default m.toml beside m.wasm)")
 	flags.BoolVar(&f.noSidecar, "no-sidecar", false, "send no settings, so that the job keeps the ones it has")
 	flags.StringVar(&f.timeout, "timeout", changeTimeout, "the longest `duration` to wait; a canary has "+canaryTimeout+" unless you set it")
+	flags.StringVar(&f.plan, "plan", "", "the `name` of the plan within which the handler runs")
+	flags.StringVar(&f.customer, "customer", "", "the `name` of the customer that a plan's new handler belongs to (default the token's, or else the job's name)")
+	f.secrets.add(c)
 	f.canary.add(c)
 	return c
 }
 
 func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
-	u := shipping.Upload{Job: cmp.Or(f.job, jobOfFile(file)), Label: f.label}
+	u := shipping.Upload{Job: cmp.Or(f.job, jobOfFile(file)), Label: f.label, Plan: f.plan, Customer: f.customer}
+	for name, value := range map[string]string{"plan": f.plan, "customer": f.customer} {
+		if value == "" && c.Flags().Changed(name) { // probably a variable that is not set
+			return cli.Fail(cli.ExitUsage, "", fmt.Errorf("--%s is empty; name one, or leave the flag out", name))
+		}
+	}
 	var err error
+	if u.Secrets, err = f.secrets.read(); err != nil {
+		return cli.Fail(cli.ExitUsage, "", err)
+	}
 	if u.Canary, err = f.canary.rules(c); err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
@@ -131,6 +147,8 @@ func (r *rollout) send(ctx context.Context, u shipping.Upload, module *os.File) 
 		return change, nil
 	case !errors.Is(err, service.ErrNoShipping):
 		return change, r.explain(ctx, err)
+	case u.Plan != "" || u.Customer != "" || len(u.Secrets) > 0:
+		return change, cli.Fail(cli.ExitNotFine, "upgrade guesthand on the host", fmt.Errorf("nothing was deployed: %w, and has no plans", err))
 	case u.Canary != nil:
 		return change, cli.Fail(cli.ExitNotFine, "upgrade guesthand on the host, or deploy without --canary",
 			fmt.Errorf("nothing was deployed: %w, so it cannot run a canary", err))

@@ -246,6 +246,10 @@ type rolledOut struct {
 	Version int                  `json:"version"` // the one that should serve; 0 if there is none, or the host keeps no versions
 	Hosts   []shipping.HostState `json:"hosts"`
 	Canary  *record.Canary       `json:"canary"`
+	// These are empty unless the handler belongs to a plan. Secrets has only names.
+	Plan     string   `json:"plan,omitempty"`
+	Customer string   `json:"customer,omitempty"`
+	Secrets  []string `json:"secrets,omitempty"`
 }
 
 // report prints what serves after a wait for the hosts, and returns the wait's error. After an error, only --json prints something.
@@ -268,7 +272,8 @@ func (r *rollout) report(ctx context.Context, g *cli.Globals, out io.Writer, wai
 func (r *rollout) reportJSON(ctx context.Context, out io.Writer, waitErr error) error {
 	s, err := r.status(ctx)
 	if err == nil {
-		err = cli.JSONLine(out, rolledOut{s, r.seen.Serving, append([]shipping.HostState{}, r.seen.Hosts...), r.canary})
+		err = cli.JSONLine(out, rolledOut{s, r.seen.Serving, append([]shipping.HostState{}, r.seen.Hosts...), r.canary,
+			r.seen.Plan, r.seen.Customer, r.seen.Secrets})
 	}
 	if waitErr != nil {
 		return waitErr

@@ -21,7 +21,8 @@ func NewRemove(g *cli.Globals) *cobra.Command {
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeJob(g),
 		Long: "Remove a job's handler, and wait until all hosts have followed. Its versions are deleted, so a rollback cannot\n" +
 			"undo this; only versions that durable messages may need stay. The job's messages stay in their queues,\n" +
-			"where unknown_job decides about them. The values that the handler has stored stay, unless you add --values.",
+			"where unknown_job decides about them. The values that the handler has stored stay, unless you add --values.\n" +
+			"A handler of a plan always loses its secrets and its values.",
 		Example: "  guesthand remove resize\n  guesthand remove resize --values",
 		RunE: func(c *cobra.Command, args []string) error {
 			if how.Values && how.UseFile {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,8 +24,8 @@ func NewVersions(g *cli.Globals) *cobra.Command {
 		Use: "versions JOB", Short: "List the versions of a job's handler",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeJob(g),
 		Long: "List the kept versions of a job's handler, newest first, with their runs and failures. TOKEN is the name of the\n" +
-			"token that has deployed a version, or [file] for a file in the plug-in directory. Below the table are the latest\n" +
-			"canary, and the hosts that have not followed the last change.",
+			"token that has deployed a version, or [file] for a file in the plug-in directory. Below the table are the\n" +
+			"handler's plan, the latest canary, and the hosts that have not followed the last change.",
 		Example: "  guesthand versions resize",
 		RunE: func(c *cobra.Command, args []string) error {
 			client, err := g.InProject().RunningHost(c.Context())
@@ -67,6 +68,10 @@ func printVersions(w io.Writer, all shipping.Versions) error {
 	below := ""
 	if all.Serving == 0 {
 		below += "no version serves\n"
+	}
+	if all.Plan != "" {
+		below += cli.Printable(fmt.Sprintf("plan %s, customer %s, secrets: %s", all.Plan, all.Customer,
+			cmp.Or(strings.Join(all.Secrets, ", "), "none"))) + "\n"
 	}
 	if all.Canary != nil {
 		below += canaryLine(all.Canary) + lastFailure(all.Canary) + "\n"

@@ -111,6 +111,11 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 	for _, w := range c.Warnings {
 		fs = append(fs, Finding{"config", w.Key, "warning", w.String()})
 	}
+	for _, name := range slices.Sorted(maps.Keys(c.Plans)) {
+		p := c.Plans[name]
+		facts := append([]string{"timeout " + config.FormatDuration(p.Timeout), "memory " + config.FormatSize(p.Memory)}, host.Grants(p)...)
+		fs = append(fs, Finding{"config", "plans." + name, "ok", "at most: " + strings.Join(facts, ", ")})
+	}
 	quiet := slog.New(slog.DiscardHandler)
 	jobs, found, err := checkPlugins(ctx, c, quiet)
 	if err != nil {

@@ -114,7 +114,7 @@ func (s *session) members(ctx context.Context, x *capability.Exchange) (a capabi
 	q := x.Own.(question)
 	store := s.cohortStore()
 	if store == nil {
-		return a, fmt.Errorf("%w: only a running host has cohorts", capability.ErrUnavailable)
+		return a, fmt.Errorf("%w: only a running host has cohorts, and a handler of a plan cannot use them", capability.ErrUnavailable)
 	}
 	list, err := store.Members(ctx, q.id, q.Filter)
 	switch {

@@ -24,6 +24,9 @@ const olderHostTimeout = 2 * time.Second
 
 // prepareRun gives the run what it needs to open cohorts and to read their members.
 func (c *Cohorts) prepareRun(_ context.Context, a *stage.Attempt) *stage.Answer {
+	if a.Handler.Plan != "" { // it must not read the other members of its message's cohort, which may belong to other customers
+		return nil
+	}
 	a.Input.Mark = c.Mark(a, a.Handler)
 	a.Input.Outbox = outbox{a.Input.Outbox, c}
 	return nil

@@ -20,7 +20,7 @@ func Reach(c *config.Config, handlers map[string]config.Handler) (warnings []str
 	}
 	for _, job := range jobs {
 		open := openQueues(c, all[job].Send)
-		if len(open) == 0 || len(jobs) == 1 {
+		if len(open) == 0 || len(jobs) == 1 || all[job].Plan != "" { // in a plan, a whole queue stands for the customer's own handlers
 			continue
 		}
 		others := slices.DeleteFunc(slices.Clone(jobs), func(other string) bool { return other == job })
@@ -45,6 +45,13 @@ func tokenReach(c *config.Config, name string, jobs []string) (warnings []string
 			"build the tasks that it must not start as another handler", name, handler, place))
 	}
 	if !slices.Contains(t.Roles, "deploy") {
+		return warnings
+	}
+	if len(t.Plans) > 0 { // it replaces only handlers of its plans, whatever their queues
+		if t.Customer == "" && slices.ContainsFunc(t.Queues, func(place string) bool { return strings.HasSuffix(place, "/*") }) {
+			warnings = append(warnings, fmt.Sprintf(`[admin.tokens.%s] can replace the handlers of all customers of its plans, and so read their `+
+				`secrets; add customer = "NAME", or customer = "*" if that is meant`, name))
+		}
 		return warnings
 	}
 	for _, place := range t.Queues {

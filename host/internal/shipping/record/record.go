@@ -35,6 +35,8 @@ type Record struct {
 	Canary *Canary `json:"canary,omitempty"`
 	// UsesFile is true in a shared record if the job has returned to the plug-in directory.
 	UsesFile bool `json:"uses_file,omitempty"`
+	// Owner is zero unless the job was deployed within a plan. After a removal it stays, without its secrets.
+	Owner Owner `json:"owner,omitzero"`
 }
 
 // Version is a module with its sidecar.
@@ -48,14 +50,18 @@ type Version struct {
 	Added   time.Time `json:"added"`
 	Token   string    `json:"token,omitempty"` // the name of the token that has deployed it; "" for a file
 	Label   string    `json:"label,omitempty"`
+	// Owner is the Owner.ID under which it was deployed, or "". It must never serve under another.
+	Owner string `json:"owner,omitempty"`
 	// Served is when it last began to serve. It is zero if it has only been a canary.
 	Served time.Time `json:"served,omitzero"`
 	// Left is when it last stopped getting new messages.
 	Left time.Time `json:"left,omitzero"`
 }
 
-// Same reports whether two versions have the same module and sidecar.
-func (v Version) Same(w Version) bool { return v.Digest == w.Digest && v.Sidecar == w.Sidecar }
+// Same reports whether two versions have the same module, sidecar and owner.
+func (v Version) Same(w Version) bool {
+	return v.Digest == w.Digest && v.Sidecar == w.Sidecar && v.Owner == w.Owner
+}
 
 // IDs returns the ids of the contents of some versions.
 func IDs(versions ...Version) (ids []string) {
@@ -141,7 +147,7 @@ func Key(job string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// Clone returns a copy that shares nothing with the record.
+// Clone returns a copy that shares only Owner.Secrets with the record.
 func (r Record) Clone() Record {
 	r.Versions = slices.Clone(r.Versions)
 	if r.Canary != nil {

@@ -1,4 +1,5 @@
 // Package seal authenticates what hosts store about deploys, so that access to the broker is not enough to run code on them.
+// It also encrypts the secrets of deployed handlers.
 package seal
 
 import (

@@ -217,6 +217,8 @@ var rights = []struct{ request, allowed string }{
 	{"POST /v1/handlers/theirs/canary/accept", "deploy"},
 	{"POST /v1/handlers/mine/canary/reject", "deploy queue job"},
 	{"POST /v1/handlers/theirs/canary/reject", "deploy"},
+	{`POST /v1/handlers/mine/secrets {"delete":["A"]}`, "deploy queue job"},
+	{"POST /v1/handlers/theirs/secrets", "deploy"},
 	{"DELETE /v1/handlers/mine", "deploy queue job"},
 	{"DELETE /v1/handlers/theirs", "deploy"},
 }

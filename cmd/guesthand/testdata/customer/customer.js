@@ -1,0 +1,8 @@
+// See main.go. A payload that is a URL replaces the handler's server.
+export default async function (message) {
+  const secret = guesthand.secret("API_KEY");
+  console.warn("using", secret);
+  if (message.text === "fail") throw guesthand.permanent("refused " + secret);
+  const response = await fetch(message.text || guesthand.config("url"), { method: "POST", body: `${message.id} ${secret}` });
+  response.check();
+}

@@ -1,0 +1,176 @@
+package shipping_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/hosttest"
+)
+
+func TestExampleOfAProduct(t *testing.T) {
+	t.Parallel()
+	requests := make(chan string, 10)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		requests <- fmt.Sprint(r.Header.Get("Authorization"), " ", string(body), " ", err)
+	}))
+	defer server.Close()
+	address := drivertest.FreeAddress(t)
+	local := strings.NewReplacer("127.0.0.1:7070", address, "https://api.acme.example", server.URL,
+		`allow = ["*"]`, fmt.Sprintf(`allow = [%q], allow_private = ["127.0.0.1"]`, server.URL))
+	file := func(name string) string {
+		return local.Replace(string(sitetest.Testdata(t, "plugins/examples/customers/"+name)))
+	}
+	s := sitetest.New(t, file("config.toml"))
+	if err := os.Mkdir(filepath.Join(s.Dir, "acme"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"product.sh", "acme/handler.js", "acme/handler.toml"} {
+		s.Write(name, file(name))
+	}
+	s.Write(".env", "STORE_KEY=the-key-of-this-test\nGUESTHAND_TOKEN=product")
+	s.Start()
+	product := func(env, args, want string) {
+		t.Helper()
+		if got := s.Shell(env+" bash product.sh "+args, "GUESTHAND_TOKEN=product"); !strings.Contains(got, want) {
+			t.Fatalf("product.sh %s printed %q, want %q in it", args, got, want)
+		}
+	}
+	event := func(number int, key string) {
+		t.Helper()
+		product("", "event acme paid", fmt.Sprint("forwarded event ", number))
+		if got, want := <-requests, fmt.Sprintf(`Bearer %s {"number":%d,"event":"paid"} <nil>`, key, number); got != want {
+			t.Errorf("the customer's server got %q, want %q", got, want)
+		}
+	}
+	product("API_KEY=first", "publish acme ./acme", "hook-acme serves")
+	event(1, "first")
+	product("API_KEY=second", "rotate acme", "API_KEY")
+	event(2, "second")
+	product("", "runs acme", "success")
+	s.Says("versions hook-acme", 0, "plan basic, customer acme, secrets: API_KEY")
+	s.Says("check", 0, "plans.basic", "hook-acme (deployed)")
+	product("", "leave acme", "is removed")
+	product("API_KEY=third", "publish acme ./acme", "hook-acme serves")
+	event(1, "third")
+}
+
+// Each token's value is its name.
+const planTokensConfig = `
+[brokers.b]
+driver = "embedded"
+[store]
+handlers = true
+key = "env:key"
+[queues.q]
+broker = "b"
+[plans.basic]
+timeout = "10s"
+[plans.gold]
+[admin]
+listen = %q
+[admin.tokens]
+prefix = { token = "env:prefix", roles = ["send", "operate", "deploy"], queues = ["q/billing-*"] }
+plan = { token = "env:plan", roles = ["send", "operate", "deploy"], plans = ["basic"] }
+acme = { token = "env:acme", roles = ["send", "operate", "deploy"], plans = ["basic"], queues = ["q/billing-*"], customer = "acme" }
+`
+
+func TestTokensForPlansAndPrefixes(t *testing.T) {
+	t.Parallel()
+	address := drivertest.FreeAddress(t)
+	s := sitetest.New(t, fmt.Sprintf(planTokensConfig, address))
+	s.Write(".env", "key=the-key-of-this-test\nprefix=prefix\nplan=plan\nacme=acme")
+	s.Puppet("billing-core")
+	s.Write("m.wasm", string(hosttest.Puppet(t)))
+	s.Start()
+	s.AwaitLoaded("billing-core")
+	s.Shell("guesthand deploy m.wasm --job billing-acme --plan basic --host http://"+address, "GUESTHAND_TOKEN=acme")
+	s.Must("deploy", "m.wasm", "--job", "billing-globex", "--plan", "basic", "--customer", "globex")
+	s.Must("deploy", "m.wasm", "--job", "billing-gold", "--plan", "gold", "--customer", "acme")
+	s.Must("deploy", "m.wasm", "--job", "shop-acme", "--plan", "basic", "--customer", "acme")
+	s.Write("much.toml", "timeout = '11s'")
+	s.Says("deploy m.wasm --job much --plan basic --sidecar much.toml", sitetest.ExitNotFine, `timeout: "11s" is more than plan basic allows`)
+	s.Says("secrets billing-acme --secret KEY=value", sitetest.ExitUsage, "takes only a name")
+	s.Write("key.txt", "sesame\n")
+	s.Says("secrets billing-acme --secret-file KEY=key.txt --json", 0, `"secrets":["KEY"]`)
+
+	ask := func(token, request string) (int, string) {
+		t.Helper()
+		method, rest, _ := strings.Cut(request, " ")
+		path, body, _ := strings.Cut(rest, " ")
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header.Set("Authorization", "Bearer "+token)
+		r.Header.Set("Customer", "forged")
+		res, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		text, err := io.ReadAll(res.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return res.StatusCode, string(text)
+	}
+	jobs := []string{"billing-acme", "billing-core", "billing-globex", "billing-gold", "shop-acme"}
+	own := map[string]string{"prefix": "billing-acme billing-core billing-globex billing-gold", "plan": "billing-acme billing-globex shop-acme",
+		"acme": "billing-acme"}
+	for _, job := range jobs {
+		s.SendAll("q", []drivers.Message{{ID: job + "-dead", Job: job, Payload: []byte("12")}, {ID: job + "-later", Job: job, Payload: []byte("11 3600000|0")}})
+	}
+	hosttest.Eventually(t, sitetest.Patience, "all runs", func() bool { return len(s.Runs()) == 2*len(jobs) && len(s.Dead("q")) == len(jobs) })
+
+	for token, reach := range own {
+		for _, path := range []string{"runs", "waiting", "history?by=job", "queues/q/dead", "handlers", "overview", "setup"} {
+			status, answer := ask(token, "GET /v1/"+path)
+			for _, job := range jobs {
+				if shown, want := strings.Contains(answer, job), strings.Contains(reach, job); shown != want {
+					t.Errorf("/v1/%s shows %s to token %s: %v, want %v; status %d: %.300s", path, job, token, shown, want, status, answer)
+				}
+			}
+		}
+		want := fmt.Sprintf(`"permanent":%d`, len(strings.Fields(reach)))
+		if _, answer := ask(token, "GET /v1/history?by=queue"); !strings.Contains(answer, want) {
+			t.Errorf("the history of token %s is %s, want %s", token, answer, want)
+		}
+		for _, job := range jobs {
+			allowed := strings.Contains(reach, job)
+			if _, answer := ask(token, "GET /v1/messages/"+job+"-dead"); strings.Contains(answer, `"state":"dead"`) != allowed {
+				t.Errorf("token %s asks for a message of %s, and gets %s; want to see it: %v", token, job, answer, allowed)
+			}
+			for _, request := range []string{"GET /v1/runs?job=JOB", "GET /v1/handlers/JOB/versions", "POST /v1/queues/q/jobs/JOB?delay=1h 0",
+				"POST /v1/handlers/JOB/rollback", `POST /v1/handlers/JOB/secrets {"delete":["A"]}`, "POST /v1/queues/q/resume?job=JOB"} {
+				if status, answer := ask(token, strings.ReplaceAll(request, "JOB", job)); (status != http.StatusForbidden) != allowed {
+					t.Errorf("%s of %s with token %s: status %d, want allowed = %v: %s", request, job, token, status, allowed, answer)
+				}
+			}
+		}
+	}
+	for request, want := range map[string]int{
+		"PUT /v1/handlers/billing-acme": http.StatusForbidden, "POST /v1/queues/q/pause": http.StatusForbidden,
+		"DELETE /v1/handlers/billing-core": http.StatusForbidden, "POST /v1/queues/q/messages/billing-core-later/cancel": http.StatusForbidden,
+		"POST /v1/queues/q/messages/billing-acme-later/cancel": http.StatusOK,
+	} {
+		if status, answer := ask("acme", request); status != want {
+			t.Errorf("%s: status %d, want %d: %s", request, status, want, answer)
+		}
+	}
+
+	ask("acme", "POST /v1/queues/q/jobs/billing-acme headers")
+	hosttest.Eventually(t, sitetest.Patience, "the run", func() bool { return len(s.Runs("--outcome", "success")) == 1 })
+	if run := s.Runs("--outcome", "success")[0]; run.Customer != "acme" || !strings.Contains(string(run.Result), "Customer=acme") {
+		t.Errorf("the run has the customer %q and the headers %q, want acme in both", run.Customer, run.Result)
+	}
+}

@@ -1,0 +1,208 @@
+package shipping
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/shipping/seal"
+)
+
+// This file decides who owns a job, and gives the handlers of plans their settings.
+
+// Owners has the owner of each job of a plan that this host has read from the store. Its methods may be called concurrently.
+type Owners struct {
+	byJob sync.Map // of record.Owner
+}
+
+func (o *Owners) note(r record.Record) {
+	if r.Owner.Exists() {
+		o.byJob.Store(r.Job, r.Owner)
+	} else {
+		o.byJob.Delete(r.Job)
+	}
+}
+
+// Of returns the owner of a job, which is zero if the job belongs to no plan. A removed job keeps its owner until the next deploy.
+func (o *Owners) Of(job string) record.Owner {
+	found, _ := o.byJob.Load(job)
+	owner, _ := found.(record.Owner)
+	return owner
+}
+
+// CustomerOf returns the customer of a job's owner, or "".
+func (o *Owners) CustomerOf(job string) string { return o.Of(job).Customer }
+
+// ownerAfter returns the owner that a job has after a deploy, with the secrets that it has now.
+func (s *Shipper) ownerAfter(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+	owned := r.Owner.Exists() && r.Serving != 0
+	switch {
+	case u.Plan != "" && len(scope.Plans) > 0 && !slices.Contains(scope.Plans, u.Plan):
+		return record.Owner{}, fail(ErrForbidden, "token %s is limited to %s, so it cannot use plan %s", scope.Token, scope.planNames(), u.Plan)
+	case owned:
+		return keepOwner(u, r, scope)
+	case u.Plan != "":
+		return s.newOwner(u, r, scope)
+	case len(scope.Plans) > 0:
+		return record.Owner{}, fail(ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
+			scope.Token, scope.planNames(), scope.Plans[0])
+	case r.Owner.Exists() && scope.limited():
+		return record.Owner{}, fail(ErrForbidden, "%s was a handler of plan %s, so token %s must name a plan for it", r.Job, r.Owner.Plan, scope.Token)
+	case u.Customer != "" || len(u.Secrets) > 0:
+		return record.Owner{}, fail(drivers.ErrInvalid, "only a handler of a plan is deployed with a customer or with secrets; "+
+			"name a plan, or set secrets under [handlers.%s] in config.toml", u.Job)
+	}
+	return record.Owner{}, nil
+}
+
+// keepOwner is ownerAfter for a job that belongs to a plan already.
+func keepOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+	o := r.Owner
+	o.Plan = cmp.Or(u.Plan, o.Plan)
+	switch moves := o.Plan != r.Owner.Plan; {
+	case u.Customer != "" && u.Customer != o.Customer:
+		return o, fail(ErrRefused, "%s belongs to another customer than %s, and so do its secrets and values; "+
+			"remove the job first, or use another name", r.Job, u.Customer)
+	case moves && scope.limited():
+		return o, fail(ErrForbidden, "%s belongs to plan %s, and only a token without a limit can move it to another", r.Job, r.Owner.Plan)
+	case moves && u.Canary != nil:
+		return o, fail(ErrRefused, "a canary cannot move %s to another plan, because the plan holds for all its versions; "+
+			"deploy without a canary", r.Job)
+	}
+	return o, nil
+}
+
+// newOwner is ownerAfter for the first deploy of a job within a plan.
+func (s *Shipper) newOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+	c := s.config()
+	_, configured := c.Handlers[u.Job]
+	taken := r.Serving != 0 || configured || s.hasFile(u.Job)
+	switch {
+	case s.store == nil:
+		return record.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
+			"add handlers = true and a key under [store], and [plans.%s]", u.Plan)
+	case scope.limited() && (taken || awaits(c, u.Job)):
+		return record.Owner{}, fail(ErrForbidden, "the job %s belongs to others; use another name", u.Job)
+	case taken:
+		return record.Owner{}, fail(ErrRefused, "%s is a job without a plan; use another name, or first remove the job, "+
+			"its file, and [handlers.%[1]s] in config.toml", u.Job)
+	}
+	customer, err := scope.customerOfNew(u.Job, u.Customer)
+	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer}, err
+}
+
+// awaits reports whether the configuration directs messages to a job, or renames it. Its handler may just not be deployed yet.
+func awaits(c *config.Config, job string) bool {
+	names := func(place string) bool { return strings.HasSuffix(place, "/"+job) }
+	found := names("/" + c.OnDead)
+	for _, q := range c.Queues {
+		found = found || q.Handler == job
+		for name, handler := range q.Jobs {
+			found = found || name == job || handler == job
+		}
+	}
+	for _, schedule := range c.Schedules {
+		found = found || schedule.Job == job
+	}
+	for _, h := range c.Handlers {
+		found = found || slices.ContainsFunc(h.Send, names)
+	}
+	for _, plan := range c.Plans {
+		found = found || slices.ContainsFunc(plan.Send, names)
+	}
+	return found
+}
+
+// sidecarInPlan returns the sidecar of a new version, and refuses one that asks for more than the owner's plan allows.
+func (s *Shipper) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o record.Owner) (sidecar []byte, err error) {
+	sidecar = u.Sidecar
+	if serving, ok := r.Version(r.Serving); ok && sidecar == nil {
+		if sidecar, err = s.content(ctx, serving.Sidecar); err != nil {
+			return nil, err
+		}
+	}
+	_, excess, err := s.config().ResolveInPlan(o.Plan, u.Job, sidecar)
+	if len(excess) > 0 {
+		err = &config.Error{Issues: excess}
+	}
+	if err != nil {
+		return nil, &refusal{job: u.Job, cause: err}
+	}
+	return sidecar, nil
+}
+
+// resolver is the type of plugindir.Assignment.Resolve.
+type resolver = func(*config.Config, []byte) (config.Resolved, error)
+
+// resolverOf returns what gives the versions of a job their settings, or nil if the job belongs to no plan. A plan may have been
+// lowered since a version was deployed. That version then gets what the plan still allows.
+func resolverOf(job string, o record.Owner) resolver {
+	if !o.Exists() {
+		return nil
+	}
+	return func(c *config.Config, sidecar []byte) (config.Resolved, error) {
+		r, excess, err := c.ResolveInPlan(o.Plan, job, sidecar)
+		if err != nil {
+			return r, err
+		}
+		for _, issue := range excess {
+			issue.Text += "; the handler gets only what the plan allows"
+			r.Warnings = append(r.Warnings, issue)
+		}
+		h := &r.Handler
+		h.Customer = o.Customer
+		if h.KV != nil {
+			h.KV = new(*h.KV)
+			h.KV.Bucket = o.Bucket()
+		}
+		h.Secrets, err = decrypt(seal.Key(c.Store.Key), job, o)
+		return r, err
+	}
+}
+
+// terms is what the settings of a version depend on, apart from its sidecar. It is zero for a job without a plan.
+type terms struct {
+	owner record.Owner
+	// edition counts the reloads that have changed the owner's plan.
+	edition int
+}
+
+func (t terms) equal(other terms) bool {
+	return t.edition == other.edition && t.owner.Equal(other.owner)
+}
+
+// termsOf returns the terms of a job. The caller holds mu.
+func (f *following) termsOf(j *job) terms {
+	return terms{j.record.Owner, f.editions[j.record.Owner.Plan]}
+}
+
+// notePlans marks the jobs whose plans a reload has changed, added or removed.
+func (f *following) notePlans(now map[string]config.Handler) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	changed := map[string]bool{}
+	for _, plans := range []map[string]config.Handler{f.plans, now} {
+		for name := range plans {
+			if !changed[name] && !reflect.DeepEqual(f.plans[name], now[name]) {
+				changed[name] = true
+				f.editions[name]++
+			}
+		}
+	}
+	f.plans = now
+	if len(changed) == 0 {
+		return
+	}
+	for name, j := range f.all {
+		if changed[j.record.Owner.Plan] {
+			f.mark(name)
+		}
+	}
+}

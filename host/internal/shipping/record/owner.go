@@ -1,0 +1,35 @@
+package record
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+)
+
+// Owner is what a job of a plan has beside its versions. So no rollback or canary changes any of it.
+type Owner struct {
+	// ID is random, and lasts from the job's first deploy until its removal. It ties the versions, the secrets and the stored values
+	// to this owner, so that a later handler of the same name gets none of them.
+	ID       string `json:"id"`
+	Plan     string `json:"plan"`
+	Customer string `json:"customer"`
+	// Secrets has encrypted values by name. Copies of a record share the map, so replace it instead of changing it.
+	Secrets map[string][]byte `json:"secrets,omitempty"`
+}
+
+// Exists reports whether the job belongs to a plan, or did so until its removal.
+func (o Owner) Exists() bool { return o.ID != "" }
+
+// Bucket returns the name of the bucket with the handler's stored values.
+func (o Owner) Bucket() string { return "plan-" + o.ID }
+
+// Equal reports whether two owners are the same in all fields.
+func (o Owner) Equal(other Owner) bool {
+	return o.ID == other.ID && o.Plan == other.Plan && o.Customer == other.Customer && maps.EqualFunc(o.Secrets, other.Secrets, bytes.Equal)
+}
+
+// Own gives the job an owner, which may be zero. It drops the versions that were deployed for another.
+func (r *Record) Own(o Owner) {
+	r.Owner = o
+	r.Versions = slices.DeleteFunc(r.Versions, func(v Version) bool { return v.Owner != o.ID })
+}

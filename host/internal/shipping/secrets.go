@@ -1,0 +1,131 @@
+package shipping
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/shipping/seal"
+)
+
+// Bounds of the secrets of one handler. They are a part of its record, and about 40 records of 10,000 share one value of the store.
+const (
+	MaxSecrets     = 32
+	MaxSecretBytes = 8 << 10 // of all names and values
+)
+
+// secretName matches the names that every language can read as environment variables.
+var secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
+
+// SecretChange replaces some secrets of a handler. The others stay.
+type SecretChange struct {
+	Set    config.Secrets
+	Delete []string
+}
+
+// Validate returns a drivers.ErrInvalid that shows no value. Nor does it show a wrong name, because that may be a value.
+func (c SecretChange) Validate() error {
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(c.Set)), c.Delete) {
+		switch value, set := c.Set[name]; {
+		case !secretName.MatchString(name):
+			return fail(drivers.ErrInvalid, "the name of a secret has 1 to 64 letters, digits and _, and does not begin with a digit")
+		case set && slices.Contains(c.Delete, name):
+			return fail(drivers.ErrInvalid, "the secret %s cannot be both set and deleted", name)
+		case set && value == "":
+			return fail(drivers.ErrInvalid, "the secret %s is empty", name)
+		case !utf8.ValidString(value) || strings.ContainsRune(value, 0):
+			return fail(drivers.ErrInvalid, "the secret %s is not text in UTF-8; encode it, for example in Base64", name)
+		}
+	}
+	return nil
+}
+
+// ChangeSecrets replaces secrets of a plan's handler, for all its versions. It first starts the serving version with them once.
+func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange) (Change, error) {
+	if len(c.Set)+len(c.Delete) == 0 {
+		return Change{}, fail(drivers.ErrInvalid, "name at least one secret to set or to delete")
+	}
+	if err := c.Validate(); err != nil {
+		return Change{}, err
+	}
+	return s.run(ctx, job, func(ctx context.Context, r record.Record, _ bool) (Change, error) {
+		serving, ok := r.Version(r.Serving)
+		if !ok {
+			return Change{}, errNoVersions(job)
+		}
+		if !r.Owner.Exists() {
+			return Change{}, fail(ErrRefused, "%s belongs to no plan, so its secrets are set under [handlers.%[1]s] in config.toml", job)
+		}
+		next := r.Clone()
+		var err error
+		if next.Owner, err = s.withSecrets(job, r.Owner, c); err != nil {
+			return Change{}, err
+		}
+		if err := s.try(ctx, job, next.Owner, func(ctx context.Context) (_, _ []byte, _ error) { return s.read(ctx, serving) }); err != nil {
+			return Change{}, err
+		}
+		done := Change{Job: job, Version: serving.Number, Digest: serving.Digest}
+		return done, s.store.catalog.Change(ctx, job, catalog.Operator, replaceWith(r.Revision, next))
+	})
+}
+
+// withSecrets returns an owner after a change of its secrets.
+func (s *Shipper) withSecrets(job string, o record.Owner, c SecretChange) (record.Owner, error) {
+	vault, err := s.store.key.Vault(job, o.ID)
+	if err != nil {
+		return o, err
+	}
+	all := map[string][]byte{}
+	maps.Copy(all, o.Secrets)
+	for _, name := range c.Delete {
+		if o.Secrets[name] == nil { // after a misspelt name, the secret would stay in use
+			return o, fail(drivers.ErrNotFound, "%s has no secret %s; guesthand secrets %[1]s lists the names", job, name)
+		}
+		delete(all, name)
+	}
+	for name, value := range c.Set {
+		all[name] = vault.Encrypt(name, value)
+	}
+	size := 0
+	for name, encrypted := range all {
+		size += len(name) + len(encrypted) - seal.Overhead
+	}
+	if len(all) > MaxSecrets || size > MaxSecretBytes {
+		return o, fail(ErrRefused, "%s would have %d secrets with %d bytes in their names and values; a handler can have %d secrets with %d bytes",
+			job, len(all), size, MaxSecrets, MaxSecretBytes)
+	}
+	o.Secrets = all
+	return o, nil
+}
+
+// decrypt returns the secrets of a job, or nil if it has none.
+func decrypt(key seal.Key, job string, o record.Owner) (config.Secrets, error) {
+	if len(o.Secrets) == 0 {
+		return nil, nil
+	}
+	vault, err := key.Vault(job, o.ID)
+	if err != nil {
+		return nil, err
+	}
+	all := config.Secrets{}
+	var unreadable []string
+	for name, encrypted := range o.Secrets {
+		if all[name], err = vault.Decrypt(name, encrypted); err != nil {
+			unreadable = append(unreadable, name)
+		}
+	}
+	if len(unreadable) > 0 {
+		slices.Sort(unreadable)
+		return nil, fmt.Errorf("some secrets were encrypted with another [store] key; set them again with: guesthand secrets %s --secret %s",
+			job, strings.Join(unreadable, " --secret "))
+	}
+	return all, nil
+}
