@@ -135,8 +135,9 @@ func (c *Config) settings() map[string]setting {
 	live(c.Limits.instances(), "limits", "instances") // "auto" differs from "fresh"
 	for name, p := range c.Plans {
 		live(true, "plans", name)
-		for key := range p.given {
-			live(p.field(key).Interface(), "plans", name, key)
+		live(p.MaxHandlers, "plans", name, "max_handlers")
+		for key := range p.Handler.given {
+			live(p.Handler.field(key).Interface(), "plans", name, key)
 		}
 	}
 	for job, h := range c.Handlers {

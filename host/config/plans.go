@@ -11,6 +11,14 @@ import (
 
 // This file reads [plans.NAME]. within_plan.go reads the settings that a handler brings to its plan.
 
+// Plan is [plans.NAME].
+type Plan struct {
+	// Handler has the most that each handler of the plan may have.
+	Handler Handler
+	// MaxHandlers is how many handlers one customer may have in the plan; 0: any number.
+	MaxHandlers int
+}
+
 // planCeilings are the numbers of a plan that its handlers may lower. For each of them, 0 means that there is no limit.
 var planCeilings = []string{"timeout", "cpu", "memory", "concurrency", "payload", "result", "error", "log", "call_depth",
 	"start_timeout", "send_max", "send_total", "send_bytes"}
@@ -33,11 +41,11 @@ func defaultPlan() Handler {
 }
 
 func readPlans(n node, c *Config) {
-	c.Plans = map[string]Handler{}
+	c.Plans = map[string]Plan{}
 	named(c.Plans, readPlan)(n)
 }
 
-func readPlan(n node) Handler {
+func readPlan(n node) (plan Plan) {
 	p := defaultPlan()
 	p.Plan = n.name()
 	if !queueName.MatchString(p.Plan) {
@@ -47,7 +55,9 @@ func readPlan(n node) Handler {
 	maps.DeleteFunc(known, func(key string, _ setter) bool {
 		return !slices.Contains(planCeilings, key) && !slices.Contains(planKeys, key)
 	})
+	known["max_handlers"] = integer(&plan.MaxHandlers, 0, maxCount)
 	p.given = n.table(known)
+	delete(p.given, "max_handlers") // it is not a field of Handler
 	if p.KV != nil && p.KV.Bucket != "" {
 		n.key("kv", "bucket").fail("cannot be set in a plan, because each of its handlers has a bucket of its own; remove it")
 	}
@@ -58,7 +68,8 @@ func readPlan(n node) Handler {
 	if p.HTTP != nil {
 		checkPlanHTTP(n.key("http"), p.HTTP)
 	}
-	return p
+	plan.Handler = p
+	return plan
 }
 
 // checkPlanHTTP refuses what would give the operator's credentials or private networks to servers that a customer chooses.
@@ -112,7 +123,7 @@ func (c *Config) checkPlans(root node) {
 		if !c.Store.Handlers {
 			n.fail("needs the store, which keeps the handlers of plans and their secrets; add handlers = true and a key under [store]")
 		}
-		for _, place := range p.Send {
+		for _, place := range p.Handler.Send {
 			queue, job, named := strings.Cut(place, "/")
 			refer(n.key("send"), "queues", queue, c.Queues)
 			if named {

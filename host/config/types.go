@@ -34,7 +34,7 @@ type Config struct {
 	Brokers   map[string]Broker
 	Queues    map[string]Queue
 	Handlers  map[string]Handler // only what [handlers.JOB] says; the method Handler adds sidecar and defaults
-	Plans     map[string]Handler // the most that the handlers of each plan may have; nil if there is no plan
+	Plans     map[string]Plan    // nil without [plans]
 	Schedules map[string]schedule.Schedule
 	Resources []Resource // by name
 	Limits    Limits

@@ -22,11 +22,11 @@ const maxPlanServers = 100
 // excess names each value of the sidecar that is more than the plan allows. The result has the plan's value in its place, or
 // lacks that grant. The error is an *Error if the sidecar is wrong whatever the plan allows, or if the plan does not exist.
 func (c *Config) ResolveInPlan(plan, job string, sidecar []byte) (r Resolved, excess []Issue, err error) {
-	ceiling, ok := c.Plans[plan]
+	p, ok := c.Plans[plan]
 	if !ok {
 		return r, nil, &Error{Issues: []Issue{{Text: fmt.Sprintf("this host's configuration has no [plans.%.100s]", plan)}}}
 	}
-	w := &withinPlan{plan: ceiling, handler: ceiling}
+	w := &withinPlan{plan: p.Handler, handler: p.Handler}
 	w.handler.Job = job
 	w.handler.given = nil
 	w.handler.HTTP = nil // a handler reaches only the servers that it names

@@ -36,8 +36,10 @@ func TestAssignmentTakesThePlaceOfFiles(t *testing.T) {
 	f.await("job", plugindir.Loaded)
 
 	run, _ := f.Acquire("job")
+	endDeploy := f.Expect("job", true) // it must not keep the ended version serving
 	f.Assign("job", &plugindir.Assignment{})
 	f.await("job", plugindir.Removed)
+	endDeploy("", nil)
 	f.nothing()
 	if _, state := f.Acquire("job"); state != plugindir.Absent || f.Arrived("job") || !f.InUse("job") {
 		t.Errorf("the ended job is %s, Arrived() = %v and InUse() = %v; want absent, false and true", state, f.Arrived("job"), f.InUse("job"))

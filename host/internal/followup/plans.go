@@ -20,7 +20,7 @@ func checkPlan(a *stage.Attempt, to *config.Queue, m *drivers.Message) error {
 	if h.Plan == "" {
 		return nil
 	}
-	named := slices.DeleteFunc(slices.Clone(a.Queue.Host.Config().Plans[h.Plan].Send), func(place string) bool { return place == to.Name })
+	named := slices.DeleteFunc(slices.Clone(a.Queue.Host.Config().Plans[h.Plan].Handler.Send), func(place string) bool { return place == to.Name })
 	switch {
 	case cohort.Concerns(m.Headers):
 		return errors.New("a handler of a plan cannot use cohorts")

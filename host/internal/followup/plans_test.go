@@ -13,7 +13,7 @@ import (
 
 func TestFollowUpsOfAPlanStayWithTheirCustomer(t *testing.T) {
 	s := stagetest.New(t, "customer = 'header:Customer'\n"+senders, `jobs = { alias = "theirs" }`)
-	s.Config.Plans = map[string]config.Handler{"basic": {Send: []string{"q", "q/notify"}}}
+	s.Config.Plans = map[string]config.Plan{"basic": {Handler: config.Handler{Send: []string{"q", "q/notify"}}}}
 	s.Host.Customers = func(job string) string {
 		return map[string]string{"mine": "acme", "alias": "acme", "theirs": "globex"}[job]
 	}

@@ -145,13 +145,10 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 	if how.UseFile && how.Values {
 		return Change{}, fail(drivers.ErrInvalid, "the values cannot be deleted while the job's file goes on using them")
 	}
+	scope := scopeIn(ctx)
 	return s.run(ctx, job, func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
-		if err := s.checkRemoval(r, deployed, how); err != nil {
+		if err := s.checkRemoval(r, deployed, how, scope); err != nil {
 			return Change{}, err
-		}
-		if how.UseFile && r.Owner.Exists() && (r.Serving != 0 || scopeIn(ctx).limited()) {
-			return Change{}, fail(ErrRefused, "%s belongs to plan %s; first remove it, and then return to its file with a token without a limit",
-				job, r.Owner.Plan)
 		}
 		counts := s.knownCounts(ctx, r, deployed)
 		end := func(next *record.Record) {
@@ -185,7 +182,7 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 	})
 }
 
-func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal) error {
+func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scope Scope) error {
 	troubled := s.store != nil && slices.ContainsFunc(s.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == r.Job })
 	_, configured := s.config().Handlers[r.Job]
 	known := r.Revision != 0 || s.hasFile(r.Job) || troubled || (configured && how.Values)
@@ -194,6 +191,11 @@ func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal) erro
 		return fail(drivers.ErrNotFound, "the store has no deployed version of %s, so its file counts already", r.Job)
 	case !known:
 		return errNoVersions(r.Job)
+	case !scope.Covers(r.Owner): // a job without a record can still have a file or values
+		return scope.outside(r.Job)
+	case how.UseFile && r.Owner.Exists() && (r.Serving != 0 || scope.limited()):
+		return fail(ErrRefused, "%s belongs to plan %s; first remove it, and then return to its file with a token without a limit",
+			r.Job, r.Owner.Plan)
 	}
 	return nil
 }

@@ -193,6 +193,11 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 	if err != nil {
 		return Change{}, err
 	}
+	release, err := s.reserve(r, owner)
+	if err != nil {
+		return Change{}, err
+	}
+	defer release()
 	if r.Owner.Exists() && r.Owner.ID != owner.ID { // its removal may have ended early, and the new record forgets its bucket
 		if err := s.o.ClearValues(ctx, r.Job, r.Owner.Bucket()); err != nil {
 			return Change{}, fmt.Errorf("delete the values of the removed handler of that name: %w", err)

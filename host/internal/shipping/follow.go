@@ -30,7 +30,7 @@ type following struct {
 	all      map[string]*job
 	watched  map[string]bool           // the jobs that watch has work for
 	served   map[string]record.Version // as in disk.served
-	plans    map[string]config.Handler // as the last reload left them
+	plans    map[string]config.Plan    // as the last reload left them
 	editions map[string]int            // by plan; see terms
 }
 

@@ -19,12 +19,17 @@ import (
 
 // Owners has the owner of each job of a plan that this host has read from the store. Its methods may be called concurrently.
 type Owners struct {
-	byJob sync.Map // of record.Owner
+	byJob sync.Map // of owned
+}
+
+type owned struct {
+	record.Owner
+	removed bool
 }
 
 func (o *Owners) note(r record.Record) {
 	if r.Owner.Exists() {
-		o.byJob.Store(r.Job, r.Owner)
+		o.byJob.Store(r.Job, owned{r.Owner, r.Serving == 0})
 	} else {
 		o.byJob.Delete(r.Job)
 	}
@@ -33,12 +38,38 @@ func (o *Owners) note(r record.Record) {
 // Of returns the owner of a job, which is zero if the job belongs to no plan. A removed job keeps its owner until the next deploy.
 func (o *Owners) Of(job string) record.Owner {
 	found, _ := o.byJob.Load(job)
-	owner, _ := found.(record.Owner)
-	return owner
+	known, _ := found.(owned)
+	return known.Owner
 }
 
 // CustomerOf returns the customer of a job's owner, or "".
 func (o *Owners) CustomerOf(job string) string { return o.Of(job).Customer }
+
+// count returns how many handlers a customer has in a plan.
+func (o *Owners) count(plan, customer string) (n int) {
+	for _, found := range o.byJob.Range {
+		if known := found.(owned); known.Plan == plan && known.Customer == customer && !known.removed {
+			n++
+		}
+	}
+	return n
+}
+
+// reserve refuses a handler that would join a plan beyond max_handlers. Until release is called, this host adds no other handler to
+// such a plan. Another host can still do so before it has read this change.
+func (s *Shipper) reserve(r record.Record, o record.Owner) (release func(), err error) {
+	most := s.config().Plans[o.Plan].MaxHandlers
+	if member := r.Serving != 0 && r.Owner.Plan == o.Plan; member || most == 0 {
+		return func() {}, nil
+	}
+	s.joining.Lock()
+	if s.Owners.count(o.Plan, o.Customer) >= most {
+		s.joining.Unlock()
+		return nil, fail(ErrRefused, "max_handlers: plan %s allows the customer %s no further handler, because it has %d; remove one first",
+			o.Plan, o.Customer, most)
+	}
+	return s.joining.Unlock, nil
+}
 
 // ownerAfter returns the owner that a job has after a deploy, with the secrets that it has now.
 func (s *Shipper) ownerAfter(u Upload, r record.Record, scope Scope) (record.Owner, error) {
@@ -79,6 +110,9 @@ func keepOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
 	return o, nil
 }
 
+// maxPlanJob bounds a name that a customer chooses, because the record with that name shares a value of the store with others.
+const maxPlanJob = 128
+
 // newOwner is ownerAfter for the first deploy of a job within a plan.
 func (s *Shipper) newOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
 	c := s.config()
@@ -88,6 +122,8 @@ func (s *Shipper) newOwner(u Upload, r record.Record, scope Scope) (record.Owner
 	case s.store == nil:
 		return record.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
 			"add handlers = true and a key under [store], and [plans.%s]", u.Plan)
+	case len(u.Job) > maxPlanJob:
+		return record.Owner{}, fail(drivers.ErrInvalid, "the name of a plan's job has at most %d bytes", maxPlanJob)
 	case scope.limited() && (taken || awaits(c, u.Job)):
 		return record.Owner{}, fail(ErrForbidden, "the job %s belongs to others; use another name", u.Job)
 	case taken:
@@ -115,7 +151,7 @@ func awaits(c *config.Config, job string) bool {
 		found = found || slices.ContainsFunc(h.Send, names)
 	}
 	for _, plan := range c.Plans {
-		found = found || slices.ContainsFunc(plan.Send, names)
+		found = found || slices.ContainsFunc(plan.Handler.Send, names)
 	}
 	return found
 }
@@ -184,13 +220,13 @@ func (f *following) termsOf(j *job) terms {
 }
 
 // notePlans marks the jobs whose plans a reload has changed, added or removed.
-func (f *following) notePlans(now map[string]config.Handler) {
+func (f *following) notePlans(now map[string]config.Plan) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	changed := map[string]bool{}
-	for _, plans := range []map[string]config.Handler{f.plans, now} {
+	for _, plans := range []map[string]config.Plan{f.plans, now} {
 		for name := range plans {
-			if !changed[name] && !reflect.DeepEqual(f.plans[name], now[name]) {
+			if !changed[name] && !reflect.DeepEqual(f.plans[name].Handler, now[name].Handler) {
 				changed[name] = true
 				f.editions[name]++
 			}

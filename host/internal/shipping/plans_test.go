@@ -16,10 +16,10 @@ import (
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
-const twoPlans = "[plans.basic]\ntimeout = '10s'\nkv = {}\n[plans.gold]\n"
+const twoPlans = "[plans.basic]\ntimeout = '10s'\nkv = {}\n[plans.gold]\nmax_handlers = 1\n"
 
 // plansOf reads plans, which need a configuration with a store.
-func plansOf(t *testing.T, text string) map[string]config.Handler {
+func plansOf(t *testing.T, text string) map[string]config.Plan {
 	text += "\n[brokers.b]\ndriver = 'store'\n[queues.q]\nbroker = 'b'\n[store]\nhandlers = true\nkey = 'env:KEY'"
 	env := func(string) (string, bool) { return "sixteen or more characters", true }
 	return stagetest.Must(config.Parse("config.toml", []byte(text), env, []*drivers.Kind{{Name: "store", Values: true}}))(t).Plans
@@ -171,6 +171,14 @@ func TestScopeOfAToken(t *testing.T) {
 	wantError(t, "a plan for a job without one", deploy(shipping.Scope{}, shipping.Upload{Job: "plain", Plan: "basic"}), shipping.ErrRefused, "first remove")
 	stagetest.OK(t, "a change of the plan without a limit", deploy(shipping.Scope{}, shipping.Upload{Job: "mine", Plan: "gold"}))
 	stagetest.Equal(t, "the plan", a.Owners.Of("mine").Plan, "gold")
+
+	second := shipping.Upload{Job: "second", Plan: "gold"}
+	wantError(t, "a second handler", deploy(acme, second), shipping.ErrRefused, "max_handlers")
+	stagetest.OK(t, "a new version of the first", deploy(acme, shipping.Upload{Job: "mine"}))
+	stagetest.Must(a.Remove(ctx, "mine", shipping.Removal{}))(t)
+	stagetest.OK(t, "a second handler after the removal", deploy(acme, second))
+	wantError(t, "a return to the file", errorOf(a.Remove(ctx, "mine", shipping.Removal{UseFile: true})), shipping.ErrRefused, "without a limit")
+	wantError(t, "the removal of others' values", errorOf(a.Remove(ctx, "configured", shipping.Removal{Values: true})), shipping.ErrForbidden, "")
 
 	alone := (&fleet{t: t}).join("")
 	wantError(t, "a plan without the store", errorOf(alone.try('A', shipping.Upload{Plan: "basic"})), shipping.ErrRefused, "handlers = true")

@@ -86,6 +86,7 @@ type Shipper struct {
 	store   *store // nil without [store] handlers
 	jobs    following
 	chores  chores
+	joining sync.Mutex // see reserve
 
 	// life ends with Close. Commands run under it, so that a command's death does not leave its change half done.
 	life     context.Context

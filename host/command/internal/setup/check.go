@@ -112,7 +112,7 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 		fs = append(fs, Finding{"config", w.Key, "warning", w.String()})
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Plans)) {
-		p := c.Plans[name]
+		p := c.Plans[name].Handler
 		facts := append([]string{"timeout " + config.FormatDuration(p.Timeout), "memory " + config.FormatSize(p.Memory)}, host.Grants(p)...)
 		fs = append(fs, Finding{"config", "plans." + name, "ok", "at most: " + strings.Join(facts, ", ")})
 	}

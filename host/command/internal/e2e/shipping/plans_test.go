@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 func TestExampleOfAProduct(t *testing.T) {
@@ -59,6 +60,15 @@ func TestExampleOfAProduct(t *testing.T) {
 	product("", "runs acme", "success")
 	s.Says("versions hook-acme", 0, "plan basic, customer acme, secrets: API_KEY")
 	s.Says("check", 0, "plans.basic", "hook-acme (deployed)")
+
+	// The handler cannot start with so little memory, and must not go on with the memory that it had.
+	s.Write("config.toml", strings.Replace(file("config.toml"), "[plans.basic]", "[plans.basic]\nmemory = '64KiB'", 1))
+	s.Says("reload", sitetest.ExitNotFine, "hook-acme")
+	hosttest.Eventually(t, sitetest.Patience, "the handler to stop", func() bool { return s.Handler("hook-acme").State == plugindir.Broken })
+	s.Write("config.toml", file("config.toml"))
+	s.Must("reload")
+	event(3, "second")
+
 	product("", "leave acme", "is removed")
 	product("API_KEY=third", "publish acme ./acme", "hook-acme serves")
 	event(1, "third")
