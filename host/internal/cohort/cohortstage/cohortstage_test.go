@@ -276,3 +276,14 @@ func TestMark(t *testing.T) {
 	stagetest.Equal(t, "the mark while the store is down", r.cohorts.Mark(a, a.Handler), mark)
 	r.Log.Expect(t, "its run may open a second one")
 }
+
+func TestHandlerOfAPlanCannotReadCohorts(t *testing.T) {
+	r := newRig(t)
+	for plan, want := range map[string]bool{"": true, "basic": false} {
+		a := r.Attempt(drivers.Delivery{})
+		a.Handler.Plan = plan
+		stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
+		_, finds := a.Input.Outbox.(interface{ Cohorts(string) *cohort.Store })
+		stagetest.Equal(t, fmt.Sprintf("whether a handler of plan %q finds cohorts", plan), finds, want)
+	}
+}

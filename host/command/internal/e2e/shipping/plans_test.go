@@ -184,3 +184,42 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 		t.Errorf("the run has the customer %q and the headers %q, want acme in both", run.Customer, run.Result)
 	}
 }
+
+const followUpsConfig = `
+[brokers.b]
+driver = "embedded"
+[store]
+handlers = true
+key = "env:key"
+[queues.q]
+broker = "b"
+[plans.basic]
+send = ["q", "q/notify"]
+[admin]
+listen = "none"
+`
+
+func TestFollowUpsBelongToTheCustomer(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, followUpsConfig)
+	s.Write(".env", "key=the-key-of-this-test")
+	s.Write("sender.js", `export default (m) => guesthand.send({ queue: "q", job: m.text, payload: "0" });`)
+	s.Must("build", "sender.js")
+	s.Write("m.wasm", string(hosttest.Puppet(t)))
+	s.Puppet("notify")
+	s.Puppet("private")
+	s.Start()
+	s.Must("deploy", "sender.wasm", "--plan", "basic", "--customer", "acme")
+	s.Must("deploy", "m.wasm", "--job", "mine", "--plan", "basic", "--customer", "acme")
+	s.Must("deploy", "m.wasm", "--job", "theirs", "--plan", "basic", "--customer", "globex")
+	for _, job := range []string{"theirs", "private"} {
+		s.Says("send q sender --wait --payload "+job, sitetest.ExitNotFine, "is not a handler of the customer acme")
+	}
+	for _, job := range []string{"mine", "notify"} {
+		s.Must("send", "q", "sender", "--wait", "--payload", job, "--header", "Customer=globex")
+		hosttest.Eventually(t, sitetest.Patience, "the run of "+job, func() bool { return len(s.Runs("--job", job)) == 1 })
+		if got := s.Runs("--job", job)[0].Customer; got != "acme" {
+			t.Errorf("the follow-up message for %s has the customer %q, want acme", job, got)
+		}
+	}
+}
