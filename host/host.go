@@ -24,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/celeryresults"
 	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/dead"
@@ -149,6 +150,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if err := os.MkdirAll(c.Data, 0o700); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
+	data := c.Data
+	scratch.UseData(func() string { return data })
 	pauses, err := worker.OpenPauses(pausesFile(c))
 	if err != nil {
 		return err

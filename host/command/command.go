@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/scaffold"
 	"github.com/guesthand/guesthand/host/command/internal/serve"
 	"github.com/guesthand/guesthand/host/command/internal/setup"
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 )
 
 // Options say how a program differs from the standard one.
@@ -77,6 +78,7 @@ func checkDrivers(kinds []*drivers.Kind) error {
 
 func newRoot(o Options) *cobra.Command {
 	g := &cli.Globals{Version: buildVersion(o.Version), Drivers: o.Drivers}
+	scratch.UseData(g.DataDir)
 	wantsVersion := false
 	root := &cobra.Command{
 		Use: "guesthand", Short: "Run queue handlers as WebAssembly plug-ins",

@@ -15,6 +15,8 @@ import (
 
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
+
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 )
 
 // schemaVersion is the user_version of the files that this code writes.
@@ -234,7 +236,7 @@ func dsn(path string, options ...string) string {
 	if !strings.HasPrefix(p, "/") {
 		p = "/" + p // C:/data becomes file:///C:/data
 	}
-	u := url.URL{Scheme: "file", Path: p, RawQuery: strings.Join(options, "&")}
+	u := url.URL{Scheme: "file", Path: p, RawQuery: strings.Join(options, "&") + scratch.ForSQLite()}
 	return u.String()
 }
 

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 )
 
 // These limits bound the size of the folder that --root names.
@@ -58,7 +60,10 @@ func copyRoot(ctx context.Context, folder string) (_ *rootCopy, err error) {
 		return nil, err
 	}
 	defer from.Close()
-	above, err := RealPath(os.TempDir())
+	above, err := scratch.Dir()
+	if err == nil {
+		above, err = RealPath(above)
+	}
 	if err != nil {
 		return nil, err
 	}

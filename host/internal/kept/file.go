@@ -18,6 +18,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -76,7 +77,7 @@ func (f *File) open(ctx context.Context, create bool) (*sql.DB, error) {
 	}
 	address := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(f.path), "/"),
 		RawQuery: "_busy_timeout=5000&_txlock=immediate&_pragma=journal_mode(wal)&_pragma=synchronous(normal)" +
-			"&_pragma=cache_size(-8000)&_pragma=journal_size_limit(16777216)"}
+			"&_pragma=cache_size(-8000)&_pragma=journal_size_limit(16777216)" + scratch.ForSQLite()}
 	db, err := sql.Open("sqlite", address.String())
 	if err != nil {
 		return nil, err

@@ -26,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/serve"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/instance/builtin"
 )
 
@@ -281,7 +282,7 @@ func benchBrokers(c *config.Config, broker string) map[string]config.Broker {
 
 // run runs the benchmark in a temporary directory.
 func (b *plan) run(ctx context.Context) (r *Report, err error) {
-	dir, err := os.MkdirTemp("", "guesthand-bench-")
+	dir, err := scratch.MakeDir("guesthand-bench-")
 	if err != nil {
 		return nil, err
 	}

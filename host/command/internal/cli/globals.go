@@ -44,6 +44,19 @@ func (g *Globals) find() (string, error) {
 	return "", err
 }
 
+// DataDir returns the configured data directory, or "" if there is no configuration that names one.
+func (g *Globals) DataDir() string {
+	file, err := g.find()
+	if err != nil {
+		return ""
+	}
+	data, err := config.DataDir(file)
+	if err != nil {
+		return ""
+	}
+	return data
+}
+
 // Load reads the configuration file.
 func (g *Globals) Load(envDirs ...string) (*config.Config, error) {
 	file, err := g.find()

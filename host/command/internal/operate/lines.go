@@ -11,6 +11,7 @@ import (
 	"os"
 	"unicode/utf8"
 
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -22,7 +23,7 @@ const (
 
 // jsonLines is an input whose lines are all checked. They wait in a temporary file, so they take no memory and cannot change.
 type jsonLines struct {
-	spool *os.File
+	spool *scratch.File
 	count int // without empty lines
 }
 
@@ -38,7 +39,7 @@ func readLines(ctx context.Context, name string) (*jsonLines, error) {
 		}
 		defer in.Close()
 	}
-	spool, err := os.CreateTemp("", "guesthand-lines-")
+	spool, err := scratch.NewFile("guesthand-lines-")
 	if err != nil {
 		return nil, err
 	}
@@ -130,4 +131,4 @@ func (l *jsonLines) each(f func(number int, line []byte) error) error {
 	return scanLines(l.spool, f)
 }
 
-func (l *jsonLines) close() error { return errors.Join(l.spool.Close(), os.Remove(l.spool.Name())) }
+func (l *jsonLines) close() error { return l.spool.Close() }

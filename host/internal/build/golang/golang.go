@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
@@ -49,7 +50,7 @@ func (b *builder) Collect(ctx context.Context) (report.Report, error) {
 }
 
 func (b *builder) fillOverlay(ctx context.Context) (err error) {
-	if b.tempDir, err = os.MkdirTemp("", "guesthand-build-"); err != nil {
+	if b.tempDir, err = scratch.MakeDir("guesthand-build-"); err != nil {
 		return err
 	}
 	if b.overlay, err = newOverlay(ctx, filepath.Dir(b.request.File), b.tempDir, b.request.Root); err != nil {

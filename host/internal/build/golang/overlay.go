@@ -168,7 +168,8 @@ func (o *overlay) run(ctx context.Context, env []string, verb string, args ...st
 func (o *overlay) exec(ctx context.Context, env []string, args ...string) ([]byte, error) {
 	c := exec.CommandContext(ctx, o.command, args...)
 	c.Dir = o.dir
-	c.Env = append(append(c.Environ(), o.env...), env...)
+	// The go command would fail without the system's temporary folder. A later value of the same name wins.
+	c.Env = slices.Concat([]string{"GOTMPDIR=" + o.temp}, c.Environ(), o.env, env)
 	var stderr bytes.Buffer
 	c.Stderr = &stderr
 	out, err := c.Output()

@@ -17,6 +17,7 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 )
 
 // tscTimeout limits the time for one run of tsc.
@@ -104,7 +105,7 @@ func (c *compiler) run(ctx context.Context, file string, config tsconfig) (code 
 		return nil, errors.New("the package typescript is not installed")
 	}
 	if c.temp == "" {
-		if c.temp, err = os.MkdirTemp("", "guesthand-tsc-"); err != nil {
+		if c.temp, err = scratch.MakeDir("guesthand-tsc-"); err != nil {
 			return nil, err
 		}
 		c.outputs = map[string]string{}

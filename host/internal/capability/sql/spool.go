@@ -3,9 +3,9 @@ package sql
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/scratch"
 )
 
 const (
@@ -23,8 +23,7 @@ type spool struct {
 	parts [][]byte
 	held  int // the total size of the parts in memory
 
-	file          *os.File
-	named         bool  // true if the file must still be removed, because the system could not remove it while open
+	file          *scratch.File
 	sizes         []int // the size of each part in the file
 	read, written int64
 }
@@ -43,9 +42,7 @@ func (q *spool) store(part []byte, used int64) (err error) {
 		return fmt.Errorf("%w, and the limit is %s; use a cursor, or several COPY statements", errSpool, bytesize.Text(maxSpooled))
 	}
 	if q.file == nil {
-		if q.file, err = os.CreateTemp("", "guesthand-sql-"); err == nil {
-			q.named = os.Remove(q.file.Name()) != nil
-		}
+		q.file, err = scratch.NewFile("guesthand-sql-")
 	}
 	if err == nil {
 		_, err = q.file.Write(part)
@@ -82,9 +79,6 @@ func (q *spool) pop() ([]byte, error) {
 func (q *spool) clear() {
 	if q.file != nil {
 		_ = q.file.Close() // an error does not matter, because the content is no longer needed
-	}
-	if q.named {
-		_ = os.Remove(q.file.Name()) // if this fails, the file is left to the system's cleaning of temporary files
 	}
 	*q = spool{}
 }

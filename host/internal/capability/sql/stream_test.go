@@ -108,13 +108,10 @@ func TestTwoStreamsAtOnce(t *testing.T) {
 	}
 	commands(one, false)
 	commands(two, true)
+	cache := t.TempDir()
 	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
-	commands(two, false) // it has a connection for each
-	r := two.start(true)
-	if pipe(r) == nil {
-		t.Error("two streams have shared a connection without a file")
-	}
-	r.hasEnded(abi.Limit, "TMPDIR")
+	t.Setenv("GUESTHAND_CACHE", cache)
+	commands(two, true) // the file is in another folder
 	two.isWhole()
 }
 
