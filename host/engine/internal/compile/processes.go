@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
@@ -26,7 +28,11 @@ import (
 // Processes starts and keeps compiler processes. An idle process is kept for a while, because starting one
 // takes longer than compiling a small module.
 type Processes struct {
-	start  func() *exec.Cmd // nil: modules are compiled in this process only
+	// Free is sysmem.Free. Tests change it.
+	Free func() uint64
+
+	room   *semaphore.Weighted // see makeRoom
+	start  func() *exec.Cmd    // nil: modules are compiled in this process only
 	cache  *codecache.Cache
 	logger *slog.Logger
 
@@ -38,7 +44,10 @@ type Processes struct {
 
 // NewProcesses returns processes that start makes. Each must call Serve. If start is nil, there are none.
 func NewProcesses(start func() *exec.Cmd, cache *codecache.Cache, logger *slog.Logger) *Processes {
-	return &Processes{start: start, cache: cache, logger: logger, trying: map[string]chan struct{}{}}
+	return &Processes{
+		Free: sysmem.Free, room: semaphore.NewWeighted(wholeRoom), start: start, cache: cache, logger: logger,
+		trying: map[string]chan struct{}{},
+	}
 }
 
 // Settings are the handler's settings that loading a module depends on.
@@ -57,10 +66,6 @@ const compilerIdle = 5 * time.Second
 
 // MinMemory is the memory that a compiler process needs even for small modules.
 const MinMemory = 64 << 20
-
-// freeShare: one compilation may use a third of the free memory. At most two run at a time, and the host's own
-// runs need the rest.
-const freeShare = 3
 
 // exhausted are the errors of a system that has no room for another process at the moment.
 var exhausted = []error{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE}
@@ -126,11 +131,15 @@ func (c *Processes) try(ctx context.Context, wasm []byte, cfg Settings) error {
 		return err
 	}
 	defer done()
-	memory := max(MinMemory, min(cfg.CompileMemory, sysmem.Free()/freeShare))
 	t, known := c.cache.Trial(key)
 	if (known && t.Entry != "") || c.cache.Borrow(key, core, cfg.Level) {
 		return nil
 	}
+	memory, leave, err := c.makeRoom(ctx, core, cfg)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	if err := refusal(t, memory, cfg); err != nil {
 		return err
 	}
@@ -260,6 +269,17 @@ func (c *Processes) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
+	c.endIdleLocked()
+}
+
+// endIdle ends the idle processes, which still hold the memory of their last module.
+func (c *Processes) endIdle() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.endIdleLocked()
+}
+
+func (c *Processes) endIdleLocked() {
 	for _, p := range c.idle {
 		p.idle.Stop()
 		p.end()
