@@ -116,6 +116,16 @@ func sections(wasm []byte) iter.Seq2[string, []byte] {
 	}
 }
 
+// codeSize returns the size of a module up to its first custom section.
+func codeSize(wasm []byte) int {
+	const header = 8
+	rest := wasm[header:]
+	for len(rest) > 1 && rest[0] != 0 {
+		_, rest, _ = sized(rest[1:]) // a broken section leaves no rest
+	}
+	return len(wasm) - len(rest)
+}
+
 // sized splits b after a block that begins with its length.
 func sized(b []byte) (body, after []byte, ok bool) {
 	size, n := binary.Uvarint(b)

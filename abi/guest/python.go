@@ -177,9 +177,10 @@ func Python(modules []PythonModule) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The first section of a name counts, so a module of the author can take the place of one in the library.
-	const header = 8
-	wasm := slices.Clone(runtime[:header])
+	// The first section of a name counts, so a module of the author can take the place of one in the library. The code
+	// comes before all of them, because a host then need not copy it.
+	code := codeSize(runtime)
+	wasm := slices.Clone(runtime[:code])
 	for _, m := range modules {
 		if m.Name != "" {
 			wasm = appendSection(wasm, "py."+m.Name, m.section())
@@ -189,7 +190,7 @@ func Python(modules []PythonModule) ([]byte, error) {
 			wasm = appendSection(wasm, "file."+path.Join("/", m.File), m.Source)
 		}
 	}
-	wasm = append(appendFolders(wasm, modules), runtime[header:]...)
+	wasm = append(appendFolders(wasm, modules), runtime[code:]...)
 	script := modules[0]
 	wasm = appendSection(wasm, scriptSection, script.Source)
 	return appendSection(wasm, scriptSection+".name", []byte(script.Name)), nil

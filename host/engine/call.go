@@ -38,6 +38,8 @@ type run struct {
 	m     *Module
 	scope scope
 
+	base *baseReads // nil unless the run is the shared part of a start
+
 	// These fields describe the guest's instance and its current activity.
 	instance  *instance    // nil until the instance has started
 	unstarted *instance    // the instance while it starts

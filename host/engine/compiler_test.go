@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -196,5 +198,50 @@ func TestSameModuleIsTriedOnce(t *testing.T) {
 	loads.Wait()
 	if n := started.Load(); n != 2 {
 		t.Errorf("%d processes, want 2", n)
+	}
+}
+
+// In a container of 512 MiB, Python's interpreter needs more than a third of the free memory. Modules that arrive with it
+// are not compiled at the same time, and its process does not keep its memory afterwards.
+func TestCompilerOnASmallMachine(t *testing.T) {
+	if testing.Short() || plain {
+		t.Skip("it compiles Python's interpreter")
+	}
+	python, err := pythonModule("small", []byte("def handle(m): return 'done'"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		free    uint64
+		modules [][]byte
+	}{
+		{420 << 20, [][]byte{python}},
+		{300 << 20, [][]byte{wat(t, "echo"), wat(t, "hazard"), wat(t, "counter")}},
+	} {
+		var processes []*exec.Cmd // the engine starts one at a time
+		running := func() bool {
+			return slices.ContainsFunc(processes, func(c *exec.Cmd) bool { return c.ProcessState == nil })
+		}
+		var log bytes.Buffer
+		e := newEngine(t, engine.Options{CacheDir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil)), Compiler: func() *exec.Cmd {
+			if running() {
+				t.Errorf("with %d MiB free, two compilers run at the same time", tt.free>>20)
+			}
+			processes = append(processes, compiler())
+			return processes[len(processes)-1]
+		}})
+		engine.SetFreeForCompilers(e, tt.free)
+		var loading sync.WaitGroup
+		for _, wasm := range tt.modules {
+			loading.Go(func() {
+				if _, err := e.Load(t.Context(), wasm, engine.Config{}); err != nil {
+					t.Errorf("with %d MiB free, Load() = %v, want a module", tt.free>>20, err)
+				}
+			})
+		}
+		loading.Wait()
+		if running() || log.Len() > 0 {
+			t.Errorf("with %d MiB free, a compiler is left: %t, and the log has %q; want neither", tt.free>>20, running(), &log)
+		}
 	}
 }

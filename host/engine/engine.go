@@ -32,6 +32,7 @@ type Engine struct {
 	compilers *compile.Processes
 	budget    *budget.Budget
 	gate      *memoryGate
+	bases     bases
 	sampler   profile.Sampler
 	scheduler cpu.Scheduler
 
@@ -64,6 +65,7 @@ func New(o Options) (*Engine, error) {
 	if e.codes, err = compile.NewStore(host, cache, logger); err != nil {
 		return nil, err
 	}
+	e.bases = bases{codes: e.codes, budget: e.budget, byKey: map[baseKey][]*base{}, users: map[*base]int{}}
 	delete(e.codes.Metered.Imports, rewrite.InnerImports) // only inner modules may import it
 	return e, nil
 }
@@ -86,6 +88,7 @@ func (e *Engine) Close(ctx context.Context) error {
 			return fmt.Errorf("close engine: runs still in flight: %w", ctx.Err())
 		}
 	}
+	e.bases.close()
 	e.compilers.Close()
 	return errors.Join(e.scheduler.Close(), e.codes.Close())
 }
@@ -212,11 +215,12 @@ func (e *Engine) loaded() []*Module {
 	return slices.Collect(maps.Keys(e.modules))
 }
 
-// closeIdle closes the idle instances of all modules.
+// closeIdle closes the idle instances of all modules, and frees the bases that no module uses.
 func (e *Engine) closeIdle() {
 	for _, m := range e.loaded() {
 		m.pool.closeAllIdle()
 	}
+	e.bases.dropUnused()
 }
 
 // examine reads a module and makes all checks that need no compilation. After an error, info has what was found so far.

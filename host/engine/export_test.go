@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"hash/crc32"
@@ -143,3 +144,34 @@ func Idle(m *Module) int {
 	defer m.pool.mu.Unlock()
 	return len(m.pool.idle)
 }
+
+// Base returns a value that is equal for modules with the same base, or nil if m has none.
+func Base(m *Module) any {
+	if b := m.base.Load(); b != nil {
+		return b
+	}
+	return nil
+}
+
+// BaseMemory returns a copy of the memory of m's base.
+func BaseMemory(m *Module) ([]byte, error) {
+	space, err := m.base.Load().snapshot.image.NewSpace()
+	if err != nil {
+		return nil, err
+	}
+	defer space.Free()
+	return bytes.Clone(space.Bytes()), nil
+}
+
+// Bases returns the number of e's bases.
+func Bases(e *Engine) (n int) {
+	e.bases.mu.Lock()
+	defer e.bases.mu.Unlock()
+	for _, all := range e.bases.byKey {
+		n += len(all)
+	}
+	return n
+}
+
+// SetFreeForCompilers makes e believe that the machine has only so many bytes for compiling.
+func SetFreeForCompilers(e *Engine, size uint64) { e.compilers.Free = func() uint64 { return size } }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto"
 	"fmt"
+	"slices"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
@@ -62,9 +63,14 @@ func hostModule(r wazero.Runtime, name string) wazero.HostModuleBuilder {
 
 func export(b wazero.HostModuleBuilder, funcs []hostFunc) {
 	for _, f := range funcs {
+		allowedInBase := slices.Contains(baseFuncs, f.name)
 		b.NewFunctionBuilder().
 			WithGoModuleFunction(api.GoModuleFunc(func(ctx context.Context, mod api.Module, stack []uint64) {
-				f.call(callOf(ctx), mod, stack)
+				c := callOf(ctx)
+				if c.run.base != nil && !allowedInBase {
+					c.leaveBase("calls " + f.name)
+				}
+				f.call(c, mod, stack)
 			}), f.params, f.results).
 			Export(f.name)
 	}

@@ -69,6 +69,7 @@ type instance struct {
 	// copy-on-write mapping of the snapshot's image.
 	snapshot *snapshot
 	overlay  image.Space
+	base     *base // the base that the instance's start began with, or nil
 }
 
 func newInstance(m *Module) *instance {
@@ -108,7 +109,7 @@ func (i *instance) noteStarted(began time.Time) {
 	i.startTook = time.Since(began)
 }
 
-// initialize instantiates the module, writes its data segments, and calls its start function and _initialize.
+// initialize instantiates the module, and runs its start: all of it, or the part that follows the module's base.
 func (i *instance) initialize(c *Call) (err error) {
 	c.run.starting = true
 	c.run.kernel = i.kernel
@@ -119,18 +120,15 @@ func (i *instance) initialize(c *Call) (err error) {
 		return errEnded
 	}
 	defer catchPanic(&err)
-	if err := i.instantiate(c); err != nil {
+	var initializers []string
+	if b := i.m.base.Load(); b != nil {
+		initializers = []string{check.OwnStartExport}
+		err = i.loadBase(c, b)
+	} else {
+		initializers, err = i.loadData(c)
+	}
+	if err != nil {
 		return err
-	}
-	p := i.m.program
-	for _, s := range p.code.Data {
-		if !i.guest.Write(s.Offset, s.Init) {
-			return errors.New("a data segment is outside the memory")
-		}
-	}
-	initializers := p.initializers
-	if p.code.Start {
-		initializers = append([]string{rewrite.StartName}, initializers...)
 	}
 	for _, name := range initializers {
 		c.run.function = i.mod.ExportedFunction(name)
@@ -139,6 +137,23 @@ func (i *instance) initialize(c *Call) (err error) {
 		}
 	}
 	return i.findEntry()
+}
+
+// loadData instantiates the module and writes its data segments. It returns the exports that start the instance.
+func (i *instance) loadData(c *Call) (initializers []string, err error) {
+	if err := i.instantiate(c); err != nil {
+		return nil, err
+	}
+	p := i.m.program
+	for _, s := range p.code.Data {
+		if !i.guest.Write(s.Offset, s.Init) {
+			return nil, errors.New("a data segment is outside the memory")
+		}
+	}
+	if p.code.Start {
+		return append([]string{rewrite.StartName}, p.initializers...), nil
+	}
+	return p.initializers, nil
 }
 
 // catchPanic turns a panic into an error, and must be deferred. wazero panics if it gets no memory for the module's

@@ -37,6 +37,8 @@ type Module struct {
 	images images   // has the memory images that instances are made from
 	report reporter // tells the operator about the module
 
+	base atomic.Pointer[base] // nil before Start, and if the module's start is not shared
+
 	declared   declarations
 	starting   sync.Mutex   // held by Start
 	startCPU   atomic.Int64 // see StartCPU
@@ -87,6 +89,9 @@ func (m *Module) Close() { m.pool.close() }
 // release frees the images and gives up the compiled code. The pool calls it after Close, when the last run has ended.
 func (m *Module) release() {
 	m.images.freeAll()
+	if b := m.base.Load(); b != nil {
+		m.engine.bases.leave(b)
+	}
 	m.engine.unload(m)
 	if left := m.cfg.Home.Left; left != nil {
 		left()
@@ -113,7 +118,10 @@ func (m *Module) start(ctx context.Context) error {
 		return nil
 	}
 	var c Call
-	inst, end := m.supply.startWithoutMessage(ctx, &c, newDrawTracker(ctx, m))
+	end := m.useBase(ctx)
+	if end.Cause == "" {
+		inst, end = m.supply.startWithoutMessage(ctx, &c, newDrawTracker(ctx, m))
+	}
 	if inst == nil {
 		m.pool.leave(nil, false)
 		if end.Cause == abi.Cancelled {

@@ -56,6 +56,11 @@ func attributeRead(c *Call, mod api.Module, stack []uint64) {
 	name := c.slice(mod, "attribute_read", stack[0], stack[1])
 	dst := c.slice(mod, "attribute_read", stack[2], stack[3])
 	c.run.watchdog.charge(len(name) + len(dst))
+	if c.run.base != nil {
+		value, ok := c.run.base.attribute(c, name)
+		answer(stack, dst, value, ok)
+		return
+	}
 	if rest, ok := cutPrefix(name, "section."); ok {
 		section, ok := c.run.m.program.sections.text(rest)
 		if !ok {
@@ -75,7 +80,7 @@ func attributeRead(c *Call, mod api.Module, stack []uint64) {
 }
 
 // answer copies as much of a value as fits, and returns its full size to the guest.
-func answer[T string | []byte](stack []uint64, dst []byte, value T, ok bool) {
+func answer(stack []uint64, dst []byte, value string, ok bool) {
 	if !ok {
 		result(stack, abi.ErrAbsent)
 		return

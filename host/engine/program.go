@@ -25,6 +25,7 @@ type program struct {
 	initializers []string // the exports that start an instance
 	// reportsUnfinished is true if the guest has an export that reports whether a message has left something running.
 	reportsUnfinished bool
+	sharesStart       bool // the start can begin with a base; see base.go
 
 	wazeroConfig wazero.ModuleConfig
 }
@@ -40,6 +41,7 @@ func newProgram(l *check.Module, info *ModuleInfo, code *compile.Code, carried [
 		entry:             info.Entry,
 		initializers:      l.Initializers(),
 		reportsUnfinished: l.ReportsUnfinished(),
+		sharesStart:       l.SharesStart() && code.NoImage == "",
 		// The host's own WASI functions provide streams, clocks and random numbers. So wazero never uses this random
 		// source. Setting it only stops wazero from seeding a source for each instance.
 		wazeroConfig: wazero.NewModuleConfig().WithName("").WithStartFunctions().WithRandSource(rand.Reader),

@@ -47,7 +47,7 @@ def again(m):
         r.read()
     return str(r.status)
 def zone(m): return datetime(2026, 7, 1, 12, tzinfo=timezone.utc).astimezone(ZoneInfo("Europe/Berlin")).isoformat()
-def numbers(m): return f"{random.random()} {uuid.uuid4()} {hash('a')}"
+def numbers(m): return f"{random.random()} {uuid.uuid4()} {hash('some text')}"
 def clock(m): return str(0 <= time.time() - began < 3600)
 async def awaited(m):
     await asyncio.sleep(0.001)

@@ -65,9 +65,12 @@ func takeSnapshot(inst *instance, start startReads, taken tape.Image) (*snapshot
 	if s.random, err = findRandomness(inst, start, memory); err != nil {
 		return nil, err
 	}
-	if inst.snapshot != nil {
+	switch {
+	case inst.snapshot != nil:
 		s.image, err = inst.snapshot.image.Derive(memory)
-	} else {
+	case inst.base != nil:
+		s.image, err = inst.base.snapshot.image.Layer(memory, inst.m.engine.budget)
+	default:
 		s.image, err = image.New(memory, p.maxMemory(inst.m.cfg.Memory))
 	}
 	if err == nil && s.image.Unshared() != nil { // on a system that cannot share an image, earlier releases use no image
@@ -117,18 +120,26 @@ func (s *snapshot) newInstance(c *Call) (*instance, error) {
 // loadSnapshot instantiates the module over the snapshot's image.
 func (i *instance) loadSnapshot(c *Call) (err error) {
 	defer catchPanic(&err)
-	if err := i.instantiate(c); err != nil {
+	s := i.snapshot
+	if err := i.instantiateAs(c, s); err != nil {
 		return err
 	}
-	s := i.snapshot
-	if !i.resizeTo(s.image.Size()) {
-		return errors.New("its memory cannot be made as large as it was")
-	}
-	i.setGlobals()
 	i.lastID = s.lastID
 	i.files.started = s.files
 	i.memory.holdFiles(s.files.Size()) // cannot fail, because the same files fitted during the start
 	return i.findEntry()
+}
+
+// instantiateAs instantiates the module with the size and the globals of a snapshot, whose image its space already holds.
+func (i *instance) instantiateAs(c *Call, s *snapshot) error {
+	if err := i.instantiate(c); err != nil {
+		return err
+	}
+	if !i.resizeTo(s.image.Size()) {
+		return errors.New("its memory cannot be made as large as it was")
+	}
+	i.setGlobals(s)
+	return nil
 }
 
 // resizeTo changes the size of the memory. A guest can only make its memory larger. But wazero accepts any size
@@ -143,9 +154,9 @@ func (i *instance) resizeTo(size uint64) bool {
 	return ok && uint64(i.guest.Size()) == size
 }
 
-func (i *instance) setGlobals() {
+func (i *instance) setGlobals(s *snapshot) {
 	for n, g := range i.globals {
-		g.Set(i.snapshot.globals[n])
+		g.Set(s.globals[n])
 	}
 }
 
@@ -161,7 +172,7 @@ func (i *instance) restore() bool {
 		return false
 	}
 	i.memory.copied = i.overlay.Written()/copiedStep*copiedStep + i.overlay.Mirrored()
-	i.setGlobals()
+	i.setGlobals(i.snapshot)
 	i.lastID = i.snapshot.lastID
 	i.kept = nil
 	if i.kernel != nil {

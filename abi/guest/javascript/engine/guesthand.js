@@ -394,6 +394,8 @@
 
   return {
     describe,
+    startShared: shared.startShared,
+    startOwn: shared.startOwn,
     begin(handler) {
       outcome = undefined;
       if (idle) idle = undefined;

@@ -6,7 +6,7 @@
  * @property {(name: string) => ArrayBuffer | undefined} attribute
  * @property {(name: string, section: ArrayBuffer) => Function} unpack
  */
-(function (/** @type {Host} */ host, /** @type {{require: (name: string) => unknown}} */ shared) {
+(function (/** @type {Host} */ host, /** @type {{require: (name: string) => unknown, startShared: () => void}} */ shared) {
   "use strict";
 
   /** @type {Map<string, {exports: unknown}>} */
@@ -27,5 +27,10 @@
       throw e;
     }
     return module.exports;
+  };
+
+  // The file "shared" loads the files that the script needs at its start. Handlers with the same files share that work.
+  shared.startShared = () => {
+    if (host.attribute("section.guesthand.library.shared")) shared.require("shared");
   };
 });

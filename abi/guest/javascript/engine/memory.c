@@ -137,7 +137,39 @@ static void make_immortal(void) {
 		list_add_tail(el, &immortals);
 	}
 	for (int i = 1; i < rt->atom_size; i++)
-		if (!atom_is_free(rt->atom_array[i])) rt->atom_array[i]->header.ref_count = count;
+		if (!atom_is_free(rt->atom_array[i]) && rt->atom_array[i]->header.ref_count < IMMORTAL)
+			rt->atom_array[i]->header.ref_count = count;
+}
+
+/* Enlarges the tables of shapes and names, unless they have room for so many more. */
+static void make_room(int room) {
+	if (2 * (rt->shape_hash_count + room) > rt->shape_hash_size) resize_shape_hash(rt, rt->shape_hash_bits + 1);
+	if (rt->atom_count + room > rt->atom_count_resize) JS_ResizeAtomHash(rt, rt->atom_hash_size * 2);
+}
+
+/* Uses up the small gaps between blocks. malloc takes the smallest gap first. */
+static void fill_gaps(void) {
+	enum { SMALLEST = 8, LARGE_GAP = 32 << 10 };
+	uintptr_t first = 0, last = 0;
+	while (last - first < LARGE_GAP) {
+		void *volatile block = malloc(SMALLEST); /* volatile, or the compiler would leave the call out */
+		uintptr_t next = (uintptr_t)block;
+		if (!next) return;
+		if (next - last > 4 * SMALLEST) first = next;
+		last = next;
+	}
+}
+
+/* Prepares the memory for a script, whose start should change few of the pages that handlers share. Returns false if there
+ * is an exception. */
+static bool settle_shared_memory(void) {
+	JS_RunGC(rt);
+	if (!create_builtins()) return false;
+	make_room(512); /* to enlarge a table writes to all of its entries */
+	make_immortal();
+	fill_gaps();
+	JS_SetGCThreshold(rt, rt->malloc_state.malloc_size + (512 << 10));
+	return true;
 }
 
 /* Prepares the memory for messages. Returns false if there is an exception. */
@@ -145,10 +177,7 @@ static bool settle_memory(bool is_worker) {
 	JS_RunGC(rt);
 	JS_SetGCThreshold(rt, SIZE_MAX);
 	if (!create_builtins()) return false;
-	/* If these tables were almost full, each message would enlarge them. */
-	enum { ROOM = 256 };
-	if (2 * (rt->shape_hash_count + ROOM) > rt->shape_hash_size) resize_shape_hash(rt, rt->shape_hash_bits + 1);
-	if (rt->atom_count + ROOM > rt->atom_count_resize) JS_ResizeAtomHash(rt, rt->atom_hash_size * 2);
+	make_room(256); /* or each message would enlarge the tables */
 	make_immortal();
 	if (is_worker) immortal_size = rt->malloc_state.malloc_size;
 	JS_SetGCThreshold(rt, next_collection(rt->malloc_state.malloc_size / 4 + (4 << 20)));

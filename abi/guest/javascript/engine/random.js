@@ -10,7 +10,8 @@
   /** @param {string} name */
   const attribute = (name) => String(host.text(host.attribute(name) ?? ""));
   const instances = attribute("start.instances");
-  const shares = attribute("section.guesthand.shares").split("\n").filter(Boolean);
+  /** @type {string[]} */
+  let shares = [];
   /** @type {(() => void)[]} */
   const renewals = [];
   /** @type {Set<string>} */
@@ -82,10 +83,14 @@
     Date.now = new Proxy(Date.now, traps);
     globalThis.Date = Date.prototype.constructor = new Proxy(Date, traps);
     renewals.push(() => (traps.apply = traps.construct = undefined));
-    host.attribute("start.watched");
   }
   if (instances === "reuse") watchPrefixes();
 
+  // Handlers share what this file has done so far. The host must hear the rest from each of them.
+  shared.startOwn = () => {
+    shares = attribute("section.guesthand.shares").split("\n").filter(Boolean);
+    if (instances === "reuse") host.attribute("start.watched");
+  };
   shared.beforeMessage = (/** @type {() => void} */ renew) => void renewals.push(renew);
   shared.renew = () => {
     starting = false;

@@ -102,7 +102,7 @@ static JSRuntime *rt;
 static JSContext *ctx;
 /* The functions that guesthand.js returns. */
 static struct {
-	JSValue describe, begin, outcome, track, unfinished, tick, tick_at_start;
+	JSValue start_shared, start_own, describe, begin, outcome, track, unfinished, tick, tick_at_start;
 } entry;
 static JSValue handler; /* the script's default export */
 static bool worker;     /* the instance has no image, so its start has the real clock and random numbers */
@@ -449,6 +449,8 @@ static void load_sdk(void) {
 	}
 	dbuf_free(&files);
 	entry.describe = JS_GetPropertyStr(ctx, made, "describe");
+	entry.start_shared = JS_GetPropertyStr(ctx, made, "startShared");
+	entry.start_own = JS_GetPropertyStr(ctx, made, "startOwn");
 	entry.begin = JS_GetPropertyStr(ctx, made, "begin");
 	entry.outcome = JS_GetPropertyStr(ctx, made, "outcome");
 	entry.track = JS_GetPropertyStr(ctx, made, "track");
@@ -525,6 +527,20 @@ static void load_script(void) {
 static int waiting_at_start;
 static JSValue context_at_start;
 
+/* The second part of the start, which is the handler's own. */
+__attribute__((export_name("guesthand_start"))) void start_script(void) {
+	JS_UpdateStackTop(rt);
+	if (JS_IsException(call_entry(entry.start_own, 0, NULL))) die_of_exception();
+	load_script();
+	if (!settle_memory(worker)) die_of_exception();
+	waiting_at_start = rt->waiting;
+	context_at_start = JS_DupValue(ctx, rt->async_context);
+	set_value(ctx, &rt->matched, JS_UNDEFINED); /* or each message would write to its page */
+	started = true;
+}
+
+/* The first part of the start. If handlers share it, the host calls the second part for each. ABI.md says what this part
+ * may ask of the host. */
 __attribute__((constructor)) static void start(void) {
 	char limit[24];
 	worker = gh_attribute_read("worker", strlen("worker"), NULL, 0) > 0;
@@ -551,12 +567,8 @@ __attribute__((constructor)) static void start(void) {
 	note_regexp_members();
 	load_sdk();
 	JS_SetHostPromiseRejectionTracker(rt, track_rejection, NULL);
-	load_script();
-	if (!settle_memory(worker)) die_of_exception();
-	waiting_at_start = rt->waiting;
-	context_at_start = JS_DupValue(ctx, rt->async_context);
-	set_value(ctx, &rt->matched, JS_UNDEFINED); /* or each message would write to its page */
-	started = true;
+	if (JS_IsException(call_entry(entry.start_shared, 0, NULL)) || !settle_shared_memory()) die_of_exception();
+	if (gh_attribute_read("start.shared", strlen("start.shared"), NULL, 0) < 0) start_script();
 }
 
 /* ---- A message */

@@ -61,7 +61,7 @@ archive compression "${headers[@]}" -I"$work"/{zlib,bzip2} -I"$lzma/api" -DHAVE_
 "$python" "$here/library.py" "$work/python/Lib" "$work/root/usr/share/zoneinfo" sections
 
 # Libraries can use Python's API and most of the C library. The merger takes these exports out again.
-wrapped=(__wasi_{clock_time_get,random_get} localtime_r mktime wcsftime _PyMutex_LockTimed
+wrapped=(__wasi_{clock_time_get,random_get,environ_sizes_get} _Py_HashBytes localtime_r mktime wcsftime _PyMutex_LockTimed
 	PyThread_{get_thread_ident,get_thread_ident_ex,acquire_lock,acquire_lock_timed_with_retries}
 	open __wasilibc_open_nomode stat lstat access __wasi_fd_{read,pread,seek,tell,filestat_get,fdstat_get,close})
 defined() { llvm-nm-19 --defined-only -g "$@" 2>/dev/null | awk 'NF == 3 { print $3 }'; }

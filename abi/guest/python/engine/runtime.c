@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 #include <wasi/api.h>
+#include <wasi/libc-environ.h>
 
 #define IMPORT(name) __attribute__((import_module("guesthand_v1"), import_name(#name))) extern
 IMPORT(payload_size) int32_t gh_payload_size(void);
@@ -36,8 +37,11 @@ IMPORT(message_send) int32_t gh_message_send(const void *, size_t, const void *,
 IMPORT(call_start) int32_t gh_call_start(const void *, size_t, const void *, size_t, const void *, size_t, int64_t);
 IMPORT(call_wait) int32_t gh_call_wait(int32_t, void *, size_t);
 
-/* ---- Clock and random numbers, linked with --wrap */
+/* ---- Clock, random numbers and environment, linked with --wrap */
 
+/* While CPython and the C library initialize themselves, they learn nothing from the host, so that handlers can share the
+ * result. No code of a handler runs then. */
+static bool booting = true;
 static bool started;
 static bool shared = true; /* random numbers may be the same in every instance */
 
@@ -52,7 +56,8 @@ __wasi_errno_t __wrap___wasi_clock_time_get(__wasi_clockid_t id, __wasi_timestam
 	if (started) return __real___wasi_clock_time_get(id, precision, t);
 	char ms[24] = {0};
 	*t = 1;
-	if (id == __WASI_CLOCKID_REALTIME && start_attribute("start.time", ms, sizeof ms - 1)) *t = strtoull(ms, NULL, 10) * 1000000;
+	if (!booting && id == __WASI_CLOCKID_REALTIME && start_attribute("start.time", ms, sizeof ms - 1))
+		*t = strtoull(ms, NULL, 10) * 1000000;
 	return 0;
 }
 
@@ -60,8 +65,15 @@ __wasi_errno_t __real___wasi_random_get(uint8_t *, __wasi_size_t);
 __wasi_errno_t __wrap___wasi_random_get(uint8_t *p, __wasi_size_t len) {
 	if (started || !shared) return __real___wasi_random_get(p, len);
 	char seed[64] = "guesthand";
-	size_t n = start_attribute("start.seed", seed, sizeof seed);
+	size_t n = booting ? 0 : start_attribute("start.seed", seed, sizeof seed);
 	for (size_t i = 0; i < len; i++) p[i] = (uint8_t)seed[i % (n ? n : sizeof seed)];
+	return 0;
+}
+
+__wasi_errno_t __real___wasi_environ_sizes_get(__wasi_size_t *, __wasi_size_t *);
+__wasi_errno_t __wrap___wasi_environ_sizes_get(__wasi_size_t *count, __wasi_size_t *size) {
+	if (!booting) return __real___wasi_environ_sizes_get(count, size);
+	*count = *size = 0;
 	return 0;
 }
 
@@ -281,6 +293,8 @@ static void start_interpreter(void) {
 	check(Py_PreInitialize(&pre));
 	PyConfig c;
 	PyConfig_InitIsolatedConfig(&c);
+	c.use_hash_seed = 1; /* draw_hash_secret replaces it */
+	c.hash_seed = 1;
 	c.site_import = 0;
 	c.pathconfig_warnings = 0;
 	c.install_signal_handlers = 0;
@@ -293,14 +307,30 @@ static void start_interpreter(void) {
 	PyConfig_Clear(&c);
 	/* An endless recursion in C must become an exception before it reaches the host's limit for nested calls. */
 	PyThreadState_Get()->c_recursion_remaining = 2000;
+	booting = false;
+	__wasilibc_deinitialize_environ();
 }
 
-__attribute__((constructor)) static void start(void) {
-	start_interpreter();
-	PyObject *imported = PyImport_ImportModule("_importer");
-	PyObject *main = imported ? PyImport_ImportModule("_main") : NULL;
+static bool has_attribute(const char *name) { return gh_attribute_read(name, strlen(name), NULL, 0) >= 0; }
+
+/* The second part of the start, which is the handler's own. */
+__attribute__((export_name("guesthand_start"))) void start_script(void) {
+	booting = false;
+	__wasilibc_deinitialize_environ();
+	__wasilibc_ensure_environ();
+	draw_hash_secret();
+	PyObject *main = PyImport_ImportModule("_main");
 	run = main ? PyObject_GetAttrString(main, "run") : NULL;
 	if (!run) die(NULL);
+}
+
+/* The first part of the start. If handlers share it, the host calls the second part for each. */
+__attribute__((constructor)) static void start(void) {
+	start_interpreter();
+	if (!PyImport_ImportModule("_importer")) die(NULL);
+	if (has_attribute("section.py._common_start") && !PyImport_ImportModule("_common_start")) die(NULL);
+	if (has_attribute("start.shared")) booting = true; /* other constructors follow */
+	else start_script();
 }
 
 __attribute__((export_name("handle"))) int64_t handle(void) {

@@ -8,6 +8,7 @@ import _adapters
 import _draws
 import _ending
 import _files  # replaces open, before the script uses it
+import _folders
 import _guesthand as host
 import _image
 import _library
@@ -115,6 +116,7 @@ def run():
     return outcome
 
 
+_folders.load()
 host.cancel = os.close  # the id of a request is also a file descriptor
 sys.excepthook = report
 sys.stdout.reconfigure(line_buffering=True)

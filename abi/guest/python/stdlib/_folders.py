@@ -10,13 +10,20 @@ from guesthand import Message, _run, _unfinished
 
 real_open = open
 
-lines = host.attribute("folders")
 # Whether each may be written, by its path with a slash at the end. Inner folders come first.
-granted = {line.partition(" ")[2] + "/": line.startswith("write")
-           for line in (os.fsdecode(lines).split("\n") if isinstance(lines, bytes) else ())}
-prefixes = tuple(granted)
+granted: dict[str, bool] = {}
+prefixes: tuple[str, ...] = ()
 
 buffered: WeakSet[Any] = WeakSet()  # the files that are open for writing
+
+
+def load() -> None:
+    """Runs in the handler's own part of the start."""
+    global prefixes
+    lines = host.attribute("folders")
+    for line in os.fsdecode(lines).split("\n") if isinstance(lines, bytes) else ():
+        granted[line.partition(" ")[2] + "/"] = line.startswith("write")
+    prefixes = tuple(granted)
 
 
 def has(path: str | None) -> bool:

@@ -22,6 +22,8 @@ const (
 	// mappingsEach is how many of the process's mappings are counted for an instance. It takes up to four. If they were
 	// all used up, the Go runtime would crash.
 	mappingsEach = 6
+	// mappingsUsed is how many further mappings count as one more instance.
+	mappingsUsed = 4
 )
 
 // Budget keeps the process below its memory limit. It adds up the memory that is reserved for instances and the
@@ -38,6 +40,7 @@ type Budget struct {
 	mu        sync.Mutex
 	instances uint64    // reserved for instances
 	holders   uint64    // how many have a reservation
+	mappings  int       // that instances take beyond their usual ones
 	images    uint64    // the memory images of all modules, which the system does not count as the process's own
 	rest      uint64    // used but not reserved at the last measurement
 	resident  uint64    // really used at that time; 0 if the system does not say
@@ -65,11 +68,23 @@ func (b *Budget) Take(size, holds uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.measure(time.Now())
-	if b.instances > holds && b.rest+b.instances+size > b.limit || holds == 0 && b.holders >= b.crowd {
+	if b.instances > holds && b.rest+b.instances+size > b.limit || holds == 0 && b.crowded() {
 		return false
 	}
 	b.change(holds, holds+size)
 	return true
+}
+
+// crowded reports whether the process may have no mappings for another instance. The caller holds mu.
+func (b *Budget) crowded() bool {
+	return b.holders > 0 && b.holders+uint64(b.mappings/mappingsUsed) >= b.crowd
+}
+
+// AddMappings counts mappings that an instance takes beyond the usual ones. A negative n gives them back.
+func (b *Budget) AddMappings(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mappings += n
 }
 
 // change replaces a reservation; 0 is none. The caller holds mu.
@@ -121,7 +136,15 @@ func (b *Budget) AddImage(size uint64, job string) {
 	}
 }
 
-// RemoveImage undoes AddImage.
+// GrowImage counts more bytes of an image that was added before.
+func (b *Budget) GrowImage(size uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images += size
+	b.measured = time.Time{}
+}
+
+// RemoveImage undoes AddImage and GrowImage.
 func (b *Budget) RemoveImage(size uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -165,7 +188,7 @@ func (b *Budget) Warn() {
 	defer b.mu.Unlock()
 	if now := time.Now(); now.Sub(b.warned) > time.Minute {
 		b.warned = now
-		if b.holders >= b.crowd {
+		if b.crowded() {
 			b.logger.Warn("the system allows no more instances, messages wait until others have ended; raise vm.max_map_count",
 				"instances", b.holders)
 			return

@@ -2,6 +2,7 @@ package budget_test
 
 import (
 	"log/slog"
+	"math"
 	"testing"
 	"time"
 
@@ -43,5 +44,23 @@ func TestMappingsAreLeft(t *testing.T) {
 	}
 	if b.GiveBack(2); !b.Take(1, 0) || b.Take(1, 0) {
 		t.Error("the end of an instance did not make room for exactly one")
+	}
+}
+
+// Instances that map a base take more mappings than others. The process must not run out of them.
+func TestFurtherMappingsCount(t *testing.T) {
+	if sysmem.Mappings() > math.MaxInt32 {
+		t.Skip("the system does not say how many mappings it allows")
+	}
+	all := int(sysmem.Mappings())
+	b := budget.New(share, slog.New(slog.DiscardHandler))
+	b.Take(1, 0)
+	b.AddMappings(all)
+	if b.Take(1, 0) {
+		t.Error("Take() = true although the mappings are used up, want false")
+	}
+	b.AddMappings(-all / 2)
+	if !b.Take(1, 0) {
+		t.Error("Take() = false after half of the mappings were given back, want true")
 	}
 }

@@ -10,8 +10,9 @@ import (
 
 const (
 	// StartExport is the main function of a program.
-	StartExport      = "_start"
-	initializeExport = "_initialize"
+	StartExport = "_start"
+	// InitializeExport starts an instance of a library.
+	InitializeExport = "_initialize"
 	memoryExport     = "memory"
 )
 
@@ -70,10 +71,10 @@ func checkEntry(m *Module, s Settings) error {
 		return err
 	}
 	m.Entry = entry
-	if m.Dialect == Command || m.Outline.Export(initializeExport) == nil {
+	if m.Dialect == Command || m.Outline.Export(InitializeExport) == nil {
 		return nil
 	}
-	return checkExport(&m.Outline, initializeExport, returnsNothing)
+	return checkExport(&m.Outline, InitializeExport, returnsNothing)
 }
 
 func findEntry(m *Module, s Settings) (string, error) {
@@ -105,7 +106,7 @@ func checkStart(m *Module, entry string) error {
 
 // IsProgram reports whether the module is built as a program: with _start, and without _initialize.
 func IsProgram(o *rewrite.Outline) bool {
-	return o.Export(StartExport) != nil && o.Export(initializeExport) == nil
+	return o.Export(StartExport) != nil && o.Export(InitializeExport) == nil
 }
 
 // checkExport refuses an export that is not a function of exactly that type.
@@ -133,6 +134,15 @@ func (m *Module) ReportsUnfinished() bool {
 	return exportsFunction(&m.Outline, UnfinishedExport, returnsI32)
 }
 
+// OwnStartExport is the second part of a start whose first part handlers can share. See abi/ABI.md.
+const OwnStartExport = "guesthand_start"
+
+// SharesStart reports whether the module's start has these two parts.
+func (m *Module) SharesStart() bool {
+	return m.Dialect == Native && exportsFunction(&m.Outline, InitializeExport, returnsNothing) &&
+		exportsFunction(&m.Outline, OwnStartExport, returnsNothing)
+}
+
 // Exports besides _initialize that start the runtime of a plug-in's language.
 const (
 	constructorsExport = "__wasm_call_ctors"
@@ -146,8 +156,8 @@ func (m *Module) Initializers() []string {
 		return nil
 	}
 	var names []string
-	if o.Export(initializeExport) != nil {
-		names = append(names, initializeExport)
+	if o.Export(InitializeExport) != nil {
+		names = append(names, InitializeExport)
 	}
 	if m.Dialect != Extism {
 		return names

@@ -67,7 +67,7 @@ func entries(m *Module) (coded, plain []string, err error) {
 // two underscores: __main_void, for example, runs main without the preparations that main needs.
 func reserved(export string) bool {
 	switch export {
-	case StartExport, initializeExport, UnfinishedExport:
+	case StartExport, InitializeExport, UnfinishedExport:
 		return true
 	}
 	return strings.HasPrefix(export, "__")
@@ -96,7 +96,7 @@ func checkConfigured(o *rewrite.Outline, name string) error {
 	switch {
 	case ex == nil || ex.Kind != rewrite.KindFunction:
 		return Refuse("function = %q: the plug-in exports no function of that name", name)
-	case name == initializeExport:
+	case name == InitializeExport:
 		return Refuse("function = %q is called when an instance starts, and cannot be the entry", name)
 	case ex.Type != returnsI32 && ex.Type != returnsNothing:
 		return Refuse("function = %q has the type %s: it must be () -> i32 or () -> ()", name, ex.Type)

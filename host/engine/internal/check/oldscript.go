@@ -19,7 +19,7 @@ const oldScriptWarning = "an earlier guesthand built this JavaScript module, so 
 func (m *Module) isOldScript() bool {
 	_, script := m.Sections["guesthand.script"]
 	_, named := m.Sections["guesthand.script.name"]
-	exports := slices.EqualFunc(m.Outline.Exports, []string{memoryExport, initializeExport, abi.HandleExport},
+	exports := slices.EqualFunc(m.Outline.Exports, []string{memoryExport, InitializeExport, abi.HandleExport},
 		func(ex rewrite.Export, name string) bool { return ex.Name == name })
 	return script && named && exports && !slices.ContainsFunc(m.Outline.Imports, func(im rewrite.Import) bool {
 		return im.Module == abi.Module && im.Name == "http_start"

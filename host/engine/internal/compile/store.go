@@ -118,6 +118,13 @@ func (s *Store) Compiled(core [sha256.Size]byte, depth int, level rewrite.Level)
 	return c
 }
 
+// Retain adds a use of code that the caller has acquired.
+func (s *Store) Retain(c *Code) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.refs++
+}
+
 // Release gives up one use of compiled code. The last one drops the code.
 func (s *Store) Release(c *Code) {
 	s.mu.Lock()

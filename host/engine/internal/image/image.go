@@ -20,12 +20,13 @@ var (
 type Image struct {
 	store store
 	size  uint64 // whole WebAssembly pages
-	view  []byte // all of it, read-only
+	view  []byte // all of it, read-only; see page
 	blank []bool // marks the system's pages that hold only zeros
 	kept  int    // the number of pages that are not blank
 
 	most     uint64 // the size to which an instance's memory may grow
 	unshared error
+	borrowed *borrowing // nil unless the image is a layer
 }
 
 // store holds the bytes of an image.
@@ -67,8 +68,8 @@ func (i *Image) Derive(memory []byte) (*Image, error) {
 }
 
 func newImage(memory []byte, most uint64, written func([]byte) []span) (*Image, error) {
-	i, err := newShared(memory, most, written)
-	if err != nil {
+	i := outline(memory, most, written(memory))
+	if err := i.share(memory); err != nil {
 		return newUnshared(memory, most, err)
 	}
 	return i, nil
@@ -105,18 +106,31 @@ func (i *Image) Free() { i.store.free() }
 // Unshared says why each instance is a whole copy of the image. It is nil if they share it.
 func (i *Image) Unshared() error { return i.unshared }
 
-// Cost returns the memory that an image takes, in bytes. Its blank pages take none.
-func (i *Image) Cost() uint64 { return uint64(i.kept) * uint64(osPage) }
+// Cost returns the memory that an image takes, in bytes. Its blank pages take none, nor do those that it leaves to a base.
+func (i *Image) Cost() uint64 {
+	pages := i.kept
+	if b := i.borrowed; b != nil && !b.copied.Load() {
+		pages -= b.saved
+	}
+	return uint64(pages) * uint64(osPage)
+}
 
 // Size returns the size of the memory, in bytes.
 func (i *Image) Size() uint64 { return i.size }
 
-// Same reports whether memory equals the image. It skips blank pages, because reading them would allocate them.
+// Same reports whether memory equals the image. It skips blank pages, because reading them would allocate them. Of
+// a run that a base lends, it compares only the first page that is not blank, because the base has been checked before.
 func (i *Image) Same(memory []byte) bool {
+	inRun := false // a page of the current run has been compared
 	for p, blank := range i.blank {
-		if !blank && i.differs(memory, p) {
+		inRun = inRun && i.borrows(p)
+		if blank || inRun {
+			continue
+		}
+		if i.differs(memory, p) {
 			return false
 		}
+		inRun = i.borrows(p)
 	}
 	return len(memory) == len(i.view)
 }
@@ -124,18 +138,26 @@ func (i *Image) Same(memory []byte) bool {
 // isBlank reports whether a page begins as zeros, like all pages after the image.
 func (i *Image) isBlank(p int) bool { return p >= len(i.blank) || i.blank[p] }
 
+// page returns a page of the image that is not blank.
+func (i *Image) page(p int) []byte {
+	if i.borrows(p) {
+		return i.borrowed.base.page(p)
+	}
+	return pageOf(i.view, p)
+}
+
 // differs reports whether a page of memory is not as it began.
 func (i *Image) differs(memory []byte, p int) bool {
 	if i.isBlank(p) {
 		return !bytes.Equal(pageOf(memory, p), blankPage)
 	}
-	return !bytes.Equal(pageOf(memory, p), pageOf(i.view, p))
+	return !bytes.Equal(pageOf(memory, p), i.page(p))
 }
 
 func (i *Image) putBack(memory []byte, p int) {
 	if i.isBlank(p) {
 		clear(pageOf(memory, p))
 	} else {
-		copy(pageOf(memory, p), pageOf(i.view, p))
+		copy(pageOf(memory, p), i.page(p))
 	}
 }

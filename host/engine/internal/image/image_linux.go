@@ -28,33 +28,46 @@ func writtenPages(memory []byte) []span {
 	return written
 }
 
-// newShared copies the written parts of memory into a memfd. An error means that the system refuses one.
-func newShared(memory []byte, most uint64, written func([]byte) []span) (*Image, error) {
+// share gives an outline its bytes, in a memfd. An error means that the system refuses one.
+func (i *Image) share(memory []byte) error {
 	fd, err := unix.MemfdCreate("guesthand", unix.MFD_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("memfd_create: %w", err)
+		return fmt.Errorf("memfd_create: %w", err)
 	}
-	f := memfd{outline(memory, most, written(memory)), fd}
+	f := memfd{i, fd}
 	if err := f.fill(memory); err != nil {
-		return nil, errors.Join(err, unix.Close(fd))
+		return errors.Join(err, unix.Close(fd))
 	}
-	f.image.store = f
-	return f.image, nil
+	i.store = f
+	return nil
 }
 
-// fill leaves holes for the blank pages.
+// write copies the chosen pages of memory to the file, except for the blank ones.
+func (f memfd) write(memory []byte, chosen func(page int) bool) error {
+	blank := f.image.blank
+	for p := 0; p < len(blank); p++ {
+		first := p
+		for p < len(blank) && !blank[p] && chosen(p) {
+			p++
+		}
+		for at := first * osPage; at < p*osPage; {
+			n, err := unix.Pwrite(f.fd, memory[at:p*osPage], int64(at))
+			if err != nil {
+				return fmt.Errorf("write the image: %w", err)
+			}
+			at += n
+		}
+	}
+	return nil
+}
+
+// fill leaves holes for the blank pages, and for those of a base.
 func (f memfd) fill(memory []byte) (err error) {
 	if err := unix.Ftruncate(f.fd, int64(len(memory))); err != nil {
 		return fmt.Errorf("size the image: %w", err)
 	}
-	for p, blank := range f.image.blank {
-		if blank {
-			continue
-		}
-		// A write to a memfd is complete or fails, because no signal interrupts it.
-		if _, err := unix.Pwrite(f.fd, pageOf(memory, p), int64(p*osPage)); err != nil {
-			return fmt.Errorf("write the image: %w", err)
-		}
+	if err := f.write(memory, func(p int) bool { return !f.image.borrows(p) }); err != nil {
+		return err
 	}
 	if f.image.view, err = unix.Mmap(f.fd, 0, len(memory), unix.PROT_READ, unix.MAP_PRIVATE); err != nil {
 		return fmt.Errorf("map the image: %w", err)
@@ -72,7 +85,11 @@ func (f memfd) newSpace() (Space, error) {
 	// With huge pages, one written byte would mean restoring a whole huge page. Kernels without them return
 	// EINVAL.
 	_ = unix.Madvise(b, unix.MADV_NOHUGEPAGE)
-	if err := s.mapFile(f.fd); err != nil {
+	err = s.mapFile(f.fd, span{0, int(i.size)})
+	if err == nil {
+		err = f.mapBorrowed(s)
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("map the image: %w", err), unix.Munmap(b))
 	}
 	return s, nil
@@ -91,6 +108,8 @@ type mapped struct {
 	usable uint64 // the number of bytes that may be accessed
 	high   uint64 // the largest size handed out since the last restore
 
+	scattered bool // it maps pages from the base of its image
+
 	search pageSearch
 	held   int // pages that the last restore found written
 	copied int // pages restored since the space was last entirely mapped from the image, or found steady
@@ -102,9 +121,9 @@ type mapped struct {
 	counted time.Time
 }
 
-// mapFile maps a file that holds the image over the beginning of the space, copy-on-write.
-func (s *mapped) mapFile(fd int) error {
-	_, err := unix.MmapPtr(fd, 0, unsafe.Pointer(unsafe.SliceData(s.b)), uintptr(s.image.size),
+// mapFile maps a part of a file over the same part of the space, copy-on-write.
+func (s *mapped) mapFile(fd int, part span) error {
+	_, err := unix.MmapPtr(fd, int64(part.at), unsafe.Pointer(unsafe.SliceData(s.b[part.at:])), uintptr(part.size),
 		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_FIXED)
 	return err
 }
@@ -130,6 +149,9 @@ func (s *mapped) Free() {
 	_ = unix.Munmap(s.b)
 	if s.mirror != nil {
 		_ = unix.Munmap(s.mirror)
+	}
+	if s.scattered {
+		s.image.borrowed.forgetScattered()
 	}
 }
 

@@ -6,6 +6,4 @@ import "errors"
 
 func writtenPages(memory []byte) []span { return allPages(memory) }
 
-func newShared([]byte, uint64, func([]byte) []span) (*Image, error) {
-	return nil, errors.New("sharing it needs Linux")
-}
+func (*Image) share([]byte) error { return errors.New("sharing it needs Linux") }

@@ -48,10 +48,10 @@ func (s *mapped) addMirror() (err error) {
 	}
 	for p, blank := range s.image.blank {
 		if !blank {
-			copy(s.mirror[p*osPage:][:osPage], s.image.view[p*osPage:])
+			copy(s.mirror[p*osPage:][:osPage], s.image.page(p))
 		}
 	}
-	return s.mapFile(fd)
+	return s.mapFile(fd, span{0, len(s.mirror)})
 }
 
 // Mirrored returns the size of the mirror in bytes, or 0.

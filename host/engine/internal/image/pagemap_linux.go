@@ -147,8 +147,8 @@ func (p *pagemapFile) try() error {
 		memory[n] = byte(n/osPage + 1)
 	}
 	clear(memory[2*osPage : 3*osPage])
-	i, err := newShared(memory, uint64(len(memory)+2*osPage), allPages)
-	if err != nil {
+	i := outline(memory, uint64(len(memory)+2*osPage), allPages(memory))
+	if err := i.share(memory); err != nil {
 		return err
 	}
 	defer i.Free()

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/evanw/esbuild/pkg/api"
 
@@ -15,8 +16,8 @@ import (
 )
 
 // adapters is a plug-in for esbuild. It provides the code that lets scripts run which were written for AWS Lambda,
-// Cloudflare Workers or BullMQ. What a script exports is certain only once the script runs. So the bundle contains all
-// adapters, and the module's start chooses one.
+// Cloudflare Workers or BullMQ. What a script exports is certain only once the script runs. So the module contains all
+// adapters, and its start chooses one.
 type adapters struct {
 	script    string // the path of the handler's file
 	root      string // see Options.Root
@@ -71,6 +72,10 @@ func (a *adapters) setup(bundler api.PluginBuild) {
 }
 
 func (a *adapters) load(l api.OnLoadArgs) (api.OnLoadResult, error) {
+	if slices.Contains(commonAdapters, l.Path) {
+		source := adapterReference(l.Path)
+		return api.OnLoadResult{Contents: &source, Loader: api.LoaderJS}, nil
+	}
 	file, err := guest.Files.ReadFile("javascript/platforms/" + l.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		file, err = a.declared.Code(l.Path)

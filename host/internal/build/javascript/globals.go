@@ -14,8 +14,12 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 )
 
-// start is the name of the generated library file that runs before the script.
-const start = "start"
+// Two generated library files run before the script. The runtime loads the first in the part of the start that handlers
+// share, so it must not call the host. The script loads the second.
+const (
+	sharedStart = "shared"
+	start       = "start"
+)
 
 var required = regexp.MustCompile(`require\("(node|guesthand):([^"]+)"\)`)
 
@@ -73,21 +77,28 @@ var eagerGlobals = []struct {
 // licences is the text with which esbuild begins its list of the packages' licences, at the end of a bundle.
 const licences = "/*! Bundled license information:"
 
-// libraryFor returns the library files for a script's module: the shared library, and a start file that loads the globals
-// which the script seems to use.
+// libraryFor returns the library files for a script's module: the shared library, the common adapters, and the start
+// files, which load the globals that the script seems to use.
 func libraryFor(code string, webAssembly bool) (map[string][]byte, error) {
 	files, err := sharedLibrary()
 	if err != nil {
 		return nil, err
 	}
 	code, _, _ = strings.Cut(code, licences)
-	source := `require("globals/lazy");`
+	source := fmt.Sprintf(`require("globals/lazy");require(%q)["job.js"]();`, adaptersFile) // every script needs what job.js imports
 	for _, e := range eagerGlobals {
 		if e.words.MatchString(code) {
 			source += fmt.Sprintf("require(%q);", "globals/"+e.file)
 		}
 	}
 	files = maps.Clone(files)
+	if files[sharedStart], err = pack(source); err != nil {
+		return nil, err
+	}
+	if files[adaptersFile], err = packedAdapters(); err != nil {
+		return nil, err
+	}
+	source = `require("globals/lazy").startOwn();`
 	if webAssembly {
 		text, err := librarySource("webassembly")
 		if err != nil {

@@ -57,6 +57,8 @@ func (l *library) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 	switch "guesthand:" + a.Path {
 	case entry:
 		source = l.entry()
+	case offerWrangler:
+		source = sharedByRuntime + `.wrangler = () => require("adapter:wrangler.js").default;`
 	case computedRequire:
 		source = l.require
 	default:
@@ -71,6 +73,7 @@ func (l *library) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 func (l *library) entry() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "import %q;\n", "guesthand:"+start)
+	fmt.Fprintf(&b, "import %q;\n", offerWrangler)
 	for _, module := range l.first {
 		fmt.Fprintf(&b, "import %q;\n", module)
 	}

@@ -164,7 +164,7 @@ func TestFilesThatLoadAtTheStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		source, err := io.ReadAll(flate.NewReader(bytes.NewReader(files[start])))
+		source, err := io.ReadAll(flate.NewReader(bytes.NewReader(files[sharedStart])))
 		var got []string
 		for _, m := range regexp.MustCompile(`"globals/(\w+)"`).FindAllSubmatch(source, -1) {
 			got = append(got, string(m[1]))

@@ -59,7 +59,7 @@ methods("rare", performance, "mark measure getEntries getEntriesByName getEntrie
 
 methods("subtle", crypto.subtle, Object.keys(crypto.subtle).join(" "));
 
-// The runtime's own two convert character by character.
+// The runtime's own atob and btoa convert character by character.
 /** @param {string} from @param {string} to @param {unknown} text */
 function recode(from, to, text) {
   try {
@@ -68,10 +68,6 @@ function recode(from, to, text) {
     throw e instanceof Error && e.name === "Error" ? new DOMException(e.message, "InvalidCharacterError") : e;
   }
 }
-Object.assign(globalThis, {
-  atob: (/** @type {unknown} */ text) => recode("atob", "latin1", text),
-  btoa: (/** @type {unknown} */ text) => recode("btoa", "base64", text),
-});
 
 // Without a terminal and a debugger, most of these do nothing in Node either.
 const nothing = () => {};
@@ -79,5 +75,13 @@ Object.assign(console, { clear: nothing, profile: nothing, profileEnd: nothing, 
 
 require("../absent.js").hide(globalThis, "", "require"); // for code in eval; the builder replaces it where a script needs it
 
-const zone = host.attribute("config.TZ");
-if (zone) load("intl").setLocalZone(host.text(zone));
+// Handlers share the part of the start in which this file and the other globals load, so that part cannot call the host. Each
+// handler calls this function afterwards.
+exports.startOwn = () => {
+  Object.assign(globalThis, {
+    atob: (/** @type {unknown} */ text) => recode("atob", "latin1", text),
+    btoa: (/** @type {unknown} */ text) => recode("btoa", "base64", text),
+  });
+  const zone = host.attribute("config.TZ");
+  if (zone) load("intl").setLocalZone(host.text(zone));
+};
