@@ -43,8 +43,8 @@ func TestCommandsWithoutTmp(t *testing.T) {
 
 const smallestGo = `package main
 
-import guesthand "github.com/guesthand/guesthand/abi/guest/go"
+//go:wasmexport handle
+func handle() int64 { return 0 }
 
-func init() { guesthand.Handle(func(*guesthand.Message) error { return nil }) }
 func main() {}
 `
