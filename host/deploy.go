@@ -31,7 +31,7 @@ func (h *Host) Shipping() *shipping.Shipper { return h.shipping }
 // openShipping opens the plug-in directory, and the versions of handlers that the data directory has.
 func (h *Host) openShipping(ctx context.Context, c *config.Config) (err error) {
 	plugins := plugindir.Options{Dir: c.Plugins, Engine: h.engine, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged,
-		OnHTTP: h.metrics.HTTPCall, Origin: h.journals.origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"),
+		OnHTTP: h.metrics.HTTPCall, OnCPU: h.meter.Outside, Origin: h.journals.origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"),
 		OnDemand: true, Checks: filepath.Join(shipping.Dir(c), "checked.json"), Build: h.version}
 	h.shipping, err = shipping.Open(ctx, shipping.Options{Plugins: plugins, ID: h.id, Name: h.name, Peers: h.deployPeers,
 		Bucket:      func(o drivers.BucketOptions) cas.ReadBucket { return h.brokers.bucket(c.Store.Broker, o) },

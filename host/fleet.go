@@ -95,6 +95,8 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 	case q.Origins != nil:
 		h.site().KeepOrigins(q.Origins)
 		return []any{}, nil
+	case q.WriteUsage:
+		return []any{}, h.book.Write(ctx)
 	case q.Report:
 		return h.report(), nil
 	case q.Runs != nil, q.Waiting != nil, q.Last != nil:

@@ -29,6 +29,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
@@ -83,6 +84,7 @@ type Host struct {
 	merges    map[string]*merge.Store    // by broker
 	events    *events.Events
 	metrics   *metrics.Metrics
+	meter     *meter.Meter
 	tracer    *tracing.Tracer // nil if nothing is traced
 	states    stateCache
 	sections  sectionCache
@@ -138,6 +140,8 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.openCohorts()
 	h.openKept(true)
 	h.openMetrics()
+	h.openLimits(o.Config)
+	h.openMeter()
 	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
 	if err := h.open(ctx, o); err != nil {
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
@@ -188,7 +192,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	stages := builtin.Stages(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
 		Cohorts: cohortstage.Cohorts{StoreOf: h.cohortsOf, Opened: h.cohortsOpened}, Journals: h.journal, Merges: h.mergesOf,
-		Records: h.records, Kept: h.keptOf, Canaries: &h.shipping.Canaries, Usage: &h.shipping.Usage})
+		Records: h.records, Kept: h.keptOf, Canaries: &h.shipping.Canaries, Usage: &h.shipping.Usage, Meter: h.meter})
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
 		Customers: h.shipping.Owners.CustomerOf,
 		Events:    h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
@@ -241,7 +245,6 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 		}
 	}
 	h.describeQueues(ctx, c)
-	h.openLimits(c)
 	return nil
 }
 
@@ -341,6 +344,7 @@ func (h *Host) Run(ctx context.Context) error {
 	watching.Go(func() { h.surveys.Run(watchCtx, surveyEvery, h.refreshSurvey) })
 	watching.Go(func() { h.indexing.Run(watchCtx, time.Second, h.refreshDead) })
 	watching.Go(func() { h.resources.Run(watchCtx) })
+	watching.Go(func() { h.book.Run(watchCtx) })
 	handlers := h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", handlers)
 	watching.Go(func() { h.runSchedules(ctx) })
@@ -389,6 +393,7 @@ func (h *Host) Close(ctx context.Context) error {
 	if h.engine != nil {
 		errs = append(errs, h.engine.Close(ctx))
 	}
+	h.book.Close(ctx)
 	h.Operations.Close()
 	h.events.Close()
 	h.journals.close()

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -36,6 +37,7 @@ type Operations struct {
 	batches  dead.Batches
 	cohorts  map[string]*cohort.Store // by broker
 	kept     keptResults
+	book     *meter.Book // nil if no host runs
 	ends     *peers.Ends // nil if no host runs
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -84,6 +85,8 @@ var operations = map[string]operation{
 		parameters: "queue job outcome id since before customer text end here limit", answer: host.Gathered[ledger.Row]{}},
 	"GET /v1/history": {id: "getHistory", summary: "How runs ended over time",
 		parameters: "step queue job since by", answer: host.History{}},
+	"GET /v1/usage": {id: "getUsage", summary: "The processor time of jobs and customers, on all hosts",
+		parameters: "month since until by top queue job customer", answer: meter.Report{}},
 	"GET /v1/waiting": {id: "listWaiting", summary: "The unfinished messages",
 		parameters: "queue job id customer text here limit", answer: host.Gathered[worker.Waiting]{}},
 	"GET /v1/problems": {id: "listProblems", summary: "The problems, the most urgent first",
@@ -143,7 +146,7 @@ var parameters = map[string]parameter{
 	"after":            {"query", "string", "The last entry of the previous page, or its next"},
 	"before":           {"query", "string", "Only before this time, in RFC 3339"},
 	"Guesthand-Result": {"header", "string", "none, if no client will ask for the result"},
-	"by":               {"query", "string", "time, queue or job, or several with commas"},
+	"by":               {"query", "string", "time, queue or job, or several with commas; for usage: day, queue, job or customer"},
 	"plan":             {"query", "string", "The plan within which the handler is deployed"},
 	"canary":           {"query", "number", "The percentage of the messages that the version gets as a canary"},
 	"cause":            {"query", "string", "The id of a cause"},
@@ -158,6 +161,7 @@ var parameters = map[string]parameter{
 	"job":              {"query", "string", "Only this job"},
 	"label":            {"query", "string", "A name for the version, of at most 200 bytes"},
 	"limit":            {"query", "integer", "The most items: at most 1000; by default 100, or all in a list with search"},
+	"month":            {"query", "string", "A calendar month in UTC, such as 2026-01, or this or last"},
 	"outcome":          {"query", "string", "Only this outcome"},
 	"priority":         {"query", "string", "high, normal or low"},
 	"queue":            {"query", "string", "Only this queue"},
@@ -169,6 +173,8 @@ var parameters = map[string]parameter{
 	"successes":        {"query", "integer", "The canary takes over after so many successful messages: 100 by default, never with 0"},
 	"text":             {"query", "string", "A part of the id, customer, signal or error"},
 	"ticket":           {"query", "string", "Only the message with this ticket"},
+	"top":              {"query", "integer", "The most items; all by default"},
+	"until":            {"query", "string", "Only before this time, in RFC 3339"},
 	"use_file":         {"query", "boolean", "Remove only the versions in the store, so that each host serves its file again"},
 	"values":           {"query", "boolean", "Also delete the values that the handler has stored"},
 	"wait":             {"query", "string", "How long to wait for the end, such as 30s; at most a minute"},

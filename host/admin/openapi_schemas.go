@@ -34,6 +34,7 @@ var ownJSON = map[reflect.Type]map[string]any{
 		"id key queue job name outcome cause error log settlement digest worker customer awaits result": "",
 
 		"attempt failures delays code delay_ms": 0,
+		"cpu_ms":                                0.0,
 		"started finished":                      &time.Time{},
 		"result_base64":                         []byte{},
 	},

@@ -55,6 +55,7 @@ func (s *Server) routes() []route {
 		{"GET /v1/queues", read, byJob, s.queues},
 		{"GET /v1/runs", read, byJob, s.runs},
 		{"GET /v1/history", read, byJob, s.history},
+		{"GET /v1/usage", read, byJob, s.usage},
 		{"GET /v1/waiting", read, byJob, s.waiting},
 		{"GET /v1/problems", read, byJob, s.selecting(s.problems)},
 		{"GET /v1/causes", read, byJob, s.causes},

@@ -175,3 +175,12 @@ func Bases(e *Engine) (n int) {
 
 // SetFreeForCompilers makes e believe that the machine has only so many bytes for compiling.
 func SetFreeForCompilers(e *Engine, size uint64) { e.compilers.Free = func() uint64 { return size } }
+
+// MeterOnly does what the meter adds to a run of the module, without the run.
+func MeterOnly(m *Module, c *Call) {
+	began := clock.now() // a run reads the clock anyway, so the meter's cost is a little lower
+	p := &c.run.ownProcessor
+	m.engine.scheduler.NoteRun(m.cfg.Job, began)
+	p.begin(m, began)
+	p.end(true)
+}

@@ -50,3 +50,35 @@ func TestProcessorTimeOfAFailedStart(t *testing.T) {
 		t.Errorf("a start for a message: CPU = %s, and OnCPU has got %s; want it only in the result", r.CPU, time.Duration(reported.Load()))
 	}
 }
+
+// BenchmarkMeter reports x-unmetered: the time of a fresh run, divided by that time without the meter's part.
+func BenchmarkMeter(b *testing.B) {
+	for _, language := range []string{"c", "go/native", "javascript"} {
+		b.Run(language, func(b *testing.B) {
+			m := load(b, newEngine(b, engine.Options{}), guestNamed(b, language).module(b), engine.Config{Job: "conform"})
+			if err := m.Start(b.Context()); err != nil {
+				b.Fatal(err)
+			}
+			var c engine.Call
+			const batch = 200
+			timeOf := func(step func()) time.Duration {
+				began := time.Now()
+				for range batch {
+					step()
+				}
+				return time.Since(began)
+			}
+			whole := time.Hour // the fastest batches are the least disturbed
+			meter := time.Hour
+			for b.Loop() {
+				whole = min(whole, timeOf(func() {
+					c.Reset(engine.Input{Payload: summed})
+					m.Run(&c)
+				}))
+				meter = min(meter, timeOf(func() { engine.MeterOnly(m, &c) }))
+			}
+			b.ReportMetric(float64(whole)/batch, "ns/op")
+			b.ReportMetric(float64(whole)/float64(whole-meter), "x-unmetered")
+		})
+	}
+}

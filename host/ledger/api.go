@@ -49,6 +49,8 @@ type Row struct {
 	Worker     string
 	Customer   string // whom the message is for, if the configuration says where messages name that
 	Awaits     string // the name of the signal for which the message waits after this run
+	// CPU is the processor time of the run, with the start of an instance for it. It is 0 if it is unknown.
+	CPU time.Duration
 }
 
 // The settlements: the verdict that the host sent to the broker, or why there is none.

@@ -19,3 +19,17 @@ func TestNamesComeLastInABlock(t *testing.T) {
 		t.Errorf("unpack() = %+v, %v; want only the second row with the name mail:send", got, err)
 	}
 }
+
+// Readers that do not know processor time stop after the names.
+func TestProcessorTimeComesAfterNames(t *testing.T) {
+	rows := []Row{{ID: "a", Name: "mail:send"}, {ID: "b"}}
+	without := pack(rows).data
+	rows[1].CPU = 1234
+	if with := pack(rows).data; !bytes.HasPrefix(with, without) {
+		t.Errorf("a block with processor time is %q, want that it begins with %q", with, without)
+	}
+	got, err := unpack(pack([]Row{{ID: "a"}, {ID: "b", CPU: 1234}}).data)
+	if err != nil || got[0].CPU != 0 || got[1].CPU != 1234 {
+		t.Errorf("unpack() = %+v, %v; want only the second row with 1234 ns", got, err)
+	}
+}

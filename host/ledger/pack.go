@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/stored"
@@ -24,6 +25,7 @@ import (
 //	only if a row has one of them: for each row the indexes of customer and signal.
 //	  Readers that do not know this part stop before it, so it needs no new version.
 //	only if a row has a name: the previous part in any case, then for each row the index of its name.
+//	only if a row has processor time: both previous parts in any case, then that time for each row, in ns.
 
 const packVersion = 4
 
@@ -98,16 +100,30 @@ func pack(rows []Row) packed {
 		}
 		body = appendText(body, r.Key)
 	}
-	named := slices.ContainsFunc(rows, func(r Row) bool { return r.Name != "" })
+	metered := slices.ContainsFunc(rows, func(r Row) bool { return r.CPU != 0 })
+	named := metered || slices.ContainsFunc(rows, func(r Row) bool { return r.Name != "" })
+	// Most of the following texts are empty, and need no lookup.
+	empty := sync.OnceValue(func() uint64 { return ref("") })
+	optional := func(s string) uint64 {
+		if s == "" {
+			return empty()
+		}
+		return ref(s)
+	}
 	if named || slices.ContainsFunc(rows, func(r Row) bool { return r.Customer != "" || r.Awaits != "" }) {
 		for i := range rows {
-			body = binary.AppendUvarint(body, ref(rows[i].Customer))
-			body = binary.AppendUvarint(body, ref(rows[i].Awaits))
+			body = binary.AppendUvarint(body, optional(rows[i].Customer))
+			body = binary.AppendUvarint(body, optional(rows[i].Awaits))
 		}
 	}
 	if named {
 		for i := range rows {
-			body = binary.AppendUvarint(body, ref(rows[i].Name))
+			body = binary.AppendUvarint(body, optional(rows[i].Name))
+		}
+	}
+	if metered {
+		for i := range rows {
+			body = binary.AppendVarint(body, int64(rows[i].CPU))
 		}
 	}
 	p.data = binary.AppendUvarint(nil, packVersion)
@@ -191,6 +207,11 @@ func unpack(data []byte) ([]Row, error) {
 	if len(d.b) > 0 {
 		for i := range rows {
 			rows[i].Name = d.ref(texts)
+		}
+	}
+	if len(d.b) > 0 {
+		for i := range rows {
+			rows[i].CPU = time.Duration(d.varint())
 		}
 	}
 	if d.err != nil {

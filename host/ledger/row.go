@@ -3,6 +3,7 @@ package ledger
 import (
 	"encoding/base64"
 	"encoding/json"
+	"math"
 	"time"
 	"unicode/utf8"
 
@@ -43,6 +44,7 @@ type rowJSON struct {
 	Log          string  `json:"log,omitempty"`
 	Started      *string `json:"started"`
 	Finished     *string `json:"finished"`
+	CPUMS        float64 `json:"cpu_ms,omitempty"`
 	Settlement   string  `json:"settlement"`
 	Digest       string  `json:"digest"`
 	Worker       string  `json:"worker"`
@@ -52,7 +54,8 @@ type rowJSON struct {
 	ResultBase64 *string `json:"result_base64,omitempty"`
 }
 
-// MarshalJSON writes every field, except for an empty key, name, log, customer or signal. Times are in UTC, or null if unknown,
+// MarshalJSON writes every field, except for an empty key, name, log, customer, signal or processor time.
+// Times are in UTC, or null if unknown,
 // and the delay is in milliseconds. If the result is not UTF-8, it goes into result_base64 and result is empty.
 func (r Row) MarshalJSON() ([]byte, error) {
 	j := rowJSON{
@@ -60,7 +63,7 @@ func (r Row) MarshalJSON() ([]byte, error) {
 		Attempt: r.Attempt, Failures: r.Failures, Delays: r.Delays,
 		Outcome: r.Outcome, Cause: r.Cause, Code: r.Code, DelayMS: r.Delay.Milliseconds(), Error: r.Error,
 		Log:     r.Log,
-		Started: timeText(r.Started), Finished: timeText(r.Finished),
+		Started: timeText(r.Started), Finished: timeText(r.Finished), CPUMS: float64(r.CPU) / float64(time.Millisecond),
 		Settlement: r.Settlement, Digest: r.Digest, Worker: r.Worker, Customer: r.Customer, Awaits: r.Awaits,
 	}
 	if utf8.Valid(r.Result) {
@@ -82,7 +85,7 @@ func (r *Row) UnmarshalJSON(b []byte) error {
 		ID: j.ID, Key: j.Key, Queue: j.Queue, Job: j.Job, Name: j.Name,
 		Attempt: j.Attempt, Failures: j.Failures, Delays: j.Delays,
 		Outcome: j.Outcome, Cause: j.Cause, Code: j.Code, Delay: time.Duration(j.DelayMS) * time.Millisecond, Error: j.Error,
-		Log:        j.Log,
+		Log: j.Log, CPU: time.Duration(math.Round(j.CPUMS * float64(time.Millisecond))),
 		Settlement: j.Settlement, Digest: j.Digest, Worker: j.Worker, Customer: j.Customer, Awaits: j.Awaits,
 	}
 	var err error

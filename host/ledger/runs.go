@@ -1,12 +1,14 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -96,12 +98,18 @@ func (r *reader) plain(ctx context.Context) ([]Row, error) {
 		var row Row
 		var started sql.NullInt64
 		var finished int64
+		var cpu string // in ns; "" from an older host
 		err := rows.Scan(&row.ID, &row.Queue, &row.Job, &row.Attempt, &row.Outcome, &row.Cause, &row.Code, &row.Delay,
 			&row.Error, &row.Result, &started, &finished, &row.Settlement, &row.Digest, &row.Worker,
-			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits, &row.Name)
+			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits, &row.Name, &cpu)
 		if err != nil {
 			return nil, err
 		}
+		ns, err := strconv.ParseInt(cmp.Or(cpu, "0"), 10, 64)
+		if err != nil {
+			return nil, err
+		}
+		row.CPU = time.Duration(ns)
 		if started.Valid {
 			row.Started = time.Unix(0, started.Int64).UTC()
 		}

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -91,7 +92,7 @@ ALTER TABLE runs ADD COLUMN key TEXT NOT NULL DEFAULT '';
 
 // addedColumns are texts that came without a new version. Older hosts name the columns that they read and write, so they can
 // start again on a file that has them.
-var addedColumns = []string{"customer", "awaits", "name"}
+var addedColumns = []string{"customer", "awaits", "name", "cpu"}
 
 // indexes are the indexes of the table runs. Opening a file creates missing ones. Each serves one
 // column of a filter, newest rows first; see conditions. runs_again covers only the few rows after
@@ -109,7 +110,7 @@ CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
 const again = "settlement IN ('" + Retried + "', '" + Delayed + "', '" + None + "', '" + Failed + "')"
 
 const columns = `id, queue, job, attempt, outcome, cause, code, delay, error, result, started, finished, settlement,
-	digest, worker, failures, delays, log, key, customer, awaits, name`
+	digest, worker, failures, delays, log, key, customer, awaits, name, cpu`
 
 // These are the columns to read, with results up to a given size. A command may read a file of
 // an earlier version before the first new host has upgraded it.
@@ -373,7 +374,7 @@ func values(r *Row) []any {
 	}
 	return []any{r.ID, r.Queue, r.Job, r.Attempt, r.Outcome, r.Cause, r.Code, int64(r.Delay), r.Error,
 		r.Result, started, unixNano(r.Finished), r.Settlement, r.Digest, r.Worker, r.Failures, r.Delays,
-		r.Log, r.Key, r.Customer, r.Awaits, r.Name}
+		r.Log, r.Key, r.Customer, r.Awaits, r.Name, strconv.FormatInt(int64(r.CPU), 10)}
 }
 
 func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {

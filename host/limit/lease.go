@@ -119,13 +119,18 @@ func (l *Limiter) isAlive(ctx context.Context, id string) bool {
 	return true
 }
 
-// Run renews the lease while the host has slots, and returns slots that it does not use, until ctx ends. No claim may be
-// used afterwards.
+// Run renews the lease while the host has slots, returns slots that it does not use, and writes the charges of budgets,
+// until ctx ends. No claim may be used afterwards.
 func (l *Limiter) Run(ctx context.Context) {
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	saving, endSaving := context.WithCancel(context.WithoutCancel(ctx))
+	helpers.Go(func() {
+		defer endSaving() // the file must get the last charges
+		l.runBudgets(ctx)
+	})
 	if k, ok := l.o.Bucket.(*kept); ok {
-		var saving sync.WaitGroup
-		defer saving.Wait()
-		saving.Go(func() { k.run(ctx) })
+		helpers.Go(func() { k.run(saving) })
 	}
 	for {
 		select {

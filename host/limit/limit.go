@@ -15,6 +15,8 @@
 //
 // Starts. For a rate, the entry of a group is the time from which it has no starts on loan any more. It moves on with
 // each start. When that time has passed, the entry expires.
+//
+// Budgets. A limit of processor time works in a similar way; see budget.go.
 package limit
 
 import (

@@ -30,20 +30,22 @@ type Limiter struct {
 	questions health.Meter // about groups
 
 	active  chan struct{} // has an entry while there may be something for Run to do
+	charged chan struct{} // the same for the budgets
 	leasing chan struct{} // has an entry while the host begins its lease
 
-	mu     sync.Mutex // guards what follows, the groups and the claims
-	lease  lease
-	groups map[string]*group
-	claims uint64               // made so far
-	alive  map[string]time.Time // when the entries of other hosts were last seen, by the id of their lease
-	ill    bool                 // the bucket did not answer, and that was logged
+	mu       sync.Mutex // guards what follows, the groups and the claims
+	lease    lease
+	groups   map[string]*group
+	accounts map[string]*account  // of budgets
+	claims   uint64               // made so far
+	alive    map[string]time.Time // when the entries of other hosts were last seen, by the id of their lease
+	ill      bool                 // the bucket did not answer, and that was logged
 }
 
 // New returns a limiter. It does not use the bucket yet.
 func New(o Options) *Limiter {
-	return &Limiter{o: o, active: make(chan struct{}, 1), leasing: make(chan struct{}, 1),
-		groups: map[string]*group{}, alive: map[string]time.Time{}}
+	return &Limiter{o: o, active: make(chan struct{}, 1), leasing: make(chan struct{}, 1), charged: make(chan struct{}, 1),
+		groups: map[string]*group{}, accounts: map[string]*account{}, alive: map[string]time.Time{}}
 }
 
 // Questions returns the meter of this host's questions to the bucket.

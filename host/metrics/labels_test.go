@@ -33,6 +33,7 @@ func TestLabelsAreBounded(t *testing.T) {
 		m.Call(job, "kv", true)
 		m.CallTook(job, "kv", time.Second)
 		m.HTTPCall(job, "2xx")
+		m.UsedCPU(job, plans[job], time.Second)
 		q.Job(job).Ended("success")
 	}
 	for i := range 2 * metrics.MaxJobs {

@@ -45,7 +45,7 @@ type Metrics struct {
 
 	runs, leaseLost, renewals, renewalErrors, settleErrors *prometheus.CounterVec
 	deadLetters, reloads, calls, httpCalls                 *prometheus.CounterVec
-	events, refused                                        *prometheus.CounterVec
+	events, refused, cpu                                   *prometheus.CounterVec
 	runSeconds, waitSeconds, callSeconds                   *prometheus.HistogramVec
 	inFlight, memory                                       *prometheus.GaugeVec
 }
@@ -64,6 +64,7 @@ func New(version string) *Metrics {
 		"job", "handler", "capability", "result")
 	m.httpCalls = m.counter("http_calls_total", "HTTP requests of handlers, by result: the class of the status (2xx to 5xx), refused or failed.",
 		"job", "handler", "result")
+	m.cpu = m.counter("cpu_seconds_total", "Processor time of handlers, with their starts and without waits.", "job", "handler")
 	m.events = m.counter("events_total", "Events, by kind.", "kind")
 	m.refused = m.counter("admin_refused_total", "Requests refused on [admin] listen: a wrong host, origin, role, site or token.", "reason")
 	m.runSeconds = m.histogram("run_seconds", "How long runs took.", runBuckets, "queue", "job", "handler")
@@ -157,6 +158,17 @@ func (m *Metrics) Call(job, capability string, ok bool) {
 func (m *Metrics) CallTook(job, capability string, d time.Duration) {
 	job = m.labels.of(job)
 	m.callSeconds.WithLabelValues(job, job, capability).Observe(d.Seconds())
+}
+
+// UsedCPU counts processor time that a handler has used. It needs the plan, because a handler starts before it serves its job.
+func (m *Metrics) UsedCPU(job, plan string, d time.Duration) {
+	var label string
+	if plan != "" {
+		label = planLabel(plan)
+	} else {
+		label = m.labels.of(job)
+	}
+	m.cpu.WithLabelValues(label, label).Add(d.Seconds())
 }
 
 // HTTPCall counts a handler's HTTP call.

@@ -57,6 +57,7 @@ func scrape(t *testing.T) string {
 	m.Reloaded("resize", true)
 	m.Reloaded("resize", false)
 	m.HTTPCall("resize", "2xx")
+	m.UsedCPU("resize", "", 15*time.Millisecond)
 	m.Call("resize", "kv", true)
 	m.Call("resize", "http", false)
 	m.CallTook("resize", "sql", 3*time.Millisecond)

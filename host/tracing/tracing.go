@@ -114,6 +114,7 @@ type Message struct {
 	t                    *Tracer
 	info                 Info
 	process, run, settle api.Span
+	cpu                  time.Duration
 }
 
 var w3c propagation.TraceContext
@@ -214,6 +215,15 @@ func (m *Message) SendTo(system, queue string, n int) (end func(error)) {
 		}
 		s.End()
 	}
+}
+
+// UsedCPU adds the processor time of a run to the spans. It must follow Run. The span of the message gets the sum, because a canary
+// that falls back has two runs.
+func (m *Message) UsedCPU(d time.Duration) {
+	const key = "guesthand.cpu_ms"
+	m.cpu += d
+	m.run.SetAttributes(attribute.Float64(key, float64(d.Microseconds())/1000))
+	m.process.SetAttributes(attribute.Float64(key, float64(m.cpu.Microseconds())/1000))
 }
 
 // Ran ends the span of the run. failure is "" if the run did not fail.

@@ -19,7 +19,7 @@ function step(r, transcript) {
     el('div', {}, el('strong', {}, `Attempt ${r.attempt}: ${verdict(r)[0]}`), r.cause && r.cause !== 'returned' && ` (${r.cause})`,
       r.settlement === 'failed' && el('span', {class: 'bad'}, ', and the broker did not confirm the settlement'),
       r.settlement === 'fell-back' ? '. Its failure cost no attempt: the message went to the serving version.' : r.awaits ? [', asked for the signal ', el('code', {}, r.awaits), ` within ${length(r.delay_ms)}`] : r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
-    el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), ', on ', r.worker, r.digest && [', version ', version(r.digest)]),
+    el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), r.cpu_ms > 0 && ', computed for ' + length(r.cpu_ms), ', on ', r.worker, r.digest && [', version ', version(r.digest)]),
     transcript && callList(transcript), r.error && !r.awaits && pre(r.error), r.log && fold('Log', pre(r.log)),
     (r.result || r.result_base64) && fold('Result', pre(r.result || 'base64 ' + r.result_base64)));
 }

@@ -117,10 +117,11 @@ const whys = {signal: ['signal', 'warn', 'Its handler waits for a signal'], runn
   paused: ['paused', 'bad', 'Its queue or job is paused'], 'no-handler': ['no handler', 'bad', 'Its job has no working handler'],
   delayed: ['delayed', 'warn', 'Its sender or handler asked for a later time'], retry: ['retry', 'warn', 'Its last run failed or was interrupted'], limit: ['limit', '', 'Others of its group run, and a limit over all hosts allows no more'],
   unique: ['unique', '', 'Other messages with its key are being merged into it'], debounce: ['debounce', '', 'It runs only if no newer message with its key arrives'],
+  budget: ['budget', 'warn', 'Its job or customer has used up the processor time for this period'],
   database: ['database', 'warn', 'Its handler’s database has no free connection, or does not answer'], turn: ['its turn', '', 'There is no free slot, or its handler has reached its concurrency or rate limit']};
 
 // A message that waits for room is only looked at again at its time.
-const hasTime = (w) => known(w.until) && !['limit', 'database', 'debounce', 'turn'].includes(w.why);
+const hasTime = (w) => known(w.until) && !['limit', 'budget', 'database', 'debounce', 'turn'].includes(w.why);
 const inTime = (t) => (new Date(t) > now() ? `in ${length(new Date(t) - now())}` : 'any moment');
 const waitText = (w) => w.why === 'running' ? `It has been running on ${w.worker} for ${age(w.since)}, in attempt ${w.attempt}.`
   : reason(w) === 'signal' ? ['It waits for the signal ', el('code', {}, w.awaits), ' until ', when(w.until), '.'] : [`It is waiting. ${whys[w.why][2]}.`, hasTime(w) ? [' It will run at ', when(w.until), ' or soon after.'] : known(w.since) && [' It has waited since ', when(w.since), '.']];

@@ -87,6 +87,10 @@ func (s *Slot) End(taken, began time.Time) {
 	s.r.ahead.average.add(ended.Sub(taken))
 }
 
+// NoteCutOff records that the run was ended at one of its limits. The job's next runs are then expected to be long, even if
+// that limit is short, so that they leave a slot to other jobs.
+func (s *Slot) NoteCutOff() { s.gate.lastLong.Store(clock.Ticks(time.Now())) }
+
 // release releases all places of the current message, in the reverse order of the rules.
 func (s *Slot) release() {
 	s.r.fair.end(s.customer)

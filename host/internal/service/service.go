@@ -10,12 +10,14 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 var (
 	_ Awaiter       = (*host.Operations)(nil)
 	_ CohortDeleter = (*host.Operations)(nil)
+	_ Metered       = (*host.Operations)(nil)
 	_ Targeter      = (*host.Operations)(nil)
 )
 
@@ -27,6 +29,11 @@ type Awaiter interface {
 // CohortDeleter is a host.CohortService that can delete cohorts.
 type CohortDeleter interface {
 	DeleteCohort(ctx context.Context, id string) (host.Cohort, error)
+}
+
+// Metered is a Service that adds up the processor time of handlers.
+type Metered interface {
+	Usage(ctx context.Context, q meter.Query) (meter.Report, error)
 }
 
 // Targeter is a Service that can tell messages with the same id apart.

@@ -72,6 +72,9 @@ type Attempt struct {
 	// Notes has the stages' own values until the attempt begins again. DeliveryNotes lasts for the whole delivery.
 	Notes, DeliveryNotes Notes
 
+	customer      string
+	knowsCustomer bool
+
 	needless *Answer
 	end      End
 	decision policy.Decision

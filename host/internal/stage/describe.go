@@ -20,7 +20,7 @@ func (a *Attempt) Row() ledger.Row {
 		Failures: tally.Failures, Delays: tally.Delays, Outcome: end.Word(),
 		Cause: end.CauseWord(), Code: end.CodeOrNone(), Delay: end.Outcome.Delay, Error: a.ErrorText(),
 		Log: a.Result.Log, Result: a.Result.Output, Started: a.Result.Started, Finished: a.finishedAt(), Settlement: a.settlement(),
-		Digest: a.Digest, Worker: a.Queue.Host.Name, Customer: a.Queue.Customer(a.Delivery), Awaits: a.awaitedSignal(),
+		Digest: a.Digest, Worker: a.Queue.Host.Name, Customer: a.Customer(), Awaits: a.awaitedSignal(), CPU: a.Result.CPU,
 	}
 }
 
@@ -93,6 +93,18 @@ func (a *Attempt) finishedAt() time.Time {
 		return next
 	}
 	return now
+}
+
+// Customer returns the customer of the handler if it has one, and otherwise that of the message.
+func (a *Attempt) Customer() string {
+	if a.Handler != nil && a.Handler.Customer != "" {
+		return a.Handler.Customer
+	}
+	if !a.knowsCustomer { // finding it may parse the payload
+		a.customer = a.Queue.Customer(a.Delivery)
+		a.knowsCustomer = true
+	}
+	return a.customer
 }
 
 // Customer returns the customer that a message belongs to, or "". The key of a limit does not name a customer, because its

@@ -87,6 +87,9 @@ func (a *attempt) run() {
 	q.metrics.Start()
 	q.worker.runner(&a.Attempt, a.Plugin)
 	q.metrics.End()
+	if cause := a.Result.End.Cause; cause == abi.Timeout || cause == abi.Limit {
+		a.slot.NoteCutOff()
+	}
 	a.KeepState = keepsState(&a.Result)
 	a.SetEnd(endOfRun(&a.Result, a.d.Lost()))
 	q.worker.Stages.AfterRun(&a.Attempt)
@@ -105,6 +108,9 @@ func runModule(shared *stage.Attempt, p *plugindir.Plugin) {
 	}
 	a.Result = p.Module().Run(call)
 	a.d.endRun()
+	if a.Trace != nil {
+		a.Trace.UsedCPU(a.Result.CPU)
+	}
 	a.RunHeaders = call.Headers
 	call.Reset(engine.Input{}) // the call outlives the message, and must not keep the message's bytes in memory
 }

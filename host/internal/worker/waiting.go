@@ -61,6 +61,7 @@ const (
 	WhyDelayed   Why = "delayed"    // the message's sender or handler asked for a time
 	WhyRetry     Why = "retry"      // the message's run failed or was interrupted, or its worker died
 	WhyLimit     Why = "limit"      // the handler has reached one of the limits that all hosts share
+	WhyBudget    Why = "budget"     // the handler has used up its processor time for this period
 	WhyTurn      Why = "turn"       // the message waits for a slot, or for its handler's concurrency or rate on this host
 )
 

@@ -64,7 +64,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
 	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
 	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+
-		"(running, cancelled, paused, no-handler, delayed, retry, limit, database, turn)")
+		"(running, cancelled, paused, no-handler, delayed, retry, limit, budget, database, turn)")
 	fl.BoolVar(&f.waiting, "waiting", false, "like --unfinished, without running messages")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message with this --id has ended, and print its result; "+
 		"the exit status is 1 unless it succeeded")
@@ -120,7 +120,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 			}
 		}
 	}()
-	heading := "FINISHED QUEUE JOB ATTEMPT FAILURES DELAYS OUTCOME CAUSE SETTLEMENT MS ID ERROR"
+	heading := "FINISHED QUEUE JOB ATTEMPT FAILURES DELAYS OUTCOME CAUSE SETTLEMENT MS CPU-MS ID ERROR"
 	several := slices.ContainsFunc(rows, func(r ledger.Row) bool { return r.Worker != rows[0].Worker })
 	if several {
 		heading = strings.Replace(heading, "ERROR", "HOST ERROR", 1)
@@ -128,7 +128,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	return cli.Table(out, heading, func(add func(...any)) {
 		for _, r := range rows {
 			cells := []any{cli.Clock(r.Finished), r.Queue, jobOf(r), r.Attempt, r.Failures, r.Delays, r.Outcome,
-				cli.OrDash(r.Cause), r.Settlement, tookMS(r), r.ID}
+				cli.OrDash(r.Cause), r.Settlement, tookMS(r), cpuMS(r), r.ID}
 			if several {
 				cells = append(cells, cli.OrDash(r.Worker))
 			}
@@ -340,4 +340,12 @@ func tookMS(r ledger.Row) any {
 		return "-"
 	}
 	return cli.Millis(r.Finished.Sub(r.Started))
+}
+
+// cpuMS has no number for a message without a run, or for the run of an older host.
+func cpuMS(r ledger.Row) any {
+	if r.CPU == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.3f", cli.Millis(r.CPU))
 }

@@ -28,6 +28,8 @@ type Question struct {
 	Replayed map[string]int `json:"replayed,omitzero"`
 	// Origins tells the other hosts when causes of dead letters began, so that they record that in their ledgers.
 	Origins []ledger.Origin `json:"origins,omitempty"`
+	// WriteUsage asks the hosts to bring their usage in the store up to date.
+	WriteUsage bool `json:"write_usage,omitempty"`
 	// Now is the time of the asking host.
 	Now time.Time `json:"now"`
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/followup"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/recording"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
@@ -33,6 +34,7 @@ type Stores struct {
 	Kept      func(queue string) *kept.Store
 	Canaries  *canary.Table
 	Usage     *usage.Meter
+	Meter     *meter.Meter
 }
 
 // Stages returns the stages in their order. The order makes sure that:
@@ -40,7 +42,8 @@ type Stores struct {
 //   - a journal is opened when the database has said which of its steps are committed;
 //   - a journal is kept for the decision that follows from storing Celery's result;
 //   - a sender learns the end of a member only when its cohort has counted that end;
-//   - stored values follow the final verdict.
+//   - stored values follow the final verdict;
+//   - the meter sees each run of a module, also if another stage runs the message twice.
 func Stages(s Stores) stage.List {
 	transactions := transaction.New(s.Resources)
 	journals := durable.New(s.Journals, transactions, s.Cohorts.Mark)
@@ -56,5 +59,6 @@ func Stages(s Stores) stage.List {
 		recording.Stage(s.Records),
 		kept.Stage(s.Kept),
 		kvstage.Stage(),
+		meter.Stage(s.Meter),
 	}
 }

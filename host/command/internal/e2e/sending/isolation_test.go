@@ -148,6 +148,7 @@ var isolationRequests = []string{
 	"GET /v1/schedules", "GET /v1/batches", "GET /v1/cohorts",
 	"GET /v1/causes", "GET /v1/causes?queue=QUEUE", "GET /v1/causes?queue=OTHERs",
 	"GET /v1/history", "GET /v1/history?by=time,queue,job", "GET /v1/history?job=OTHER", "GET /v1/history?queue=OTHERs",
+	"GET /v1/usage", "GET /v1/usage?by=queue,job,customer", "GET /v1/usage?job=OTHER", "GET /v1/usage?queue=OTHERs",
 	"GET /v1/runs", "GET /v1/runs?here=true", "GET /v1/runs?id=ID", "GET /v1/runs?job=mine", "GET /v1/runs?job=OTHER",
 	"GET /v1/runs?queue=OTHERs", "GET /v1/runs?text=OTHER", "GET /v1/runs?end=dead",
 	"GET /v1/waiting", "GET /v1/waiting?here=true", "GET /v1/waiting?id=ID", "GET /v1/waiting?job=OTHER",

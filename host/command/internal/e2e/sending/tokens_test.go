@@ -152,6 +152,7 @@ var rights = []struct{ request, allowed string }{
 	{"GET /v1/runs?here=true", readers},
 	{"GET /v1/runs?queue=foreign", "read operate"},
 	{"GET /v1/history?by=queue,job", readers},
+	{"GET /v1/usage?by=queue,job,customer", readers},
 	{"GET /v1/waiting", readers},
 	{"GET /v1/waiting?job=theirs", "read operate queue"},
 	{"GET /v1/problems", readers},
@@ -293,6 +294,7 @@ func TestTokensSeeTheirPart(t *testing.T) {
 		{"job", "GET /v1/queues/q/dead", "|" + private},
 		{"job", "GET /v1/runs?limit=1", "q-mine"},
 		{"queue", "GET /v1/history?by=queue", `"success":2`},
+		{"job", "GET /v1/usage?since=1h", `"job":"mine"`},
 		{"queue", "GET /v1/waiting", "q-theirs-later"},
 		{"queue", "POST /v1/schedules/yearly/run", "not found"},
 	} {

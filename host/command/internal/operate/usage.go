@@ -1,0 +1,107 @@
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/service"
+)
+
+// NewUsage returns the command `usage`.
+func NewUsage(g *cli.Globals) *cobra.Command {
+	var q meter.Query
+	c := &cobra.Command{
+		Use: "usage", Short: "Show the processor time of jobs and customers on all hosts", Args: cobra.NoArgs,
+		Long: "Show the processor time of jobs and customers on all hosts, by default for this month. Months and dates are in UTC.\n" +
+			"A period is widened to whole hours, and after a week to whole days. The exit status is 1 if a host did not answer.",
+		Example: "  guesthand usage --month last --by customer --json\n  guesthand usage --since 24h --by job",
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := q.Validate(); err != nil {
+				return cli.Fail(cli.ExitUsage, "", fmt.Errorf("--%w", err))
+			}
+			s, done, err := g.Connect(c.Context())
+			if err != nil {
+				return err
+			}
+			defer done()
+			metered, ok := s.(service.Metered)
+			if !ok {
+				return errors.New("this host does not measure processor time")
+			}
+			report, err := metered.Usage(c.Context(), q)
+			if err != nil {
+				return err
+			}
+			if g.JSON {
+				err = printUsageJSON(c.OutOrStdout(), report)
+			} else {
+				err = printUsage(c.OutOrStdout(), report, q.Groupings())
+			}
+			return errors.Join(err, noteMissingUsage(c.ErrOrStderr(), report))
+		},
+	}
+	fl := c.Flags()
+	fl.StringVar(&q.Month, "month", "", "the calendar `month`: 2026-01, this or last")
+	fl.StringVar(&q.Since, "since", "", "from this `time` on: 2026-01-31, 2026-01-31T12:00:00Z, or 24h for so long ago")
+	fl.StringVar(&q.Until, "until", "", "only before this `time`, written like --since")
+	fl.StringVar(&q.By, "by", "job,customer", "one line for each of these `groups`: day, queue, job or customer, or several with commas")
+	fl.StringVar(&q.Queue, "queue", "", "only runs in this `queue`")
+	fl.StringVar(&q.Job, "job", "", "only this `job`")
+	fl.StringVar(&q.Customer, "customer", "", "only this `customer`")
+	return c
+}
+
+func printUsageJSON(w io.Writer, r meter.Report) error {
+	type line struct {
+		Since time.Time `json:"since"`
+		Until time.Time `json:"until"`
+		meter.Item
+	}
+	lines := make([]line, len(r.Items))
+	for i, item := range r.Items {
+		lines[i] = line{r.Since, r.Until, item}
+	}
+	return cli.JSONLines(w, lines)
+}
+
+func printUsage(w io.Writer, r meter.Report, by []string) error {
+	seconds := func(ms float64) string { return fmt.Sprintf("%.3f", ms/1000) }
+	err := cli.Table(w, strings.ToUpper(strings.Join(by, " "))+" RUNS CPU-SECONDS OUTSIDE-RUNS", func(add func(...any)) {
+		for _, item := range r.Items {
+			names := map[string]string{"day": item.Day, "queue": item.Queue, "job": item.Job, "customer": item.Customer}
+			var cells []any
+			for _, grouping := range by {
+				cells = append(cells, cli.OrDash(names[grouping]))
+			}
+			add(append(cells, item.Runs, seconds(item.CPUMS), seconds(item.OutsideMS))...)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	const layout = "2006-01-02 15:04"
+	_, err = fmt.Fprintf(w, "\nfrom %s until %s UTC: %s CPU seconds, runs: %d\n", r.Since.Format(layout), r.Until.Format(layout),
+		seconds(r.Total.CPUMS), r.Total.Runs)
+	return err
+}
+
+// noteMissingUsage names what a report lacks. It returns an error if a later report may have more.
+func noteMissingUsage(w io.Writer, r meter.Report) error {
+	for _, c := range r.CutShort {
+		fmt.Fprintf(w, "note: host %s has ended abruptly, so its usage after %s is missing\n", cli.Printable(c.Host), c.After.Format(time.RFC3339))
+	}
+	for _, broker := range r.Unshared {
+		fmt.Fprintf(w, "note: other hosts at broker %s are missing, because it cannot store their usage; name one that can under [store]\n", broker)
+	}
+	if len(r.Silent) > 0 {
+		return fmt.Errorf("the sums may be too low: no answer from %s", cli.Printable(strings.Join(r.Silent, ", ")))
+	}
+	return nil
+}

@@ -1,0 +1,246 @@
+package meter
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+const (
+	// writeTime is how long one round of writes may take, and closeTime how long the last one may.
+	writeTime = 5 * time.Second
+	closeTime = 2 * time.Second
+	// catchUpFor is how old a record of an earlier process may be for a host to copy it to a store that lacks it.
+	catchUpFor = 62 * day
+)
+
+// Options configures a Book.
+type Options struct {
+	Process string // unique
+	Host    string // for people
+	Dir     Dir
+	Stores  []Shelf
+	Logger  *slog.Logger
+}
+
+// Book is what this process has used. Its methods may be called concurrently.
+type Book struct {
+	o Options
+
+	mu     sync.Mutex
+	recent map[entry]*Use // what no sheet has yet
+	since  time.Time      // when recent was begun; all of it counts for that hour
+
+	writing sync.Mutex // guards what follows
+	draft   *draft     // nil until something is used on a day
+	outlets []*outlet  // the directory first, so that a slow store cannot delay it
+}
+
+// entry is an account, and whether the sender of a message has chosen its customer.
+type entry struct {
+	Account
+	bySender bool
+}
+
+// outlet has the parts that a shelf has not got yet.
+type outlet struct {
+	shelf   Shelf
+	owed    map[part][]byte
+	failing bool // the log has a warning
+}
+
+// NewBook returns an empty book. It does no I/O yet.
+func NewBook(o Options) *Book {
+	b := &Book{o: o, recent: map[entry]*Use{}, since: time.Now()}
+	for _, s := range slices.Concat([]Shelf{o.Dir}, o.Stores) {
+		b.outlets = append(b.outlets, &outlet{shelf: s, owed: map[part][]byte{}})
+	}
+	return b
+}
+
+// Process returns Options.Process.
+func (b *Book) Process() string { return b.o.Process }
+
+// add counts a use. It does no I/O.
+func (b *Book) add(e entry, u Use) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	sum := b.recent[e]
+	if sum == nil && e.bySender && len(b.recent) >= 2*maxCustomers {
+		e.Customer = Others
+		sum = b.recent[e]
+	}
+	if sum == nil {
+		sum = new(Use)
+		b.recent[e] = sum
+	}
+	sum.add(u)
+}
+
+// Run writes the book in the background until ctx ends.
+func (b *Book) Run(ctx context.Context) {
+	var tending sync.WaitGroup
+	defer tending.Wait()
+	tending.Go(func() { b.tend(ctx) })
+	for clock.Sleep(ctx, time.Until(time.Now().Truncate(writeEvery).Add(writeEvery))) {
+		_ = b.Write(ctx) // it logs its errors, and the next round tries again
+	}
+}
+
+// Write brings the directory and the stores up to date.
+func (b *Book) Write(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTime)
+	defer cancel()
+	return b.write(ctx, false)
+}
+
+// Close writes the book for the last time. The next host with the same directory brings a store what it has missed.
+func (b *Book) Close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, closeTime)
+	defer cancel()
+	_ = b.write(ctx, true) // it logs its errors
+}
+
+func (b *Book) write(ctx context.Context, last bool) error {
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	parts, err := b.takeChanges(last)
+	if err != nil {
+		b.o.Logger.Error("could not encode the usage", logkey.Error, err)
+		return err
+	}
+	var errs []error
+	for _, o := range b.outlets {
+		maps.Copy(o.owed, parts)
+		err := putAll(ctx, o.shelf, o.owed)
+		if err != nil && !o.failing && !errors.Is(err, context.Canceled) {
+			b.o.Logger.Warn("could not store the usage of processor time, trying again", "at", o.shelf.String(), logkey.Error, err)
+		}
+		o.failing = err != nil
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", o.shelf, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// takeChanges enters the recent uses in the sheets, and returns the parts that have changed.
+func (b *Book) takeChanges(last bool) (map[part][]byte, error) {
+	now := time.Now()
+	b.mu.Lock()
+	recent := b.recent
+	since := b.since
+	b.recent = make(map[entry]*Use, len(recent))
+	b.since = now
+	b.mu.Unlock()
+
+	if len(recent) > 0 && b.draft == nil {
+		b.draft = &draft{record: record{dayOf(since), rand.Text()[:16]}, sheets: map[string]*sheet{daySheet: newSheet()},
+			head: head{Process: b.o.Process, Host: b.o.Host, Pages: map[string]int{}}, customers: map[string]int{}}
+	}
+	d := b.draft
+	if d == nil {
+		return nil, nil
+	}
+	d.setHour(hourSheet(since))
+	for e, u := range recent {
+		d.add(e, *u)
+	}
+	if d.head.Final = last || !dayOf(now).Equal(d.day); d.head.Final {
+		b.draft = nil
+	} else if len(recent) == 0 {
+		return nil, nil
+	}
+	return d.takeChanges(now)
+}
+
+// putAll stores parts, and removes them from the map. Heads come last.
+func putAll(ctx context.Context, s Shelf, parts map[part][]byte) error {
+	for _, heads := range []bool{false, true} {
+		for p, data := range parts {
+			if (p.name == headPart) != heads {
+				continue
+			}
+			if err := s.put(ctx, p, data); err != nil {
+				return err
+			}
+			delete(parts, p)
+		}
+	}
+	return nil
+}
+
+// tend brings the stores what earlier processes could not, and deletes old files once a day, until ctx ends.
+func (b *Book) tend(ctx context.Context) {
+	behind := slices.Clone(b.o.Stores)
+	var tidied time.Time
+	for {
+		if time.Since(tidied) >= day {
+			tidied = time.Now()
+			if err := b.o.Dir.tidy(tidied); err != nil {
+				b.o.Logger.Warn("could not delete old usage of processor time", logkey.Error, err)
+			}
+		}
+		behind = slices.DeleteFunc(behind, func(s Shelf) bool {
+			err := b.catchUp(ctx, s)
+			if err != nil && ctx.Err() == nil {
+				b.o.Logger.Warn("could not copy earlier usage of processor time, trying again", "to", s.String(), logkey.Error, err)
+			}
+			return err == nil
+		})
+		if !clock.Sleep(ctx, time.Minute) {
+			return
+		}
+	}
+}
+
+// catchUp copies the records of earlier processes to a store, if it lacks them or has an older state of them.
+func (b *Book) catchUp(ctx context.Context, to Shelf) error {
+	parts, err := b.o.Dir.parts(time.Now().Add(-catchUpFor))
+	errs := []error{err}
+	records := map[record][]part{}
+	for _, p := range parts {
+		records[p.record] = append(records[p.record], p)
+	}
+	for r, parts := range records {
+		ours, err := readHead(ctx, b.o.Dir, r)
+		if err != nil || ours.Process == b.o.Process {
+			errs = append(errs, err) // a damaged record must not hold back the others
+			continue
+		}
+		if err := b.copyRecord(ctx, to, ours, parts); err != nil {
+			return err
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (b *Book) copyRecord(ctx context.Context, to Shelf, ours head, parts []part) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	r := parts[0].record
+	listed, err := to.records(ctx, r.day)
+	if err != nil {
+		return err
+	}
+	theirs, err := readHead(ctx, to, r)
+	if err != nil || (theirs.Writes >= ours.Writes && slices.Contains(listed, r.id)) {
+		return err
+	}
+	contents := map[part][]byte{}
+	for _, p := range parts {
+		if contents[p], err = b.o.Dir.get(ctx, p); err != nil {
+			return err
+		}
+	}
+	return putAll(ctx, to, contents)
+}

@@ -1,0 +1,181 @@
+package meter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/synced"
+	"github.com/guesthand/guesthand/host/internal/cas"
+)
+
+// Shelf is a place where records are kept.
+type Shelf interface {
+	fmt.Stringer
+	// records returns the ids of a day's records.
+	records(ctx context.Context, day time.Time) ([]string, error)
+	// get returns drivers.ErrNotFound for a part that is not there.
+	get(ctx context.Context, p part) ([]byte, error)
+	// put stores a part. After the head, records lists the part's record.
+	put(ctx context.Context, p part, data []byte) error
+}
+
+// Dir is the Shelf in a host's data directory: DAY/RECORD/PART.
+type Dir string
+
+func (d Dir) String() string { return string(d) }
+
+func (d Dir) path(p part) string {
+	return filepath.Join(string(d), p.day.Format(time.DateOnly), p.id, p.name)
+}
+
+// list returns the names in a directory, which need not exist.
+func list(dir string) (names []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if e.Name()[0] != '.' { // such as a file that is being written
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+func (d Dir) records(_ context.Context, day time.Time) ([]string, error) {
+	return list(filepath.Join(string(d), day.Format(time.DateOnly)))
+}
+
+func (d Dir) get(_ context.Context, p part) ([]byte, error) {
+	data, err := os.ReadFile(d.path(p))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, drivers.ErrNotFound
+	}
+	return data, err
+}
+
+func (d Dir) put(_ context.Context, p part, data []byte) error {
+	if err := synced.MkdirAll(filepath.Dir(d.path(p))); err != nil {
+		return err
+	}
+	return synced.WriteFile(d.path(p), data, 0o600)
+}
+
+// parts returns the parts that have been written, for the days from since on.
+func (d Dir) parts(since time.Time) (all []part, err error) {
+	dates, err := list(string(d))
+	errs := []error{err}
+	for _, date := range dates {
+		day, err := time.Parse(time.DateOnly, date)
+		if err != nil || day.Before(since) {
+			continue
+		}
+		ids, err := list(filepath.Join(string(d), date))
+		errs = append(errs, err)
+		for _, id := range ids {
+			names, err := list(filepath.Join(string(d), date, id))
+			errs = append(errs, err)
+			for _, name := range names {
+				all = append(all, part{record{day, id}, name})
+			}
+		}
+	}
+	return all, errors.Join(errs...)
+}
+
+// tidy deletes the parts whose time is over.
+func (d Dir) tidy(now time.Time) error {
+	parts, err := d.parts(time.Time{})
+	errs := []error{err}
+	for _, p := range parts {
+		switch {
+		case !isKept(p.day, keepDays, now):
+			errs = append(errs, os.RemoveAll(filepath.Join(string(d), p.day.Format(time.DateOnly))))
+		case !isKept(p.day, p.keep(), now):
+			errs = append(errs, os.Remove(d.path(p)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// BucketOptions describes the bucket of a Store.
+func BucketOptions() drivers.BucketOptions {
+	return drivers.BucketOptions{Name: "guesthand.usage", MaxBytes: 1 << 30, MaxKeys: 2_000_000, Expendable: true}
+}
+
+// maxRecords is how many records a day can have in a Store. Each start of a host that runs anything makes one.
+const maxRecords = 20_000
+
+// Store is the Shelf at a broker that hosts share. A bucket cannot list its keys, so each day has a list of its records.
+type Store struct {
+	Broker string
+	Bucket cas.ReadBucket
+	// Existing reads the same bucket without creating it.
+	Existing drivers.Bucket
+}
+
+type dayList struct {
+	Records []string `json:"records"`
+}
+
+func (s Store) String() string { return "broker " + s.Broker }
+
+func dayKey(day time.Time) []byte { return []byte(day.Format(time.DateOnly)) }
+func (p part) key() []byte        { return fmt.Appendf(dayKey(p.day), "/%s/%s", p.id, p.name) }
+
+func readList(ctx context.Context, b drivers.Bucket, day time.Time) (l dayList, data []byte, err error) {
+	if data, err = cas.Read(ctx, b, dayKey(day)); data != nil {
+		err = decode(data, &l)
+	}
+	return l, data, err
+}
+
+func (s Store) records(ctx context.Context, day time.Time) ([]string, error) {
+	l, _, err := readList(ctx, s.Existing, day)
+	return l.Records, err
+}
+
+func (s Store) get(ctx context.Context, p part) ([]byte, error) { return s.Existing.Get(ctx, p.key()) }
+
+func (s Store) put(ctx context.Context, p part, data []byte) error {
+	life := time.Until(p.day.Add(2*day + p.keep())) // a day longer than readers expect, because clocks differ
+	if life <= 0 {
+		return nil
+	}
+	if err := s.Bucket.Put(ctx, p.key(), data, life); err != nil || p.name != headPart {
+		return err
+	}
+	return cas.Retry(cas.Jitter(ctx), func() error {
+		l, old, err := readList(ctx, s.Bucket, p.day)
+		if err != nil || slices.Contains(l.Records, p.id) {
+			return err
+		}
+		if len(l.Records) >= maxRecords {
+			return fmt.Errorf("hosts have started over %d times on one day: %w", maxRecords, drivers.ErrQuota)
+		}
+		next, err := encode(dayList{append(l.Records, p.id)})
+		if err != nil {
+			return err
+		}
+		return cas.Swap(ctx, s.Bucket, dayKey(p.day), old, next, life)
+	})
+}
+
+// readHead returns the head of a record. Its Writes is 0 if the shelf does not have it.
+func readHead(ctx context.Context, s Shelf, r record) (h head, err error) {
+	data, err := s.get(ctx, r.head())
+	if errors.Is(err, drivers.ErrNotFound) {
+		return h, nil
+	}
+	if err == nil {
+		err = decode(data, &h)
+	}
+	return h, err
+}

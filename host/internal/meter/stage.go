@@ -1,0 +1,85 @@
+package meter
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/metrics"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// Meter passes the processor time of handlers on to the book, the metrics and the budgets. Its methods may be called concurrently.
+type Meter struct {
+	Book    *Book
+	Metrics *metrics.Metrics
+	Config  func() *config.Config
+	Limits  func(queue string) *limit.Limiter
+
+	// workers has the latest settings of each job with worker instances. A reload may change them without starting those again.
+	workers sync.Map
+}
+
+// Stage returns the stage that counts every run, however it ends and whatever becomes of its result. If m is nil, nothing is counted.
+func Stage(m *Meter) stage.Stage {
+	if m == nil {
+		return stage.Stage{}
+	}
+	return stage.Stage{Run: func(next stage.Runner) stage.Runner {
+		return func(a *stage.Attempt, p *plugindir.Plugin) {
+			next(a, p)
+			if !a.Result.Started.IsZero() {
+				m.ran(a)
+			}
+		}
+	}}
+}
+
+func (m *Meter) ran(a *stage.Attempt) {
+	h := a.Handler
+	used := a.Result.CPU
+	account := Account{Queue: a.Queue.Name, Job: a.Job, Customer: a.Customer()}
+	m.Book.add(entry{account, account.Customer != h.Customer}, Use{Runs: 1, CPU: used})
+	m.Metrics.UsedCPU(a.Job, h.Plan, used)
+	if limits := servingLimits(a); len(limits) > 0 {
+		m.Limits(a.Queue.Name).Charge(h.Job, limits, a.Delivery, used)
+	}
+	if h.Instances == "worker" {
+		m.workers.Store(h.Job, h.Limits)
+	}
+}
+
+// servingLimits returns the limits that have admitted a message. For a canary's run, they are those of the serving version.
+func servingLimits(a *stage.Attempt) []limit.Limit {
+	if a.Tentative {
+		if serving, _ := a.Queue.Host.Plugins.Acquire(a.Job); serving != nil {
+			defer serving.Release()
+			return serving.Handler().Limits
+		}
+	}
+	return a.Handler.Limits
+}
+
+// Outside counts processor time that belongs to no run. It implements plugindir.Options.OnCPU.
+func (m *Meter) Outside(h *config.Handler, used time.Duration) {
+	m.Book.add(entry{Account: Account{Job: h.Job, Customer: h.Customer}}, Use{CPU: used})
+	m.Metrics.UsedCPU(h.Job, h.Plan, used)
+	limits := h.Limits
+	if latest, ok := m.workers.Load(h.Job); ok && h.Instances == "worker" {
+		limits = latest.([]limit.Limit)
+	}
+	if len(limits) == 0 {
+		return
+	}
+	var charged []*limit.Limiter
+	for name, q := range m.Config().Queues {
+		mayRun := q.Handlers() == nil || slices.Contains(q.Handlers(), h.Job)
+		if l := m.Limits(name); mayRun && l != nil && !slices.Contains(charged, l) {
+			l.Charge(h.Job, limits, nil, used)
+			charged = append(charged, l)
+		}
+	}
+}
