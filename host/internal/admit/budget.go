@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/policy"
 )
 
@@ -19,6 +20,8 @@ func (r *Room) budget(ctx context.Context, m *Message, _ time.Time) (Place, *Wai
 	if until.IsZero() {
 		return nil, nil
 	}
+	r.o.Warn("budget "+m.Handler.Job, "messages wait for a budget of processor time among their limits",
+		logkey.Job, m.Handler.Job, "until", until.UTC().Format(time.RFC3339))
 	if m.claim != nil { // the messages behind this one must not wait for it
 		m.claim.Quit()
 	}
@@ -33,7 +36,7 @@ func (r *Room) budget(ctx context.Context, m *Message, _ time.Time) (Place, *Wai
 	case group.Limit.Key == "" && r.o.Config().Handler != "" && !stalled: // no other message could use the slot
 		w.inSlot = true
 	case r.fair.holdsUp(m, group.Limit):
-		w.preferSubqueue = true
+		w.preferSubqueue = stalled // otherwise the customer's first message stays here, where operators see why it waits
 		w.awaitResume = func(ctx context.Context) { sleep(ctx) }
 	case stalled || time.Until(until) > groupWait:
 		w.Own = true
