@@ -13,12 +13,12 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// bystanders is how many handlers BenchmarkBesideALoop has beside the one that loops.
+// bystanders is how many handlers BenchmarkOthersWait has beside the one that loops.
 const bystanders = 20
 
-// BenchmarkBesideALoop reports the median time from send to result of other handlers: alone, beside a handler with 200
+// BenchmarkOthersWait reports the median time from send to result of other handlers: alone, beside a handler with 200
 // messages that never return, and the ratio x-alone. One op sends each of the others five messages in both states.
-func BenchmarkBesideALoop(b *testing.B) {
+func BenchmarkOthersWait(b *testing.B) {
 	const fair = "fair = 'header:Tenant'"
 	for _, tt := range []struct{ name, queue, handler, script string }{
 		{"fair", fair, "timeout = '2s'", ""},
