@@ -127,7 +127,7 @@ func (d *Directory) loadAssigned(ctx context.Context, t task) {
 	if err != nil && t.serving == nil && a.Fallback != nil && ctx.Err() == nil {
 		d.serveFallback(ctx, j, a.Fallback)
 	}
-	d.conclude(j, p, func() (*Change, []*Plugin) {
+	d.conclude(j, p, func() (*Change, *Plugin) {
 		cutOff := err != nil && ctx.Err() != nil
 		change, unused := d.finish(ctx, t, p, src.digest, err)
 		if a.OnLoad != nil && !cutOff {
@@ -145,11 +145,11 @@ func (d *Directory) serveFallback(ctx context.Context, j *job, a *Assignment) {
 		d.o.Logger.Debug("the version that served before cannot be used either", "job", j.name, "error", err)
 		return
 	}
-	d.conclude(j, p, func() (*Change, []*Plugin) {
+	d.conclude(j, p, func() (*Change, *Plugin) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if d.closed || d.jobs[j.name] != j {
-			return nil, []*Plugin{p}
+			return nil, p
 		}
 		return d.takeOverLocked(j, p)
 	}, nil)
@@ -169,7 +169,7 @@ func (d *Directory) Expect(name string, awaited bool) (end func(digest string, e
 	j.expected++
 	d.publish(name)
 	return func(digest string, err error) {
-		d.conclude(j, nil, func() (*Change, []*Plugin) {
+		d.conclude(j, nil, func() (*Change, *Plugin) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			defer d.forgetIfEmptyLocked(j)

@@ -114,13 +114,20 @@ func (c *crowd) inMemory() (jobs string) {
 	return jobs
 }
 
+// settle opens the directory, and waits until it has dropped what it has checked.
+func (c *crowd) settle(o plugindir.Options) {
+	c.t.Helper()
+	c.open(o)
+	hosttest.Eventually(c.t, patience, "no module in memory", func() bool { return c.inMemory() == "" })
+}
+
 func TestCrowdIsCheckedAndNotKept(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, 3)
 	c.old("z.wasm", guest(t, "start_trap"))
-	c.open(c.options())
-	if got := c.loadedJobs(); len(got) != len(letters)+1 || c.inMemory() != "" {
-		t.Errorf("checked %q, and kept %q; want each once, and none", got, c.inMemory())
+	c.settle(c.options())
+	if got := c.loadedJobs(); len(got) != len(letters)+1 {
+		t.Errorf("checked %q, want each once", got)
 	}
 	if s := c.status("a"); s.State != plugindir.Ready || !s.Idle || s.Dialect == "" || c.status("z").State != plugindir.Broken {
 		t.Errorf("a is %+v, z is %+v; want ready and idle, and broken", s, c.status("z"))
@@ -162,8 +169,8 @@ func TestWaitingMessageGoesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Directory = d
-	if got := c.loadedJobs(); !strings.Contains(got[:2], "s") || c.inMemory() != "s" {
-		t.Errorf("loaded %q, and kept %q; want s at once, and only s", got, c.inMemory())
+	if got := c.loadedJobs(); !strings.Contains(got[:2], "s") || !strings.Contains(c.inMemory(), "s") {
+		t.Errorf("loaded %q, and kept %q; want s at once, and still", got, c.inMemory())
 	}
 }
 
@@ -171,7 +178,7 @@ func TestWaitingMessageGoesFirst(t *testing.T) {
 func TestMessagesWhileModulesComeAndGo(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, 2)
-	c.open(c.options())
+	c.settle(c.options())
 	var senders sync.WaitGroup
 	for sender := range 4 {
 		senders.Go(func() {
@@ -204,10 +211,10 @@ func TestChecksOutliveARestart(t *testing.T) {
 		c.loadedJobs()
 		o := c.options()
 		o.Build = build
-		c.open(o)
+		c.settle(o)
 		return string(slices.Sorted(slices.Values([]byte(c.loadedJobs()))))
 	}
-	c.open(c.options())
+	c.settle(c.options())
 	if got := restart(""); got != "" {
 		t.Errorf("a restart has loaded %q, want nothing", got)
 	}
@@ -233,7 +240,7 @@ func TestReloadReadsOnlyWhatHasChanged(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, 3)
 	c.old("z.wasm", guest(t, "start_trap"))
-	c.open(c.options())
+	c.settle(c.options())
 	var reads atomic.Int64
 	module := version(t, 'y')
 	c.Assign("y", &plugindir.Assignment{Read: func(context.Context) (_, _ []byte, _ error) {
@@ -263,7 +270,7 @@ func TestReloadReadsOnlyWhatHasChanged(t *testing.T) {
 func TestIdleHandlerGetsNewSettingsFirst(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, 3)
-	c.open(c.options())
+	c.settle(c.options())
 	c.configureWith(3, "[limits]\ntimeout = '9s'\n")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -284,7 +291,7 @@ func TestIdleVersionOutlivesARefusedFile(t *testing.T) {
 		}
 		return nil, plugindir.ErrNoVersion
 	}
-	c.open(o)
+	c.settle(o)
 	for _, job := range []string{"a", "b"} {
 		c.rename(job+".wasm", guest(t, "start_trap"))
 		hosttest.Eventually(t, patience, "the refusal", func() bool { return c.status(job).Error != "" })
@@ -301,7 +308,7 @@ func TestIdleVersionOutlivesARefusedFile(t *testing.T) {
 func TestFailedWakeIsTriedAgainLater(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, 3)
-	c.open(c.options())
+	c.settle(c.options())
 	c.loadedJobs()
 	c.swap.Store(new(guest(t, "start_trap")))
 	began := time.Now()
@@ -327,7 +334,7 @@ func TestFailedWakeIsTriedAgainLater(t *testing.T) {
 func TestRemovedJobEndsItsDemand(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t, 3)
-	c.open(c.options())
+	c.settle(c.options())
 	reading, resolve := make(chan struct{}, 1), func(c *config.Config, _ []byte) (config.Resolved, error) { return c.Resolve("y", nil) }
 	c.Assign("y", &plugindir.Assignment{Resolve: resolve, Read: func(ctx context.Context) (_, _ []byte, _ error) {
 		reading <- struct{}{}

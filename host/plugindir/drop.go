@@ -24,9 +24,14 @@ const (
 	scarceShare = 0.75
 	// firstUse is how long a module that was just loaded is safe, so that the message which has asked for it finds it.
 	firstUse = time.Second
+	// afterCheck is how long a module stays that has only been checked. The next one to check may have the same compiled code.
+	afterCheck = time.Second
 	// dropEvery is the time between two rounds, unless a module is loaded.
 	dropEvery = time.Second
 )
+
+// patience returns how long the module stays without a message.
+func (v *version) patience() time.Duration { return leastPatience + patienceFactor*v.facts.Cost }
 
 // Crowded reports whether the directory has so many handlers that it loads them only for their messages.
 func (d *Directory) Crowded() bool {
@@ -84,7 +89,7 @@ func (d *Directory) dropUnused(now time.Time) {
 		unused := time.Duration(clock.Ticks(now) - v.used.Load())
 		switch c := (candidate{j, float64(unused) / float64(max(v.facts.Cost, time.Millisecond))}); {
 		case unused <= 0 || j.loading || v.refs.Load() > 1 || j.serving.staysLoaded():
-		case unused > leastPatience+patienceFactor*v.facts.Cost:
+		case unused > v.patience():
 			overdue = append(overdue, c)
 		case excess > 0:
 			others = append(others, c)

@@ -113,7 +113,7 @@ func (d *Directory) loadUpload(ctx context.Context, t task, u *upload) {
 		p, err = d.loadSource(ctx, j.name, src, module, t.serving)
 	}
 	installed := false
-	finish := func() (change *Change, unused []*Plugin) {
+	finish := func() (change *Change, unused *Plugin) {
 		change, unused, installed = d.finishUpload(ctx, t, u, p, err)
 		return change, unused
 	}
@@ -129,7 +129,7 @@ func (d *Directory) loadUpload(ctx context.Context, t task, u *upload) {
 
 // finishUpload is finish for an upload. Nothing is tried again later, because the deployer waits for an answer.
 func (d *Directory) finishUpload(ctx context.Context, t task, u *upload, p *Plugin, err error) (
-	change *Change, unused []*Plugin, installed bool) {
+	change *Change, unused *Plugin, installed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j, s := t.job, t.stamp

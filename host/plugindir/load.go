@@ -37,7 +37,7 @@ func (d *Directory) load(ctx context.Context, t task) {
 	if !errors.Is(err, errMoved) {
 		err = cmp.Or(d.awaitStill(ctx, j, t.stamp), err)
 	}
-	d.conclude(j, p, func() (*Change, []*Plugin) { return d.finish(ctx, t, p, src.digest, err) }, func() {
+	d.conclude(j, p, func() (*Change, *Plugin) { return d.finish(ctx, t, p, src.digest, err) }, func() {
 		if err == nil && !p.recalled {
 			d.o.OnServe(j.name, src.digest, module, src.sidecar, nil)
 		}
@@ -45,12 +45,12 @@ func (d *Directory) load(ctx context.Context, t task) {
 }
 
 // conclude ends the load of p with finish, and reports the change. If p serves afterwards, it calls served, which may be nil.
-func (d *Directory) conclude(j *job, p *Plugin, finish func() (*Change, []*Plugin), served func()) {
+func (d *Directory) conclude(j *job, p *Plugin, finish func() (*Change, *Plugin), served func()) {
 	d.report.Lock()
 	defer d.report.Unlock()
 	change, unused := finish()
-	for _, p := range unused {
-		p.Release()
+	if unused != nil {
+		unused.Release()
 	}
 	if now, _ := d.table.get(j.name); served != nil && p != nil && now != nil && now.source == p.source {
 		defer served()
@@ -220,8 +220,8 @@ func digestOf(module []byte) string {
 }
 
 // finish records the result of a load and lets a new version take over. It returns the change to
-// report and the Plugins to release. The caller does both after finish has unlocked mu.
-func (d *Directory) finish(ctx context.Context, t task, p *Plugin, digest string, err error) (*Change, []*Plugin) {
+// report and the Plugin to release. The caller does both after finish has unlocked mu.
+func (d *Directory) finish(ctx context.Context, t task, p *Plugin, digest string, err error) (*Change, *Plugin) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := t.job
@@ -269,11 +269,11 @@ func (d *Directory) finish(ctx context.Context, t task, p *Plugin, digest string
 }
 
 // unused returns the discarded Plugin of a load for release, unless there is none or it shares the module that served.
-func (t task) unused(p *Plugin) []*Plugin {
+func (t task) unused(p *Plugin) *Plugin {
 	if p == nil || (t.serving != nil && t.serving.version == p.version) {
 		return nil
 	}
-	return []*Plugin{p}
+	return p
 }
 
 // refuseLocked records why the newest version was refused. The serving version stays.
@@ -296,23 +296,21 @@ func (j *job) refusal(digest string, err error) *Change {
 	return c
 }
 
-// takeOverLocked makes p serve the job, and returns the versions to release. In a crowded directory, a module that has only been
-// checked is among them.
-func (d *Directory) takeOverLocked(j *job, p *Plugin) (c *Change, unused []*Plugin) {
+// takeOverLocked makes p serve the job, and returns the version to release, if any.
+func (d *Directory) takeOverLocked(j *job, p *Plugin) (c *Change, unused *Plugin) {
 	old := j.serving
 	wasRefused := j.err != nil
 	j.err, j.logged, j.digest = nil, "", p.Digest()
 	d.unsaved = d.unsaved || !p.recalled
 	delete(d.checks, j.name)
 	if old != nil && old.version != p.version {
-		unused = append(unused, old)
+		unused = old
 	}
-	needed := j.isLoaded() || d.demands[j.name] != nil || p.staysLoaded() || !d.crowdedLocked()
-	if !needed && !p.Idle() {
-		unused = append(unused, p)
-		p = p.withoutModule()
-	}
+	needed := j.isLoaded() || d.demands[j.name] != nil || !d.crowdedLocked()
 	d.serveLocked(j, p)
+	if !needed {
+		p.Use(time.Now().Add(afterCheck - p.version.patience()))
+	}
 	if old == nil {
 		return &Change{Job: j.name, Kind: Loaded, Digest: p.Digest(), Recalled: p.recalled}, unused
 	}

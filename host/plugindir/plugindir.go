@@ -21,9 +21,9 @@
 // With Options.OnDemand, a directory with many handlers is crowded. It checks each new version as above, but keeps its module only
 // while messages need it:
 //
-//	new version ──▶ backlog ──▶ check ──▶ idle ── Demand ──▶ loaded      launch.go, load.go, demand.go
-//	                   │                  ▲  ▲                  │
-//	                   └─ checked before ─┘  └───── unused ─────┘        checks.go, drop.go
+//	new version ──▶ backlog ────── check ──────▶ loaded ◀── Demand ──┐     launch.go, load.go, demand.go
+//	                   │                           │ unused          │
+//	                   └────── checked before ──▶ idle ──────────────┘     checks.go, drop.go
 package plugindir
 
 import (
