@@ -45,7 +45,7 @@ func (h *Host) countVersion(job string, ok bool) {
 		h.metrics.Replaced(job)
 	}
 	// Customers can have any number of first versions refused, whose plan is not known.
-	mayBeCustomers := !h.worker.HasHandler(job) && h.Config().Store.Handlers
+	mayBeCustomers := !h.worker.HasHandler(job) && len(h.Config().Plans) > 0
 	if h.planOf(job) == "" && !h.metrics.Names(job) && (mayBeCustomers || h.plugins.Len() > metrics.MaxJobs) {
 		job = metrics.Other
 	}
