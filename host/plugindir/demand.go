@@ -157,8 +157,11 @@ func (d *Directory) reread(ctx context.Context, p *Plugin) ([]byte, error) {
 		return module, err
 	}
 	file := filepath.Join(d.o.Dir, p.handler.Job+moduleExt)
+	checked := p.source.stamp.module
 	module, err := readFile(file, stampFile(file), int64(p.version.facts.Size))
-	if err == nil && digestOf(module) == p.Digest() {
+	// The hash takes an eighth of a small script's load. Scans trust the stamp too, but a pinned module must be proved.
+	untouched := p.handler.SHA256 == "" && stampFile(file).same(checked)
+	if err == nil && (untouched || digestOf(module) == p.Digest()) {
 		return module, nil
 	}
 	module, err = d.readEarlier(ctx, p.handler.Job, p.Digest())

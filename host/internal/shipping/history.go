@@ -132,12 +132,29 @@ func sidecarID(sidecar []byte) string {
 	return pieces.Cut(sidecar).ID
 }
 
+// keptPieces are the pieces of the module that was kept last. When thousands of files arrive, the next one has most of them too. A
+// deploy still reads all its pieces, because it must repair damaged ones.
+type keptPieces struct {
+	keys []string
+	at   time.Time
+}
+
+// keptIntact is how long these pieces count as intact, unless the sweep runs.
+const keptIntact = time.Second
+
 // keep writes a version to the disk, and describes it even if that fails. The caller holds disk.inUse.
 func (s *Shipper) keep(ctx context.Context, digest string, module, sidecar []byte, from origin) (record.Version, error) {
 	content := pieces.Cut(module)
 	v := record.Version{Digest: digest, Size: len(module), Module: content.ID, Sidecar: sidecarID(sidecar), Added: time.Now().UTC(),
 		Token: from.token, Label: from.label}
-	err := content.Put(ctx, s.disk.pieces)
+	var intact []string
+	if last := s.disk.lastKept.Load(); last != nil && from.token == "" && time.Since(last.at) < keptIntact {
+		intact = last.keys
+	}
+	err := content.PutBeside(ctx, s.disk.pieces, intact)
+	if err == nil {
+		s.disk.lastKept.Store(&keptPieces{content.Keys(), time.Now()})
+	}
 	if err == nil && v.Sidecar != "" {
 		err = pieces.Cut(sidecar).Put(ctx, s.disk.pieces)
 	}

@@ -22,6 +22,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -101,9 +102,10 @@ type disk struct {
 	uploads string
 	pieces  *filebucket.Bucket
 	// inUse is held for reading from the first write of a piece until a record has its version, and for writing by the sweep.
-	inUse  sync.RWMutex
-	counts counter
-	served *filebucket.Bucket // the deployed version of each job that last served here
+	inUse    sync.RWMutex
+	lastKept atomic.Pointer[keptPieces]
+	counts   counter
+	served   *filebucket.Bucket // the deployed version of each job that last served here
 }
 
 // store is what hosts share.

@@ -212,6 +212,7 @@ func (s *Shipper) sweep(ctx context.Context) error {
 		return nil
 	}
 	defer s.disk.inUse.Unlock()
+	s.disk.lastKept.Store(nil)
 	late, err := own.Keys(ctx, slices.DeleteFunc(s.neededOnDisk(), func(id string) bool { return used[id] }))
 	if err != nil {
 		return err

@@ -67,7 +67,13 @@ func keysIn(list []byte) (keys []string) {
 
 // Put stores the pieces that the bucket lacks, and replaces damaged ones. The list goes first, so that Keys finds the pieces of
 // a Put that was cut off.
-func (c Content) Put(ctx context.Context, b drivers.Bucket) error {
+func (c Content) Put(ctx context.Context, b drivers.Bucket) error { return c.PutBeside(ctx, b, nil) }
+
+// Keys returns the keys of the content's pieces.
+func (c Content) Keys() []string { return keysIn(c.list) }
+
+// PutBeside is Put for a bucket that is known to have intact pieces under some keys. It does not read these.
+func (c Content) PutBeside(ctx context.Context, b drivers.Bucket, intact []string) error {
 	z, err := newCodec()
 	if err != nil {
 		return err
@@ -79,6 +85,9 @@ func (c Content) Put(ctx context.Context, b drivers.Bucket) error {
 	writes, ctx := errgroup.WithContext(ctx)
 	writes.SetLimit(atOnce)
 	seen := map[string]bool{}
+	for _, key := range intact {
+		seen[key] = true
+	}
 	for i, key := range keysIn(c.list) {
 		if !seen[key] && ctx.Err() == nil {
 			seen[key] = true
