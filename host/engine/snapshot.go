@@ -81,6 +81,9 @@ func takeSnapshot(inst *instance, start startReads, taken tape.Image) (*snapshot
 
 // verify makes an instance from the snapshot, and compares that instance with the instance that was started.
 func (s *snapshot) verify(c *Call, started *instance) error {
+	if started.base != nil { // the base has shown that this module's instances can be made from a snapshot
+		return nil
+	}
 	inst, err := s.newInstance(c)
 	if err != nil {
 		return err

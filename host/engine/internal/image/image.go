@@ -118,19 +118,12 @@ func (i *Image) Cost() uint64 {
 // Size returns the size of the memory, in bytes.
 func (i *Image) Size() uint64 { return i.size }
 
-// Same reports whether memory equals the image. It skips blank pages, because reading them would allocate them. Of
-// a run that a base lends, it compares only the first page that is not blank, because the base has been checked before.
+// Same reports whether memory equals the image. It skips blank pages, because reading them would allocate them.
 func (i *Image) Same(memory []byte) bool {
-	inRun := false // a page of the current run has been compared
 	for p, blank := range i.blank {
-		inRun = inRun && i.borrows(p)
-		if blank || inRun {
-			continue
-		}
-		if i.differs(memory, p) {
+		if !blank && i.differs(memory, p) {
 			return false
 		}
-		inRun = i.borrows(p)
 	}
 	return len(memory) == len(i.view)
 }
