@@ -39,6 +39,7 @@ func (p *processor) end(returned bool) time.Duration {
 	}
 	p.leaveTurns(returned)
 	p.m = nil
+	p.limit = 0
 	return p.take()
 }
 

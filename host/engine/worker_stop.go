@@ -87,6 +87,7 @@ func expectsAnswer(x *exchange) bool { return !x.Done && !x.Op.Piecewise }
 func (w *worker) free() {
 	w.dead = true
 	w.cancel()
+	w.own.run.processor = &w.own.run.ownProcessor // after a panic, it may still be that of a message in another goroutine
 	calls := &w.own.run.calls
 	w.protect(calls.closeAll)
 	w.protect(func() {
