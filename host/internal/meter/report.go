@@ -24,7 +24,7 @@ type Report struct {
 	// Since and Until are the period that was added up. It can be longer than the query's.
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until"`
-	// Items has the groups by day, and then those that have used most first.
+	// Items has the groups in the order of their days. Within a day, the largest comes first.
 	Items []Item `json:"items"`
 	// More is how many groups Query.Top has left out. Total includes them.
 	More  int `json:"more,omitempty"`
