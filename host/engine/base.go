@@ -44,7 +44,8 @@ func (b *base) fits(own sections) bool {
 }
 
 // baseFuncs are the host functions that the first part may call. The first two belong to the injected counters. The last four
-// describe the standard streams, which are the same for all handlers.
+// describe the standard streams, which are the same for all handlers. The functions of WASI that the host leaves to wazero,
+// such as clock_res_get, have constant answers.
 var baseFuncs = []string{rewrite.YieldName, rewrite.DepthName, "attribute_read",
 	"fd_fdstat_get", "fd_filestat_get", "fd_seek", "fd_tell"}
 

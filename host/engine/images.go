@@ -88,7 +88,7 @@ func (im *images) reportNoImage(err error, startTook time.Duration) {
 		m.report.updateInfo(func(info *ModuleInfo) { info.InstancesWhy += "; each instance starts for itself: " + reason })
 		return
 	}
-	if startTook >= slowStart {
+	if startTook >= slowStart || m.base.Load() != nil { // even from a base, a script's start takes much longer than a small run
 		m.report.warn("every message must start an instance, see docs/instances.md", logkey.Duration, startTook, logkey.Reason, reason)
 	}
 	m.report.updateInfo(func(info *ModuleInfo) {
