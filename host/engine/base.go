@@ -33,7 +33,7 @@ type base struct {
 	snapshot *snapshot
 }
 
-// fits reports whether a module has the same sections as those that the base has read.
+// fits reports whether a module has the same content in each section that the base has read.
 func (b *base) fits(own sections) bool {
 	for name, content := range b.read {
 		if own[name] != content {
@@ -90,7 +90,7 @@ func (r *baseReads) attribute(c *Call, name []byte) (value string, ok bool) {
 // leaveBase ends a first part that needs its handler, and does not return.
 func (c *Call) leaveBase(why string) { c.abort(abi.Load, "it "+why) }
 
-// makeBase runs the first part of a module's start. If there is no base, the end says why.
+// makeBase runs the first part of a module's start. If it returns nil, the end says why.
 func makeBase(ctx context.Context, m *Module, key baseKey) (*base, abi.End) {
 	p := &program{
 		code: key.code, outline: m.program.outline, wazeroConfig: m.program.wazeroConfig,

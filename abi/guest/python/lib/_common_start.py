@@ -1,7 +1,7 @@
 """The part of the start that all handlers of a host share. _main follows it for each handler.
 
-Nothing here may read a setting, the clock, random numbers or a file, or write to the log: the host would then start each
-handler by itself. abi/ABI.md has the rules."""
+Nothing here may read a setting, the clock, random numbers or a file, or write to the log: the host would then start
+each handler by itself. abi/ABI.md has the rules."""
 
 import _adapters  # noqa: F401
 import _draws  # noqa: F401

@@ -40,7 +40,7 @@ func Dir() (string, error) {
 			return filepath.Abs(dir)
 		}
 	}
-	return "", fmt.Errorf("there is no folder for temporary files; set TMPDIR to one that can be written to: %w", systemErr)
+	return "", fmt.Errorf("no folder takes temporary files; set TMPDIR to one that can be written to: %w", systemErr)
 }
 
 func probe(dir string) error {

@@ -8,7 +8,11 @@ import (
 	"testing"
 
 	_ "modernc.org/sqlite"
+
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 // withOnly makes all folders missing, except for the named one, which it returns.
 func withOnly(t *testing.T, usable string) string {
