@@ -116,6 +116,7 @@ func TestTheNextHandlerOfANameInheritsNothing(t *testing.T) {
 	a, b := f.join(""), f.join("")
 	a.deployInPlan('A', shipping.Upload{Customer: "acme", Secrets: config.Secrets{"KEY": "first"}, Sidecar: []byte("timeout = '9s'")})
 	a.settled()
+	pin := fmt.Sprintf("[handlers.job]\nsha256 = %q", a.versions().Versions[0].Digest)
 	bucket := a.Plugins.Handlers()["job"].KV.Bucket
 	wantError(t, "a change of the customer", errorOf(a.try('B', shipping.Upload{Customer: "globex"})), shipping.ErrRefused, "remove the job first")
 	b.stop() // it misses the removal
@@ -131,12 +132,12 @@ func TestTheNextHandlerOfANameInheritsNothing(t *testing.T) {
 	stagetest.Equal(t, "the same bucket", a.Plugins.Handlers()["job"].KV.Bucket == bucket, false)
 
 	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
-	pin := fmt.Sprintf("[handlers.job]\nsha256 = %q", strings.Repeat("0", 64))
 	a.deploy('C')
 	a.await('C')
 	stagetest.Equal(t, "the owner of a handler without a plan", a.owner(), "  map[]")
 	b = b.restart(pin)
-	b.awaitState(plugindir.Broken) // and does not fall back on the customer's version
+	b.settled()
+	stagetest.Equal(t, "the version of a host that refuses the new one", b.letter(), 0) // the customer's is not its fallback
 }
 
 func TestScopeOfAToken(t *testing.T) {
