@@ -69,7 +69,7 @@ func (m *Metrics) SumByPlan(planOf func(job string) string) { m.labels.planOf = 
 
 // Replaced must be called when a job has a new handler, which may have another plan than the one before.
 func (m *Metrics) Replaced(job string) {
-	l := &m.labels
+	l := m.labels
 	l.naming.Lock()
 	defer l.naming.Unlock()
 	was, ok := l.known.Load(job)

@@ -40,8 +40,8 @@ var (
 // Metrics has the metrics of one host. Its methods may be called concurrently.
 type Metrics struct {
 	registry *prometheus.Registry
-	labels   labels
-	queues   sync.Map // has each *Queue as a key
+	labels   *labels
+	queues   *sync.Map // has each *Queue as a key
 
 	runs, leaseLost, renewals, renewalErrors, settleErrors *prometheus.CounterVec
 	deadLetters, reloads, calls, httpCalls                 *prometheus.CounterVec
@@ -52,7 +52,7 @@ type Metrics struct {
 
 // New returns a host's metrics. version is shown in guesthand_build_info.
 func New(version string) *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry()}
+	m := &Metrics{registry: prometheus.NewRegistry(), labels: new(labels), queues: new(sync.Map)}
 	m.runs = m.counter("runs_total", "Runs that ended, by outcome.", "queue", "job", "handler", "outcome")
 	m.leaseLost = m.counter("lease_lost_total", "Leases that were lost before the message was settled.", "queue")
 	m.renewals = m.counter("renewals_total", "Leases that were renewed.", "queue")

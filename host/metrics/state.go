@@ -44,7 +44,7 @@ func (m *Metrics) Watch(s Source) {
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, nil)
 	}
-	m.registry.MustRegister(&state{source: s, labels: &m.labels,
+	m.registry.MustRegister(&state{source: s, labels: m.labels,
 		depth:   d("queue_depth", "Unfinished messages at the broker, in flight and delayed included.", labels...),
 		leased:  d("queue_leased", "Messages the broker has handed out, to any host.", labels...),
 		delayed: d("queue_delayed", "Delayed messages that are not due yet.", labels...),
