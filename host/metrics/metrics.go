@@ -40,8 +40,10 @@ var (
 // Metrics has the metrics of one host. Its methods may be called concurrently.
 type Metrics struct {
 	registry *prometheus.Registry
-	labels   *labels
-	queues   *sync.Map // has each *Queue as a key
+	// cpuCounters has the series of cpu by their label, because each run needs one.
+	cpuCounters sync.Map
+	labels      *labels
+	queues      *sync.Map // has each *Queue as a key
 
 	runs, leaseLost, renewals, renewalErrors, settleErrors *prometheus.CounterVec
 	deadLetters, reloads, calls, httpCalls                 *prometheus.CounterVec
@@ -168,7 +170,11 @@ func (m *Metrics) UsedCPU(job, plan string, d time.Duration) {
 	} else {
 		label = m.labels.of(job)
 	}
-	m.cpu.WithLabelValues(label, label).Add(d.Seconds())
+	counter, ok := m.cpuCounters.Load(label)
+	if !ok {
+		counter, _ = m.cpuCounters.LoadOrStore(label, m.cpu.WithLabelValues(label, label))
+	}
+	counter.(prometheus.Counter).Add(d.Seconds())
 }
 
 // HTTPCall counts a handler's HTTP call.
