@@ -59,6 +59,9 @@ func (s *Shipper) start(job string, scope Scope, do work, last func(error)) (<-c
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
+	if err := s.admitKnown(job, scope); err != nil {
+		return nil, err
+	}
 	release, err := s.claim(job)
 	if err != nil {
 		return nil, err
@@ -73,6 +76,16 @@ func (s *Shipper) start(job string, scope Scope, do work, last func(error)) (<-c
 		ended <- outcome{c, err}
 	}()
 	return ended, nil
+}
+
+// admitKnown refuses a job that this host knows to be outside a scope. A command for it must not get in the way of the owner's
+// commands, or show in the job's status. carryOut checks again, with the newest record.
+func (s *Shipper) admitKnown(job string, scope Scope) error {
+	if !scope.limited() {
+		return nil
+	}
+	r, _ := s.recordOf(job)
+	return scope.admit(r)
 }
 
 func (s *Shipper) carryOut(ctx context.Context, job string, scope Scope, do work) (Change, error) {

@@ -103,8 +103,8 @@ func (s *Shipper) startDeploy(u Upload, scope Scope, unattended bool) (<-chan ou
 	if err := u.Validate(); err != nil {
 		return nil, err
 	}
-	if r, _ := s.recordOf(u.Job); scope.admit(r) != nil { // the job's owner must not see this deploy in Status
-		return nil, scope.admit(r)
+	if err := s.admitKnown(u.Job, scope); err != nil {
+		return nil, err
 	}
 	up, err := s.spool(u)
 	if err != nil {

@@ -66,6 +66,7 @@ type host struct {
 	dir     string
 	log     stagetest.Log
 	cleared chan string
+	started sync.Map // has each job that was charged for a start
 	config  atomic.Pointer[config.Config]
 	stop    func()
 }
@@ -90,6 +91,7 @@ func (f *fleet) start(dir, settings string) *host {
 	e := stagetest.Must(engine.New(engine.Options{Logger: h.log.Logger()}))(t)
 	h.Shipper = stagetest.Must(shipping.Open(t.Context(), shipping.Options{ID: rand.Text(), Name: filepath.Base(dir),
 		Plugins: plugindir.Options{Dir: c.Plugins, Engine: e, Config: h.config.Load, Logger: h.log.Logger(),
+			OnCPU: func(of *config.Handler, _ time.Duration) { h.started.Store(of.Job, true) },
 			Still: 50 * time.Millisecond, Poll: 50 * time.Millisecond},
 		Bucket: f.bucket, Peers: h.peers, ClearValues: func(_ context.Context, job, bucket string) error { h.cleared <- cmp.Or(bucket, job); return nil }}))(t)
 	if err := h.Sync(t.Context()); err != nil {

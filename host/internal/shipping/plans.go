@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 )
@@ -134,10 +135,13 @@ func (s *Shipper) newOwner(u Upload, r record.Record, scope Scope) (record.Owner
 	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer}, err
 }
 
+// eventJobs are the jobs that get the events about the messages of all customers.
+var eventJobs = []string{events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled}
+
 // awaits reports whether the configuration directs messages to a job, or renames it. Its handler may just not be deployed yet.
 func awaits(c *config.Config, job string) bool {
 	names := func(place string) bool { return strings.HasSuffix(place, "/"+job) }
-	found := names("/" + c.OnDead)
+	found := names("/"+c.OnDead) || (c.Events != "" && slices.Contains(eventJobs, job))
 	for _, q := range c.Queues {
 		found = found || q.Handler == job
 		for name, handler := range q.Jobs {

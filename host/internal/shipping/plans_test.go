@@ -142,7 +142,7 @@ func TestTheNextHandlerOfANameInheritsNothing(t *testing.T) {
 
 func TestScopeOfAToken(t *testing.T) {
 	f := planning(t)
-	a := f.join("on_dead = 'bury'\n[handlers.configured]")
+	a := f.join("on_dead = 'bury'\nevents = 'q'\n[handlers.configured]")
 	acme := shipping.Scope{Token: "ci", Plans: []string{"basic", "gold"}, Customer: "acme"}
 	deploy := func(s shipping.Scope, u shipping.Upload) error {
 		u.Module = bytes.NewReader(lettered(t, 'A'))
@@ -156,7 +156,7 @@ func TestScopeOfAToken(t *testing.T) {
 	stagetest.Equal(t, "the customers", a.Owners.CustomerOf("mine")+" "+a.Owners.CustomerOf("named"), "acme shop")
 	for _, u := range []shipping.Upload{{Job: "new"}, {Job: "new", Plan: "other"}, {Job: "new", Plan: "basic", Customer: "globex"},
 		{Job: "mine", Plan: "gold"}, {Job: "theirs"}, {Job: "plain", Plan: "basic"}, {Job: "job", Plan: "basic"},
-		{Job: "configured", Plan: "basic"}, {Job: "bury", Plan: "basic"}} {
+		{Job: "configured", Plan: "basic"}, {Job: "bury", Plan: "basic"}, {Job: "dead-lettered", Plan: "basic"}} {
 		wantError(t, fmt.Sprintf("Deploy(%+v)", u), deploy(acme, u), shipping.ErrForbidden, "")
 	}
 	ctx := shipping.Within(t.Context(), acme)
@@ -175,11 +175,18 @@ func TestScopeOfAToken(t *testing.T) {
 
 	second := shipping.Upload{Job: "second", Plan: "gold"}
 	wantError(t, "a second handler", deploy(acme, second), shipping.ErrRefused, "max_handlers")
+	_, charged := a.started.Load("second")
+	stagetest.Equal(t, "whether the start of a refused deploy is charged", charged, true)
 	stagetest.OK(t, "a new version of the first", deploy(acme, shipping.Upload{Job: "mine"}))
 	stagetest.Must(a.Remove(ctx, "mine", shipping.Removal{}))(t)
 	stagetest.OK(t, "a second handler after the removal", deploy(acme, second))
 	wantError(t, "a return to the file", errorOf(a.Remove(ctx, "mine", shipping.Removal{UseFile: true})), shipping.ErrRefused, "without a limit")
 	wantError(t, "the removal of others' values", errorOf(a.Remove(ctx, "configured", shipping.Removal{Values: true})), shipping.ErrForbidden, "")
+
+	// A command that waits for the store would keep the owner's commands out.
+	f.board.Hook(func(string, string) error { return drivers.ErrClosed })
+	wantError(t, "a rollback while the store is down", errorOf(a.Rollback(ctx, "theirs", "", "ci")), shipping.ErrForbidden, "belongs to others")
+	f.board.Hook(nil)
 
 	alone := (&fleet{t: t}).join("")
 	wantError(t, "a plan without the store", errorOf(alone.try('A', shipping.Upload{Plan: "basic"})), shipping.ErrRefused, "handlers = true")

@@ -151,8 +151,8 @@ func (s *Shipper) openDirectories() (err error) {
 		return err
 	}
 	// Kept stays empty, because a version that has not taken over must not count as the replacement of a kept module.
-	o = plugindir.Options{Dir: o.Dir, Engine: o.Engine, Load: o.Load, Config: o.Config, OnHTTP: o.OnHTTP, Origin: o.Origin, Home: o.Home,
-		AssignedOnly: true, Logger: s.log.With("canary", true)}
+	o = plugindir.Options{Dir: o.Dir, Engine: o.Engine, Load: o.Load, Config: o.Config, OnHTTP: o.OnHTTP, OnCPU: o.OnCPU, Origin: o.Origin,
+		Home: o.Home, AssignedOnly: true, Logger: s.log.With("canary", true)}
 	if s.canaries, err = plugindir.Open(o); err != nil {
 		return err
 	}
