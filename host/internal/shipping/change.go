@@ -160,6 +160,7 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 			if next.Owner.Exists() {
 				next.Owner.Secrets = nil
 				next.Versions = nil
+				next.Canary = nil // its error may quote a message
 			}
 			if how.UseFile {
 				next.Owner = record.Owner{}

@@ -220,7 +220,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 		} else {
 			next.Canary = &record.Canary{ID: rand.Text(), Version: number, Against: next.Serving, Rules: *up.Canary, State: record.Running, Began: now}
 		}
-		s.trim(ctx, next, record.Kept)
+		s.trim(ctx, next, s.versionsToKeep(*next))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -36,7 +37,7 @@ func (s *Shipper) judge(ctx context.Context, j job) error {
 		v.reason = "the job's file is gone, or cannot be loaded"
 	case j.canary.refused() && mainWorks:
 		_, why := j.canary.state()
-		v.reason = fmt.Sprintf("host %s refuses it: %s", s.o.Name, why)
+		v.reason = fmt.Sprintf("host %s refuses it: %s", s.o.Name, drivers.Abridge(why, maxRefusal))
 	case state == record.Rejected:
 		v.reason = fmt.Sprintf("%s failed on it", messages(sum.Failed))
 	case state == record.Accepted:

@@ -107,7 +107,7 @@ func (s *Shipper) publish(ctx context.Context, before record.Record, next *recor
 				return err
 			}
 		}
-		return s.store.catalog.Change(ctx, next.Job, catalog.Operator, replaceWith(before.Revision, *next))
+		return s.store.catalog.Change(ctx, next.Job, catalog.Operator, s.replaceIfRoom(before.Revision, *next))
 	})
 }
 

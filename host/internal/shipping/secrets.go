@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 )
 
-// Bounds of the secrets of one handler. They are a part of its record, and about 40 records of 10,000 share one value of the store.
+// Bounds of the secrets of one handler. They are a part of its record; see room.go.
 const (
 	MaxSecrets     = 32
 	MaxSecretBytes = 8 << 10 // of all names and values
@@ -73,7 +73,7 @@ func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange)
 			return Change{}, err
 		}
 		done := Change{Job: job, Version: serving.Number, Digest: serving.Digest}
-		return done, s.store.catalog.Change(ctx, job, catalog.Operator, replaceWith(r.Revision, next))
+		return done, s.store.catalog.Change(ctx, job, catalog.Operator, s.replaceIfRoom(r.Revision, next))
 	})
 }
 

@@ -126,6 +126,18 @@ func (c *Catalog) Get(job string) (record.Record, bool) {
 	return e.Clone(), ok
 }
 
+// Neighbours returns the other records that share a value of the store with the job's. The edit of Change may call it.
+func (c *Catalog) Neighbours(job string) (others []record.Record) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, e := range c.records[shardOf(job)] {
+		if name != job {
+			others = append(others, e.Clone())
+		}
+	}
+	return others
+}
+
 // All returns all records that this host knows.
 func (c *Catalog) All() (all []record.Record) {
 	c.mu.Lock()
