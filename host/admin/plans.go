@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/shipping"
@@ -40,19 +41,40 @@ func (s *Server) bindCustomers(ctx context.Context, queue string, ms []drivers.M
 	}
 	c := h.Config()
 	q := c.Queues[queue]
+	from := callerIn(ctx)
 	for i := range ms {
 		m := &ms[i]
 		handler := q.Route(m.Job)
-		if from := callerIn(ctx); !from.owns(handler) { // the queue gives the message to another handler than it names
+		if !from.owns(handler) { // the queue gives the message to another handler than it names
 			return from.outside(fmt.Sprintf("job %.100q of queue %.100q", m.Job, queue))
 		}
 		customer := s.ownerOf(handler).Customer
 		if customer == "" {
 			continue
 		}
+		if err := from.allowSteering(*m); err != nil {
+			return err
+		}
 		if err := errors.Join(bindCustomer(m, c.Customer, customer), bindCustomer(m, q.Fair, customer)); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// allowSteering refuses a message by which a token with plans would reach or overtake others. A reply has a body that the token's
+// handler chooses, and goes to an address at the broker.
+func (c caller) allowSteering(m drivers.Message) error {
+	if len(c.scope.Plans) == 0 {
+		return nil
+	}
+	if _, replies := m.Headers.Get(abi.HeaderReplyTo); replies {
+		return fmt.Errorf("%w: token %s is limited to plans, so it cannot set %s; ask for the result with GET /v1/messages/ID",
+			errForbidden, c.name, abi.HeaderReplyTo)
+	}
+	out, err := m.Outgoing("any") // the queue refuses an invalid message with this same error
+	if err == nil && out.Headers.Level() == drivers.High && c.scope.OnlyCustomer() != "" {
+		return fmt.Errorf("%w: token %s is limited to one customer, so it cannot send with high priority", errForbidden, c.name)
 	}
 	return nil
 }

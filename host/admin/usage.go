@@ -32,7 +32,7 @@ func (v view) Usage(ctx context.Context, q meter.Query) (meter.Report, error) {
 	}
 	own := v.ownHandlers(ctx)
 	q.Visible = func(a meter.Account) bool {
-		if c.scope.Customer != "" && a.Customer != c.scope.Customer { // the job's name may have belonged to another customer
+		if only := c.scope.OnlyCustomer(); only != "" && a.Customer != only { // the job's name may have belonged to another customer
 			return false
 		}
 		if a.Queue == "" { // a start belongs to a handler, and to no queue

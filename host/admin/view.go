@@ -154,6 +154,13 @@ func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], jobOf f
 	if !c.limited() {
 		return list(ctx, f)
 	}
+	// Otherwise the runs of other customers could fill the limit. And a job's name may have belonged to another customer.
+	if only := c.scope.OnlyCustomer(); only != "" {
+		if f.Customer != "" && f.Customer != only {
+			return all, c.outside(fmt.Sprintf("the customer %.100q", f.Customer))
+		}
+		f.Customer = only
+	}
 	err = c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
 		f.Queue = queue
 		f.Job, f.JobPrefix = jobOrPrefix(job)

@@ -36,10 +36,18 @@ func scopeIn(ctx context.Context) Scope {
 
 func (s Scope) limited() bool { return s.Token != "" }
 
+// OnlyCustomer returns the customer to whose handlers the scope is limited, or "".
+func (s Scope) OnlyCustomer() string {
+	if s.Customer == config.AnyCustomer {
+		return ""
+	}
+	return s.Customer
+}
+
 // Covers reports whether the scope includes a job with this owner, which is zero for a job without a plan.
 func (s Scope) Covers(o record.Owner) bool {
-	anyCustomer := s.Customer == "" || s.Customer == config.AnyCustomer
-	return len(s.Plans) == 0 || (slices.Contains(s.Plans, o.Plan) && (anyCustomer || s.Customer == o.Customer))
+	only := s.OnlyCustomer()
+	return len(s.Plans) == 0 || (slices.Contains(s.Plans, o.Plan) && (only == "" || only == o.Customer))
 }
 
 // admit refuses a job outside the scope. That includes a removed job, because its runs and messages are still kept under its name.

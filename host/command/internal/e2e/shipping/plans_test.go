@@ -91,6 +91,7 @@ listen = %q
 [admin.tokens]
 prefix = { token = "env:prefix", roles = ["send", "operate", "deploy"], queues = ["q/billing-*"] }
 plan = { token = "env:plan", roles = ["send", "operate", "deploy"], plans = ["basic"] }
+product = { token = "env:product", roles = ["send", "operate", "deploy"], plans = ["basic"], customer = "*" }
 acme = { token = "env:acme", roles = ["send", "operate", "deploy"], plans = ["basic"], queues = ["q/billing-*"], customer = "acme" }
 `
 
@@ -98,7 +99,7 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(planTokensConfig, address))
-	s.Write(".env", "key=the-key-of-this-test\nprefix=prefix\nplan=plan\nacme=acme")
+	s.Write(".env", "key=the-key-of-this-test\nprefix=prefix\nplan=plan\nacme=acme\nproduct=product")
 	s.Puppet("billing-core")
 	s.Write("m.wasm", string(hosttest.Puppet(t)))
 	s.Start()
@@ -136,14 +137,15 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 	}
 	jobs := []string{"billing-acme", "billing-core", "billing-globex", "billing-gold", "shop-acme"}
 	own := map[string]string{"prefix": "billing-acme billing-core billing-globex billing-gold", "plan": "billing-acme billing-globex shop-acme",
-		"acme": "billing-acme"}
+		"product": "billing-acme billing-globex shop-acme", "acme": "billing-acme"}
 	for _, job := range jobs {
 		s.SendAll("q", []drivers.Message{{ID: job + "-dead", Job: job, Payload: []byte("12")}, {ID: job + "-later", Job: job, Payload: []byte("11 3600000|0")}})
 	}
 	hosttest.Eventually(t, sitetest.Patience, "all runs", func() bool { return len(s.Runs()) == 2*len(jobs) && len(s.Dead("q")) == len(jobs) })
 
 	for token, reach := range own {
-		for _, path := range []string{"runs", "waiting", "history?by=job", "queues/q/dead", "handlers", "overview", "setup"} {
+		for _, path := range []string{"runs", "waiting", "history?by=job", "queues/q/dead", "handlers", "overview", "setup", "usage?by=job",
+			"handlers?search=-&after=a&limit=9"} {
 			status, answer := ask(token, "GET /v1/"+path)
 			for _, job := range jobs {
 				if shown, want := strings.Contains(answer, job), strings.Contains(reach, job); shown != want {
@@ -172,6 +174,12 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 		"PUT /v1/handlers/billing-acme": http.StatusForbidden, "POST /v1/queues/q/pause": http.StatusForbidden,
 		"DELETE /v1/handlers/billing-core": http.StatusForbidden, "POST /v1/queues/q/messages/billing-core-later/cancel": http.StatusForbidden,
 		"POST /v1/queues/q/messages/billing-acme-later/cancel": http.StatusOK,
+
+		"GET /v1/runs?customer=globex":                      http.StatusForbidden,
+		"POST /v1/queues/q/jobs/billing-acme?priority=high": http.StatusForbidden,
+
+		`POST /v1/queues/q/messages {"messages":[{"job":"billing-acme","headers":{"guesthand-priority":["high"]}}]}`: http.StatusForbidden,
+		`POST /v1/queues/q/messages {"messages":[{"job":"billing-acme","headers":{"guesthand-reply-to":["a.b"]}}]}`:  http.StatusForbidden,
 	} {
 		if status, answer := ask("acme", request); status != want {
 			t.Errorf("%s: status %d, want %d: %s", request, status, want, answer)
@@ -182,6 +190,11 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 	hosttest.Eventually(t, sitetest.Patience, "the run", func() bool { return len(s.Runs("--outcome", "success")) == 1 })
 	if run := s.Runs("--outcome", "success")[0]; run.Customer != "acme" || !strings.Contains(string(run.Result), "Customer=acme") {
 		t.Errorf("the run has the customer %q and the headers %q, want acme in both", run.Customer, run.Result)
+	}
+	s.Must("send", "q", "billing-globex", "--payload", "0", "--wait")
+	hosttest.Eventually(t, sitetest.Patience, "the run of globex", func() bool { return len(s.Runs("--outcome", "success")) == 2 })
+	if _, answer := ask("acme", "GET /v1/runs?limit=1"); !strings.Contains(answer, "billing-acme") {
+		t.Errorf("after a run of another customer, the newest run of acme is %s, want one of billing-acme", answer)
 	}
 }
 
