@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -183,6 +184,25 @@ func (c *customers) expectNoSecret(where, text string) {
 	}
 }
 
+// searchBroker searches the broker's own files, which also have messages, dead letters, kept results and replaced values.
+func (c *customers) searchBroker() {
+	c.t.Helper()
+	hasRecords := false
+	// The server's directory is one of the test's temporary directories, which share their parent.
+	err := filepath.WalkDir(filepath.Dir(c.t.TempDir()), func(path string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() || !strings.Contains(filepath.ToSlash(path), "/store/jetstream/") {
+			return err
+		}
+		data, err := os.ReadFile(path)
+		hasRecords = hasRecords || bytes.Contains(data, []byte(`"API_KEY"`))
+		c.expectNoSecret(path, string(data))
+		return err
+	})
+	if err != nil || !hasRecords {
+		c.t.Errorf("searching the broker's files: error %v, found the names of secrets: %v; want no error, and the names", err, hasRecords)
+	}
+}
+
 // Handlers in three languages are deployed through the API to two hosts, which can load only a few at a time. `make soak-plans` runs
 // this with 1,000 handlers.
 func TestManyCustomers(t *testing.T) {
@@ -256,6 +276,8 @@ func TestManyCustomers(t *testing.T) {
 		c.expectNoSecret("a log", m.process.All())
 		c.expectNoSecret("a data directory", m.Stored())
 	}
+	c.store.process.Kill() // so that no file vanishes during the search
+	c.searchBroker()
 	if wakes < count {
 		t.Errorf("the hosts have loaded %d idle handlers, want at least %d, or else too few were dropped", wakes, count)
 	}
