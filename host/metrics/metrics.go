@@ -41,7 +41,7 @@ var (
 type Metrics struct {
 	registry *prometheus.Registry
 	// cpuCounters has the series of cpu by their label, because each run needs one.
-	cpuCounters sync.Map
+	cpuCounters *sync.Map
 	labels      *labels
 	queues      *sync.Map // has each *Queue as a key
 
@@ -54,7 +54,7 @@ type Metrics struct {
 
 // New returns a host's metrics. version is shown in guesthand_build_info.
 func New(version string) *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), labels: new(labels), queues: new(sync.Map)}
+	m := &Metrics{registry: prometheus.NewRegistry(), cpuCounters: new(sync.Map), labels: new(labels), queues: new(sync.Map)}
 	m.runs = m.counter("runs_total", "Runs that ended, by outcome.", "queue", "job", "handler", "outcome")
 	m.leaseLost = m.counter("lease_lost_total", "Leases that were lost before the message was settled.", "queue")
 	m.renewals = m.counter("renewals_total", "Leases that were renewed.", "queue")
