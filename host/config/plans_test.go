@@ -161,3 +161,18 @@ func TestChangeOfAPlan(t *testing.T) {
 		t.Error("the same plans have different hashes")
 	}
 }
+
+// Each amount has an account of its own. If it replaced the plan's, each deploy with a slightly lower one would get a new budget.
+func TestStricterBudgetLeavesThePlansInForce(t *testing.T) {
+	c := plansConfig(t, "")
+	ofPlan := []limit.Limit{{Running: 2}, {Starts: 60, Per: time.Minute}, {CPU: time.Minute, Per: time.Hour}}
+	for own, want := range map[string][]limit.Limit{
+		"59s/h": append(slices.Clone(ofPlan), limit.Limit{CPU: 59 * time.Second, Per: time.Hour}),
+		"1m/h":  ofPlan,
+	} {
+		r, excess, err := c.ResolveInPlan("basic", "job", fmt.Appendf(nil, "limits = [{ cpu = %q }]", own))
+		if err != nil || len(excess) > 0 || !slices.Equal(r.Handler.Limits, want) {
+			t.Errorf("with a budget of %s, the limits are %+v (%v, %v), want %+v", own, r.Handler.Limits, excess, err, want)
+		}
+	}
+}

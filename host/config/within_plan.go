@@ -160,7 +160,8 @@ func (w *withinPlan) limits(n node) {
 		switch {
 		case tighter >= 0:
 			w.exceed(n, limitText(l), limitText(w.plan.Limits[tighter]))
-		case same >= 0:
+		case slices.Contains(all, l):
+		case same >= 0 && l.CPU == 0: // a budget begins again with each new amount, so the plan's must stay beside it
 			all[same] = l
 		case len(all) == maxLimits:
 			w.exceed(n, "this list", fmt.Sprintf("%d limits together with the plan's own", maxLimits))
