@@ -13,7 +13,7 @@ import (
 // budget is the rule for the budgets of processor time among the shared limits. A message takes nothing from a budget before
 // its run, so the rule comes before the rules that have places.
 func (r *Room) budget(ctx context.Context, m *Message, _ time.Time) (Place, *Wait) {
-	if len(m.Handler.Limits) == 0 {
+	if len(m.Handler.Limits) == 0 || m.causedLoad {
 		return nil, nil
 	}
 	group, until := r.o.Limiter().OverBudget(ctx, m.Handler.Job, m.Handler.Limits, m.Delivery)

@@ -24,6 +24,9 @@ type Message struct {
 	counted bool         // true while suspects.waiting counts this message
 	limited bool         // true if a shared limit has refused the message, and has not admitted it since
 	claim   *limit.Claim // the message's claim under the shared limits; nil if its handler has no such limits
+	// causedLoad is true if the handler's budget has admitted the message, and is charged for the start of the module for it. The
+	// message then runs even if that start has used up the budget. Otherwise each period could pay for a start, and for no run.
+	causedLoad bool
 	// reserved is the place that the message acquired while it was held, or nil. The room's lock guards the field until
 	// the message leaves the backlog.
 	reserved *reservation

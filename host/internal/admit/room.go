@@ -88,7 +88,7 @@ type Room struct {
 // NewRoom returns the empty room of a queue.
 func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r := &Room{o: o, host: h}
-	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.budget, r.turn, r.limits, r.module}, h.Rules)
+	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.budget, r.moduleBeforeRate, r.turn, r.limits, r.module}, h.Rules)
 	r.heldCounts = make([]atomic.Int64, len(r.rules))
 	r.waiting.L = &r.mu
 	r.slotFree.L = &r.mu

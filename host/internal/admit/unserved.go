@@ -2,10 +2,12 @@ package admit
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -27,6 +29,13 @@ func (r *Room) module(_ context.Context, m *Message, now time.Time) (Place, *Wai
 	}
 	w := r.waitForLoad()
 	w.inSlot = demand == nil || time.Since(demand.Since) < quickLoad
+	hasBudget := slices.ContainsFunc(m.Handler.Limits, func(l limit.Limit) bool { return l.CPU > 0 })
+	if hasBudget && demand != nil && !demand.Since.Before(now) {
+		m.causedLoad = true
+	}
+	if m.causedLoad { // a message that is put back would have to pass the budget again
+		w.For = groupWait
+	}
 	w.Hold = func(ctx context.Context) (Place, bool) {
 		if w.inSlot {
 			awaitQuickLoad(ctx, demand)
@@ -40,6 +49,15 @@ func (r *Room) module(_ context.Context, m *Message, now time.Time) (Place, *Wai
 		}
 	}
 	return nil, w
+}
+
+// moduleBeforeRate is the rule module for a handler with a shared rate. A start of such a rate expires during a slow load, and
+// at the next start the module may have been dropped again.
+func (r *Room) moduleBeforeRate(ctx context.Context, m *Message, now time.Time) (Place, *Wait) {
+	if !slices.ContainsFunc(m.Handler.Limits, func(l limit.Limit) bool { return l.Starts > 0 }) {
+		return nil, nil
+	}
+	return r.module(ctx, m, now)
 }
 
 // awaitQuickLoad reports whether a demand has ended within quickLoad. A nil demand has ended.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -85,4 +86,50 @@ func TestMessageOfAFailedLoadIsPutBack(t *testing.T) {
 			}
 		})
 	})
+}
+
+// withLimits gives the queue's handler shared limits.
+func withLimits(q *queue, limits ...limit.Limit) *limit.Limiter {
+	limiter := limit.New(limit.Options{Bucket: limit.Alone(), Lease: time.Minute, Logger: q.o.Log})
+	q.o.Limiter = func() *limit.Limiter { return limiter }
+	q.o.Warn = func(string, string, ...any) {}
+	q.handler.Limits = limits
+	return limiter
+}
+
+// The next start of the rate would find the module dropped again, so the message would never run.
+func TestSlowLoadSpendsNoStartOfARate(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q, _ := idleQueue(t, standbyWait/2)
+		withLimits(q, limit.Limit{Starts: 1, Per: time.Hour})
+		q.work(t)
+		q.receive(nil, "a")
+		pass(standbyWait)
+		q.look(func() {
+			if len(q.ran) != 1 {
+				t.Errorf("after the load, %v ran, and the message waits for %q; want it to run", q.ran, q.owners["a"].Status().Why)
+			}
+		})
+	})
+}
+
+// When the budget is back, the module is dropped again. So each period would pay for a start, and for no run.
+func TestStartThatSpendsTheBudgetServesItsMessage(t *testing.T) {
+	for _, load := range []time.Duration{quickLoad / 2, 2 * standbyWait} {
+		inBubble(t, func(t *testing.T) {
+			q, _ := idleQueue(t, load)
+			limiter := withLimits(q, limit.Limit{CPU: time.Second, Per: 24 * time.Hour})
+			q.work(t)
+			q.receive(nil, "first")
+			pass(time.Millisecond)
+			q.receive(nil, "second")
+			limiter.Charge("job", q.handler.Limits, nil, 2*time.Second)
+			pass(load + time.Second)
+			q.look(func() {
+				if !slices.Equal(q.ran, []string{"first"}) {
+					t.Errorf("after a load of %v, %v ran; want only the message that has caused it", load, q.ran)
+				}
+			})
+		})
+	}
 }
