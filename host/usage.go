@@ -38,7 +38,8 @@ func (o *Operations) usageStores() (stores []meter.Shelf, unshared []string) {
 func (h *Host) openMeter() {
 	stores, _ := h.usageStores()
 	h.book = meter.NewBook(meter.Options{Process: h.id, Host: h.name, Dir: usageDir(h.Config()), Stores: stores, Logger: h.log})
-	h.meter = &meter.Meter{Book: h.book, Metrics: h.metrics, Config: h.Config, Limits: h.limitsOf}
+	h.meter = &meter.Meter{Book: h.book, Metrics: h.metrics, Config: h.Config, Limits: h.limitsOf,
+		Handlers: func() int { return h.plugins.Len() }}
 }
 
 // Usage adds up the processor time of handlers on all hosts, for the API and the commands. Its types are internal, and may change.

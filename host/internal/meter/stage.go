@@ -18,6 +18,8 @@ type Meter struct {
 	Metrics *metrics.Metrics
 	Config  func() *config.Config
 	Limits  func(queue string) *limit.Limiter
+	// Handlers returns how many handlers the host has.
+	Handlers func() int
 
 	// workers has the latest settings of each job with worker instances. A reload may change them without starting those again.
 	workers sync.Map
@@ -66,7 +68,11 @@ func servingLimits(a *stage.Attempt) []limit.Limit {
 // Outside counts processor time that belongs to no run. It implements plugindir.Options.OnCPU.
 func (m *Meter) Outside(h *config.Handler, used time.Duration) {
 	m.Book.add(entry{Account: Account{Job: h.Job, Customer: h.Customer}}, Use{CPU: used})
-	m.Metrics.UsedCPU(h.Job, h.Plan, used)
+	series := h.Job
+	if !m.Metrics.Names(h.Job) && m.Handlers() > metrics.MaxJobs { // every handler is checked, but the series are for the jobs that run
+		series = metrics.Other
+	}
+	m.Metrics.UsedCPU(series, h.Plan, used)
 	limits := h.Limits
 	if latest, ok := m.workers.Load(h.Job); ok && h.Instances == "worker" {
 		limits = latest.([]limit.Limit)
