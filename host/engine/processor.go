@@ -105,6 +105,7 @@ func (p *processor) share(now time.Time, s scope) {
 	if !p.meter.Running() {
 		return
 	}
+	p.meter.Tick(now)
 	sliceOver := p.meter.AtMost(now)-p.sliceBegan >= timeSlice
 	if !sliceOver && !p.lacksTurn {
 		return

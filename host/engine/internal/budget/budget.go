@@ -7,6 +7,7 @@ import (
 	"math"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
@@ -43,9 +44,10 @@ type Budget struct {
 	mappings  int       // that instances take beyond their usual ones
 	images    uint64    // the memory images of all modules, which the system does not count as the process's own
 	rest      uint64    // used but not reserved at the last measurement
-	resident  uint64    // really used at that time; 0 if the system does not say
 	measured  time.Time // the zero time: never
 	warned    time.Time
+
+	resident atomic.Uint64 // really used at the last measurement; 0 if the system does not say
 
 	collecting sync.Mutex // guards collected
 	collected  time.Time
@@ -119,7 +121,7 @@ func (b *Budget) measure(now time.Time) {
 	if now.Sub(b.measured) > MeasureEvery {
 		b.measured = now
 		own := sysmem.Resident()
-		b.resident = own + b.images
+		b.resident.Store(own + b.images)
 		b.rest = max(sysmem.Runtime(), own-min(own, b.instances)) + b.images
 	}
 }
@@ -152,12 +154,14 @@ func (b *Budget) RemoveImage(size uint64) {
 	b.measured = time.Time{}
 }
 
-// Exceeded reports whether the process really uses more than the limit.
+// Exceeded reports whether the process really uses more than the limit. All runs ask often, and each would occupy a thread
+// while it waits. So if the budget is busy, the answer is that of the last measurement.
 func (b *Budget) Exceeded(now time.Time) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.measure(now)
-	return b.resident > b.limit
+	if b.mu.TryLock() {
+		b.measure(now)
+		b.mu.Unlock()
+	}
+	return b.resident.Load() > b.limit
 }
 
 // Share returns the part of the limit that is used or reserved.

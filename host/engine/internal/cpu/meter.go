@@ -4,6 +4,7 @@ package cpu
 import (
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 	_ "unsafe" // for go:linkname
 )
@@ -33,20 +34,36 @@ var readings = sync.Pool{New: func() any { return new(reading) }}
 //go:linkname currentThread runtime.getm
 func currentThread() uintptr
 
+// Any lock of the host can block thousands of runs at once, and Go ends a process that has 10,000 threads. So at most
+// maxThreads meters have a thread. threads counts them.
+var (
+	maxThreads = int32(128 + 2*runtime.NumCPU())
+	threads    atomic.Int32
+)
+
 // Meter adds up the processor time of one goroutine between Start and Stop. Meanwhile the goroutine has its thread to
 // itself, so the result is right even if the goroutine blocks or is preempted. But it then occupies that thread, so a
 // goroutine should stop its meter before it waits. The zero value is a stopped meter.
+//
+// A meter that gets no thread counts at most shortStretch for each stretch, so a goroutine that computes must call Tick often.
 type Meter struct {
-	used  time.Duration
-	began time.Time // of the current stretch
-	base  *reading  // nil while the meter is stopped
+	running bool
+	used    time.Duration
+	began   time.Time // of the current stretch
+	base    *reading  // nil unless the meter has a thread
 }
 
 // Running reports whether the meter was started and not stopped.
-func (m *Meter) Running() bool { return m.base != nil }
+func (m *Meter) Running() bool { return m.running }
 
 // Start starts a stopped meter. The same goroutine must call Stop.
 func (m *Meter) Start(now time.Time) {
+	m.running = true
+	m.began = now
+	if threads.Add(1) > maxThreads {
+		threads.Add(-1)
+		return
+	}
 	runtime.LockOSThread()
 	base := readings.Get().(*reading)
 	thread := currentThread()
@@ -55,20 +72,35 @@ func (m *Meter) Start(now time.Time) {
 		*base = reading{thread: thread, at: now, used: threadTime()}
 	}
 	m.base = base
-	m.began = now
 }
 
 // Stop stops a running meter.
 func (m *Meter) Stop(now time.Time) {
 	m.Update(now)
+	m.running = false
+	if m.base == nil {
+		return
+	}
 	readings.Put(m.base)
 	m.base = nil
 	runtime.UnlockOSThread()
+	threads.Add(-1)
+}
+
+// Tick lets a running meter without a thread end its stretch, and try again to get a thread.
+func (m *Meter) Tick(now time.Time) {
+	if m.base == nil {
+		m.Update(now)
+		m.Start(now)
+	}
 }
 
 // Update ends the current stretch of a running meter and begins the next one, so that Used covers the time until now.
 func (m *Meter) Update(now time.Time) {
 	computed := max(0, now.Sub(m.began))
+	if m.base == nil {
+		computed = min(computed, shortStretch)
+	}
 	if computed > shortStretch {
 		used := threadTime()
 		if sinceReading := used - m.base.used; sinceReading < computed { // the thread has not run all the time

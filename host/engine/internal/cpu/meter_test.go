@@ -4,6 +4,7 @@ package cpu
 
 import (
 	"runtime"
+	"runtime/pprof"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -69,4 +70,57 @@ func TestMeterOfABlockedGoroutine(t *testing.T) {
 	if got := m.Used(); got > 10*time.Millisecond {
 		t.Errorf("after a sleep of 100ms, Used() = %s, want nearly 0", got)
 	}
+}
+
+// blockMeters starts n meters whose goroutines block until release is called.
+func blockMeters(n int) (release func()) {
+	goOn := make(chan struct{})
+	var started, ended sync.WaitGroup
+	started.Add(n)
+	for range n {
+		ended.Go(func() {
+			var m Meter
+			m.Start(time.Now())
+			started.Done()
+			<-goOn
+			m.Stop(time.Now())
+		})
+	}
+	started.Wait()
+	return func() {
+		close(goOn)
+		ended.Wait()
+	}
+}
+
+func TestBlockedMetersTakeABoundedNumberOfThreads(t *testing.T) {
+	created := pprof.Lookup("threadcreate")
+	before := created.Count()
+	blockMeters(4 * int(maxThreads))()
+	if got := created.Count() - before; got > 2*int(maxThreads) {
+		t.Errorf("%d blocked meters have made %d threads, want about %d", 4*maxThreads, got, maxThreads)
+	}
+	if got := threads.Load(); got != 0 {
+		t.Errorf("after all meters have stopped, %d count as having a thread, want 0", got)
+	}
+}
+
+func TestMeterWithoutAThread(t *testing.T) {
+	release := blockMeters(int(maxThreads))
+	var m Meter
+	now := time.Now()
+	m.Start(now)
+	for _, stretch := range []time.Duration{shortStretch / 2, time.Second, shortStretch / 2} {
+		now = now.Add(stretch)
+		m.Tick(now)
+	}
+	if got := m.Used(); got != 2*shortStretch {
+		t.Errorf("after two short stretches and a long one, Used() = %s, want %s", got, 2*shortStretch)
+	}
+	release()
+	m.Tick(now)
+	if m.base == nil {
+		t.Error("after the other meters have stopped, the meter has no thread, want one")
+	}
+	m.Stop(now)
 }
