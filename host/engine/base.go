@@ -29,14 +29,23 @@ import (
 // base is the memory of an interpreter that has not yet seen a script. It never changes.
 type base struct {
 	key      baseKey
-	read     sections // the sections that the first part has asked for; the zero value for one that it has not found
+	read     []sectionRead // in the order in which the first part has asked for them
 	snapshot *snapshot
 }
 
+// sectionRead is a section that a first part has asked for.
+type sectionRead struct {
+	name    string
+	content section // the zero value if the module has no such section
+}
+
 // fits reports whether a module has the same content in each section that the base has read.
+//
+// Up to the first difference, the module's own first part would read the same sections in the same order. So a hostile base
+// that has read thousands of sections does not make the search longer for other modules.
 func (b *base) fits(own sections) bool {
-	for name, content := range b.read {
-		if own[name] != content {
+	for _, r := range b.read {
+		if own[r.name] != r.content {
 			return false
 		}
 	}
@@ -58,7 +67,15 @@ const (
 // baseReads answers the attributes of the first part, and notes the sections among them.
 type baseReads struct {
 	own  sections // of the handler for which the base is made
-	read sections
+	read []sectionRead
+	seen map[string]bool // the names in read
+}
+
+func (r *baseReads) note(name string) {
+	if !r.seen[name] {
+		r.seen[name] = true
+		r.read = append(r.read, sectionRead{name, r.own[name]})
+	}
 }
 
 // attribute returns an attribute that follows from the base's key or is noted. For any other it ends the first part.
@@ -67,7 +84,7 @@ func (r *baseReads) attribute(c *Call, name []byte) (value string, ok bool) {
 		c.leaveBase("reads an attribute with a long name")
 	}
 	if rest, isSection := cutPrefix(name, "section."); isSection {
-		r.read[string(rest)] = r.own[string(rest)]
+		r.note(string(rest))
 		if len(r.read) > maxBaseReads {
 			c.leaveBase("reads too many sections")
 		}
@@ -98,7 +115,7 @@ func makeBase(ctx context.Context, m *Module, key baseKey) (*base, abi.End) {
 	}
 	cfg := Config{Memory: key.memory, CallDepth: m.cfg.CallDepth, StartTimeout: m.cfg.StartTimeout}.withDefaults()
 	nobody := newModule(m.engine, cfg, p, ModuleInfo{Instances: Instances(key.kind.Name)})
-	reads := &baseReads{own: m.program.sections, read: sections{}}
+	reads := &baseReads{own: m.program.sections, seen: map[string]bool{}}
 	c := Call{run: run{base: reads}}
 	inst, end := nobody.supply.startWithoutMessage(ctx, &c, &drawTracker{Log: new(draws.Log)})
 	if inst == nil {
