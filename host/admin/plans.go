@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -17,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/saved"
 )
 
 // This file has what the API adds for the handlers of plans: their secrets, and the customer of their messages.
@@ -112,9 +112,10 @@ func readSecrets(from io.Reader, into any, example string) error {
 	if len(text) > maxSecretsText {
 		return fmt.Errorf("the secrets are too large; a handler can have %d bytes of them", shipping.MaxSecretBytes)
 	}
+	text, err = saved.Text(text) // the decoder would replace bytes that are not UTF-8
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
-	if !utf8.Valid(text) || !json.Valid(text) || d.Decode(into) != nil { // the decoder would replace bytes that are not UTF-8
+	if err != nil || !json.Valid(text) || d.Decode(into) != nil {
 		return fmt.Errorf("the secrets must be JSON in UTF-8, such as %s", example)
 	}
 	return nil

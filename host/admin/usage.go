@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -12,8 +13,8 @@ import (
 
 // usage handles GET /v1/usage?month=2026-01&by=job,customer.
 func (s *Server) usage(w http.ResponseWriter, r *http.Request) {
-	q := meter.QueryOf(r.URL.Query())
-	if err := q.Validate(); err != nil {
+	q, err := meter.QueryOf(r.URL.Query())
+	if err := cmp.Or(err, q.Validate()); err != nil {
 		s.fail(w, http.StatusBadRequest, err)
 		return
 	}

@@ -3,6 +3,7 @@ package meter
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -32,12 +33,19 @@ func (q *Query) parameters() map[string]*string {
 		"queue": &q.Queue, "job": &q.Job, "customer": &q.Customer}
 }
 
-// QueryOf returns the query in the parameters of a request.
-func QueryOf(v url.Values) (q Query) {
-	for name, field := range q.parameters() {
-		*field = v.Get(name)
+// QueryOf returns the query in the parameters of a request. It refuses a misspelt or repeated one, which would make a bill wrong.
+func QueryOf(v url.Values) (q Query, err error) {
+	known := q.parameters()
+	for _, name := range slices.Sorted(maps.Keys(v)) {
+		switch {
+		case known[name] == nil:
+			return Query{}, fmt.Errorf("%.100q is not a parameter; use %s", name, strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+		case len(v[name]) > 1:
+			return Query{}, fmt.Errorf("%s: is given twice", name)
+		}
+		*known[name] = v.Get(name)
 	}
-	return q
+	return q, nil
 }
 
 // Values returns the parameters of a request for the query.
@@ -111,7 +119,7 @@ func (q Query) period(now time.Time) (since, until time.Time, err error) {
 		return since, until, err
 	}
 	if !since.Before(until) {
-		return since, until, errors.New("since: is not before the end of the period")
+		return since, until, errors.New("since: is not before the end of the period; that ends where until begins, so for one day, name the next")
 	}
 	oldest := dayOf(now.Add(-keepDays))
 	if !until.After(oldest) {

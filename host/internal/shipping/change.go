@@ -101,7 +101,7 @@ func find(r record.Record, name string) (record.Version, error) {
 }
 
 func errNoVersions(job string) error {
-	return fail(drivers.ErrNotFound, "this host has no version of a job %s; guesthand status lists the handlers", job)
+	return fail(drivers.ErrNotFound, "this host has no version of a job %s; the dashboard and GET /v1/handlers list the handlers", job)
 }
 
 // Decide accepts or rejects the running canary of a job. If id is not "", it must be that canary's.

@@ -60,7 +60,7 @@ func (u Upload) Validate() error {
 	case c != nil && (c.Successes < 0 || c.Failures < 0):
 		return fail(drivers.ErrInvalid, "the successes and failures of a canary cannot be negative; 0 leaves the decision to you")
 	case u.Plan != "" && !config.ValidJob(u.Plan):
-		return fail(drivers.ErrInvalid, "%.100q is not the name of a plan", u.Plan)
+		return fail(drivers.ErrInvalid, "%.100q is not the name of a plan, which has only a-z, 0-9, _ and -", u.Plan)
 	}
 	if err := config.CheckCustomer(u.Customer); err != nil && u.Customer != "" {
 		return fail(drivers.ErrInvalid, "%.100q %v", u.Customer, err)
@@ -184,6 +184,9 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 			return changeOf(r), nil
 		}
 		up.Canary = nil
+	}
+	if err := s.checkCount(r, owner); err != nil { // before the start, which the customer pays for
+		return Change{}, err
 	}
 	var module []byte
 	err = s.try(ctx, r.Job, owner, func(context.Context) (_, _ []byte, err error) {

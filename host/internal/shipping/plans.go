@@ -56,18 +56,31 @@ func (o *Owners) count(plan, customer string) (n int) {
 	return n
 }
 
-// reserve refuses a handler that would join a plan beyond max_handlers. Until release is called, this host adds no other handler to
-// such a plan. Another host can still do so before it has read this change.
+// joins reports whether a deploy adds a handler to a plan that has max_handlers.
+func (s *Shipper) joins(r record.Record, o record.Owner) bool {
+	member := r.Serving != 0 && r.Owner.Plan == o.Plan
+	return !member && s.config().Plans[o.Plan].MaxHandlers > 0
+}
+
+// checkCount refuses a handler that would join a plan beyond max_handlers.
+func (s *Shipper) checkCount(r record.Record, o record.Owner) error {
+	if most := s.config().Plans[o.Plan].MaxHandlers; s.joins(r, o) && s.Owners.count(o.Plan, o.Customer) >= most {
+		return fail(ErrRefused, "max_handlers: plan %s allows the customer %s no further handler, because it has %d; remove one first",
+			o.Plan, o.Customer, most)
+	}
+	return nil
+}
+
+// reserve is checkCount, after which this host adds no other handler to such a plan until release is called. Another host can still
+// do so before it has read this change.
 func (s *Shipper) reserve(r record.Record, o record.Owner) (release func(), err error) {
-	most := s.config().Plans[o.Plan].MaxHandlers
-	if member := r.Serving != 0 && r.Owner.Plan == o.Plan; member || most == 0 {
+	if !s.joins(r, o) {
 		return func() {}, nil
 	}
 	s.joining.Lock()
-	if s.Owners.count(o.Plan, o.Customer) >= most {
+	if err := s.checkCount(r, o); err != nil {
 		s.joining.Unlock()
-		return nil, fail(ErrRefused, "max_handlers: plan %s allows the customer %s no further handler, because it has %d; remove one first",
-			o.Plan, o.Customer, most)
+		return nil, err
 	}
 	return s.joining.Unlock, nil
 }

@@ -3,6 +3,7 @@ package shipping_test
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -176,6 +177,11 @@ func TestScopeOfAToken(t *testing.T) {
 	second := shipping.Upload{Job: "second", Plan: "gold"}
 	wantError(t, "a second handler", deploy(acme, second), shipping.ErrRefused, "max_handlers")
 	_, charged := a.started.Load("second")
+	stagetest.Equal(t, "whether a handler beyond max_handlers is started", charged, false)
+	third := shipping.Upload{Job: "third", Plan: "basic", Module: bytes.NewReader(stagetest.Must(os.ReadFile("../../engine/testdata/init_loop.wasm"))(t)),
+		Sidecar: []byte("start_timeout = '100ms'")}
+	wantError(t, "a start that loops", errorOf(a.Deploy(ctx, third)), shipping.ErrRefused, "start_timeout")
+	_, charged = a.started.Load("third")
 	stagetest.Equal(t, "whether the start of a refused deploy is charged", charged, true)
 	stagetest.OK(t, "a new version of the first", deploy(acme, shipping.Upload{Job: "mine"}))
 	stagetest.Must(a.Remove(ctx, "mine", shipping.Removal{}))(t)

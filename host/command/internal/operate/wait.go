@@ -254,7 +254,7 @@ func printFate(ctx context.Context, g *cli.Globals, out io.Writer, w *waiter, id
 			err = fmt.Errorf("stopped waiting for message %s", id)
 		}
 		return cli.Fail(cli.ExitUnreachable, "it may still end; see: "+hint.Command("guesthand runs").With("--id", id).String()+
-			"; guesthand status says what stops messages",
+			"; guesthand status and guesthand runs --waiting say what stops messages",
 			errors.Join(err, w.lastError(ctx, id)))
 	}
 	if err != nil {
