@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -19,8 +20,12 @@ const (
 	// writeTime is how long one round of writes may take, and closeTime how long the last one may.
 	writeTime = 5 * time.Second
 	closeTime = 2 * time.Second
-	// catchUpFor is how old a record of an earlier process may be for a host to copy it to a store that lacks it.
-	catchUpFor = 62 * day
+	// catchUpFor is how old a record may be for a host to copy it to a store that lacks it. A host looks every catchUpEvery.
+	catchUpFor   = 62 * day
+	catchUpEvery = time.Hour
+	// inspectFor is how old a record may be for a host to look for each of its pages. If a store loses its values, the next write
+	// brings it only the head and the changed pages.
+	inspectFor = 2 * day
 )
 
 // Options configures a Book.
@@ -179,11 +184,15 @@ func putAll(ctx context.Context, s Shelf, parts map[part][]byte) error {
 	return nil
 }
 
-// tend brings the stores what earlier processes could not, and deletes old files once a day, until ctx ends.
+// tend brings the stores what they have missed or lost, and deletes old files once a day, until ctx ends.
 func (b *Book) tend(ctx context.Context) {
-	behind := slices.Clone(b.o.Stores)
-	var tidied time.Time
+	var behind []Shelf
+	var tidied, compared time.Time
 	for {
+		if time.Since(compared) >= catchUpEvery {
+			compared = time.Now()
+			behind = slices.Clone(b.o.Stores)
+		}
 		if time.Since(tidied) >= day {
 			tidied = time.Now()
 			if err := b.o.Dir.tidy(tidied); err != nil {
@@ -203,7 +212,7 @@ func (b *Book) tend(ctx context.Context) {
 	}
 }
 
-// catchUp copies the records of earlier processes to a store, if it lacks them or has an older state of them.
+// catchUp copies the directory's records to a store, if it lacks them or has an older state of them.
 func (b *Book) catchUp(ctx context.Context, to Shelf) error {
 	parts, err := b.o.Dir.parts(time.Now().Add(-catchUpFor))
 	errs := []error{err}
@@ -213,7 +222,7 @@ func (b *Book) catchUp(ctx context.Context, to Shelf) error {
 	}
 	for r, parts := range records {
 		ours, err := readHead(ctx, b.o.Dir, r)
-		if err != nil || ours.Process == b.o.Process {
+		if err != nil || ours.Writes == 0 {
 			errs = append(errs, err) // a damaged record must not hold back the others
 			continue
 		}
@@ -227,14 +236,18 @@ func (b *Book) catchUp(ctx context.Context, to Shelf) error {
 func (b *Book) copyRecord(ctx context.Context, to Shelf, ours head, parts []part) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	r := parts[0].record
-	listed, err := to.records(ctx, r.day)
-	if err != nil {
+	parts, err := lacking(ctx, to, ours, parts)
+	if err != nil || len(parts) == 0 {
 		return err
 	}
-	theirs, err := readHead(ctx, to, r)
-	if err != nil || (theirs.Writes >= ours.Writes && slices.Contains(listed, r.id)) {
-		return err
+	if ours.Process == b.o.Process { // a copy must not overwrite what a round of writes has stored meanwhile
+		b.writing.Lock()
+		defer b.writing.Unlock()
+		if b.outlets[0].failing { // the directory is outdated
+			return nil
+		}
+		ctx, cancel = context.WithTimeout(ctx, writeTime)
+		defer cancel()
 	}
 	contents := map[part][]byte{}
 	for _, p := range parts {
@@ -243,4 +256,30 @@ func (b *Book) copyRecord(ctx context.Context, to Shelf, ours head, parts []part
 		}
 	}
 	return putAll(ctx, to, contents)
+}
+
+// lacking returns the parts of a record that a store does not have, or has in an older state.
+func lacking(ctx context.Context, s Shelf, ours head, parts []part) (missing []part, err error) {
+	r := parts[0].record
+	listed, err := s.records(ctx, r.day)
+	if err != nil {
+		return nil, err
+	}
+	theirs, err := readHead(ctx, s, r)
+	switch {
+	case err != nil:
+		return nil, err
+	case theirs.Writes < ours.Writes || !slices.Contains(listed, r.id):
+		return parts, nil
+	case theirs.Writes > ours.Writes || time.Since(r.day) > inspectFor:
+		return nil, nil
+	}
+	for _, p := range parts {
+		if _, err := s.get(ctx, p); errors.Is(err, drivers.ErrNotFound) {
+			missing = append(missing, p)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return missing, nil
 }

@@ -140,6 +140,30 @@ func TestStoreGetsWhatItMissed(t *testing.T) {
 	})
 }
 
+func TestRunningHostRefillsAnEmptiedStore(t *testing.T) {
+	withStore(t, func(t *testing.T, store *flakyStore) {
+		b := newBook("a", t.TempDir(), store)
+		go b.Run(t.Context())
+		b.ran("yesterday", "", 1)
+		time.Sleep(day + time.Minute + time.Second)
+		b.ran("earlier", "", 2)
+		time.Sleep(time.Hour)
+		parts, err := b.o.Dir.parts(time.Time{})
+		must(t, err)
+		for _, p := range parts {
+			must(t, store.Bucket.Delete(t.Context(), p.key()))
+			if p.name == headPart {
+				must(t, store.Bucket.Delete(t.Context(), dayKey(p.day)))
+			}
+		}
+		expect(t, Query{}, "", store)
+		b.ran("later", "", 3) // its round writes the head again, but not the sheet of the hour before
+		time.Sleep(catchUpEvery)
+		expect(t, Query{}, "later 1 3, earlier 1 2, yesterday 1 1", store)
+		expect(t, Query{Since: "2000-01-02", Until: "2000-01-02T01:00:00Z"}, "earlier 1 2", store)
+	})
+}
+
 func TestLostPageIsNamed(t *testing.T) {
 	withStore(t, func(t *testing.T, store *flakyStore) {
 		b := newBook("host-1", t.TempDir(), store)
