@@ -212,7 +212,9 @@ func askGuesthand(d *dense, script string) ([]byte, error) {
 func (d *dense) request(path, body string) ([]byte, error) {
 	get := func() (*http.Response, error) { return http.Get(d.url + path) }
 	if body != "" {
-		get = func() (*http.Response, error) { return http.Post(d.url+path, "application/json", strings.NewReader(body)) }
+		get = func() (*http.Response, error) {
+			return http.Post(d.url+path, "application/json", strings.NewReader(body))
+		}
 	}
 	res, err := get()
 	if err != nil {
