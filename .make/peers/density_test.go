@@ -81,8 +81,9 @@ func TestDensityTable(t *testing.T) {
 	ours = site.start()
 	ours.awaitChecks(most)
 	restart := ours.cpu()
-	ours.rest()
 	const idleTime = 20 * time.Second
+	time.Sleep(idleTime) // a host tidies up its versions once after its start
+	ours.rest()
 	idle := ours.cpuOf(func() { time.Sleep(idleTime) }) / idleTime.Seconds()
 	ours.answers(inUse)
 	ours.answers(inUse)

@@ -285,8 +285,8 @@ func (s *store) pruneHistory(ctx context.Context, now time.Time, maxBytes int64)
 	_, err := s.write.ExecContext(ctx, "DELETE FROM history WHERE step = ? AND time < ? OR step = ? AND time < ?",
 		minutes, now.Add(-keepMinutes).Unix(), hours, now.Add(-keepHours).Unix())
 	if err == nil {
-		_, err = s.write.ExecContext(ctx, `DELETE FROM versions WHERE (job, loaded) NOT IN
-			(SELECT job, loaded FROM versions ORDER BY loaded DESC LIMIT ?)`, maxVersions)
+		_, err = s.write.ExecContext(ctx, `DELETE FROM versions WHERE (job, loaded) IN
+			(SELECT job, loaded FROM versions ORDER BY loaded DESC LIMIT -1 OFFSET ?)`, maxVersions)
 	}
 	if err == nil {
 		_, err = s.write.ExecContext(ctx, "DELETE FROM origins WHERE replayed < ?", now.Add(-keepHours).UnixNano())
