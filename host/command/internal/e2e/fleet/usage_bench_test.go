@@ -87,9 +87,9 @@ func medianWait(s *sitetest.Site, each int) time.Duration {
 // BenchmarkMeteredDrain compares the processor time for a drained message with that of the last release, which has no meter.
 // So the ratio x-released also has all other changes since. One op is a drain by each host, and the cheapest drains count.
 func BenchmarkMeteredDrain(b *testing.B) {
-	released := os.Getenv("GUESTHAND_BENCH_RELEASED")
-	if released == "" {
-		b.Skip("GUESTHAND_BENCH_RELEASED does not name the binary of the last release; use .make/bench meter")
+	released, current := os.Getenv("GUESTHAND_BENCH_RELEASED"), os.Getenv("GUESTHAND_BENCH_CURRENT")
+	if released == "" || current == "" {
+		b.Skip("GUESTHAND_BENCH_RELEASED and GUESTHAND_BENCH_CURRENT must name two programs that were built alike; use .make/bench meter")
 	}
 	const n = 50_000
 	unwaited := drivers.Header{abi.HeaderResult: {"none"}} // the last release keeps no results
@@ -98,9 +98,7 @@ func BenchmarkMeteredDrain(b *testing.B) {
 		s := sitetest.New(b, config)
 		s.Put("noop.wasm", hosttest.Noop(b))
 		c := s.Command("run")
-		if program != "" {
-			c.Path = program
-		}
+		c.Path = program
 		p := s.StartWith(c)
 		defer p.Stop()
 		p.WaitFor("ready")
@@ -117,7 +115,7 @@ func BenchmarkMeteredDrain(b *testing.B) {
 	}
 	var ours, theirs []float64
 	for b.Loop() {
-		ours = append(ours, drain(""))
+		ours = append(ours, drain(current))
 		theirs = append(theirs, drain(released))
 	}
 	b.ReportMetric(0, "ns/op")
