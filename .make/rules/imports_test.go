@@ -335,3 +335,13 @@ func under(p, dir string) bool {
 func underAny(p string, dirs []string) bool {
 	return slices.ContainsFunc(dirs, func(d string) bool { return under(p, d) })
 }
+
+// Package coro says why.
+func TestNoCoroutineOfTheRuntime(t *testing.T) {
+	for _, file := range treeFiles(t) {
+		inProgram := underAny(file, []string{"host", "drivers"}) && strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go")
+		if inProgram && strings.Contains(read(t, file), "iter.Pull") {
+			t.Errorf("%s uses iter.Pull, which can end the process during a run; use host/internal/base/coro", file)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"math"
+	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/bulk"
@@ -23,6 +24,8 @@ type computing struct {
 }
 
 func (p *computing) Yield() { p.c.run.watchdog.yield() }
+
+func (p *computing) Aside(wait func() time.Duration) { p.c.run.processor.aside(wait) }
 
 func (p *computing) Hold(total int) {
 	switch r := &p.c.run; {

@@ -91,6 +91,15 @@ func (p *processor) resume() {
 	}
 }
 
+// aside waits while another goroutine computes for this work, and counts the processor time that wait returns. The work keeps its turn.
+func (p *processor) aside(wait func() time.Duration) {
+	if p.meter.Running() {
+		p.meter.Stop(clock.now())
+		defer p.resume()
+	}
+	p.meter.Add(wait())
+}
+
 // overLimit reports whether the work has used more processor time than it may.
 func (p *processor) overLimit(now time.Time) bool {
 	if p.limit == 0 || !p.meter.Running() || p.meter.AtMost(now) <= p.limit {

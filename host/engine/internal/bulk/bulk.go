@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/space"
 )
@@ -28,12 +29,14 @@ const (
 // it can with the name of an algorithm.
 var ErrAbsent = errors.New("not available in handlers")
 
-// Run is the run for which a Worker works. Both methods end the run with a panic if it must not go on.
+// Run is the run for which a Worker works. Yield and Hold end the run with a panic if it must not go on.
 type Run interface {
 	// Yield checks the deadline, and lets other goroutines run.
 	Yield()
 	// Hold sets how much of the host's memory the Worker uses.
 	Hold(total int)
+	// Aside calls a function that waits for work in another goroutine. The run is charged the processor time that it returns.
+	Aside(wait func() time.Duration)
 }
 
 // Worker serves one run, in that run's goroutine.

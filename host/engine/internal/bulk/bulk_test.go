@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"bytes"
+	"compress/gzip"
 	"crypto/sha256"
 	"encoding/asn1"
 	"encoding/hex"
@@ -12,6 +13,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -20,7 +22,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }
 
-type counting struct{ yields, held, most int }
+type counting struct {
+	yields, held, most int
+	aside              time.Duration
+}
+
+func (c *counting) Aside(wait func() time.Duration) { c.aside += wait() }
 
 func (c *counting) Yield()         { c.yields++ }
 func (c *counting) Hold(total int) { c.held, c.most = total, max(c.most, total) }
@@ -202,5 +209,21 @@ func TestCloseStale(t *testing.T) {
 	}
 	if len(w.inflaters) != keptStreams {
 		t.Errorf("%d streams are open, want %d", len(w.inflaters), keptStreams)
+	}
+}
+
+// A run has a thread while it computes, and may have none or another one at its next call.
+func TestStreamOutlastsTheThreadOfItsRun(t *testing.T) {
+	var packed bytes.Buffer
+	z := gzip.NewWriter(&packed)
+	if _, err := z.Write(make([]byte, 1<<20)); err != nil || z.Close() != nil {
+		t.Fatal(err)
+	}
+	w, run := worker(t, 8<<20)
+	runtime.LockOSThread()
+	must(t, w, "inflate_open 1 gzip ", nil)
+	runtime.UnlockOSThread()
+	if got := must(t, w, "inflate 1 end 2000000", packed.Bytes()); len(got) != 1<<20 || run.aside == 0 {
+		t.Errorf("got %d bytes, and the run is charged %v; want 1 MiB, and some time", len(got), run.aside)
 	}
 }

@@ -7,10 +7,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"iter"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/guesthand/guesthand/host/engine/internal/cpu"
+	"github.com/guesthand/guesthand/host/internal/base/coro"
 	"github.com/guesthand/guesthand/host/internal/outbound/gunzip"
 )
 
@@ -29,6 +31,7 @@ type inflater struct {
 	next  func() ([]byte, bool)
 	stop  func()
 	pause func([]byte) bool
+	meter cpu.Meter // of the coroutine, which has another thread than the run
 
 	input []byte // in the guest's memory, so only set during a call
 	last  bool   // no more input follows
@@ -47,8 +50,15 @@ func inflateOpen(w *Worker, a []arg, _ []byte) ([]byte, error) {
 		return nil, err
 	}
 	f := new(inflater)
-	f.next, f.stop = iter.Pull(func(yield func([]byte) bool) {
-		f.pause = yield
+	f.next, f.stop = coro.Pull(func(yield func([]byte) bool) {
+		f.meter.Start(time.Now())
+		defer func() { f.meter.Stop(time.Now()) }()
+		f.pause = func(output []byte) bool {
+			f.meter.Stop(time.Now())
+			going := yield(output)
+			f.meter.Start(time.Now())
+			return going
+		}
 		f.err = f.unpack(format, dictionary)
 	})
 	if w.inflaters == nil {
@@ -93,7 +103,13 @@ func inflate(w *Worker, a []arg, body []byte) ([]byte, error) {
 		upTo := min(f.used+piece, len(body))
 		f.input = body[f.used:upTo]
 		f.last = upTo == len(body) && end != "more"
-		p, going := f.next()
+		before := f.meter.Used()
+		var p []byte
+		var going bool
+		w.run.Aside(func() time.Duration {
+			p, going = f.next()
+			return f.meter.Used() - before
+		})
 		f.used = upTo - len(f.input)
 		if _, err := out.Write(p); err != nil {
 			return nil, err

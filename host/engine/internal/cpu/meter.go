@@ -113,6 +113,9 @@ func (m *Meter) Update(now time.Time) {
 	m.began = now
 }
 
+// Add counts processor time that another goroutine has used.
+func (m *Meter) Add(used time.Duration) { m.used += used }
+
 // Used returns the processor time until the last Update or Stop.
 func (m *Meter) Used() time.Duration { return m.used }
 

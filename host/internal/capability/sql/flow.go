@@ -3,8 +3,8 @@ package sql
 import (
 	"context"
 	"errors"
-	"iter"
 
+	"github.com/guesthand/guesthand/host/internal/base/coro"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 )
 
@@ -31,7 +31,7 @@ var errAbandoned = errors.New("the run has ended in the middle of a stream")
 func newFlow(s *session, c *client, commands []*command) *flow {
 	ctx, cancel := context.WithCancel(context.Background())
 	f := &flow{session: s, cancel: cancel, pauseAt: s.grant.answer}
-	f.next, f.stop = iter.Pull(func(yield func(struct{}) bool) {
+	f.next, f.stop = coro.Pull(func(yield func(struct{}) bool) {
 		defer cancel()
 		f.yield = yield
 		f.err = s.seat().mode.execute(ctx, c, commands, f.reserve)
