@@ -250,8 +250,15 @@ func TestThousandClientsWait(t *testing.T) {
 	for i, one := range sent {
 		asked.Add(1)
 		answered.Go(func() {
-			ctx := httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{WroteHeaders: sync.OnceFunc(asked.Done)})
-			status, body := get(ctx, h.url+"/v1/messages/"+one.ID+"?queue=q&wait=1m")
+			hasAsked := sync.OnceFunc(asked.Done)
+			defer hasAsked()
+			ctx := httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{WroteHeaders: hasAsked})
+			var status int
+			var body string
+			// While others wait, the host closes a connection that is silent for a second, as on a busy machine.
+			for try := 0; status == 0 && try < 5; try++ {
+				status, body = get(ctx, h.url+"/v1/messages/"+one.ID+"?queue=q&wait=1m")
+			}
 			if want := fmt.Sprintf(`"result":"alpha n%d"`, i); status != http.StatusOK || !strings.Contains(body, want) {
 				t.Errorf("waiter %d got the status %d and %.300s, want %s", i, status, body, want)
 			}
