@@ -119,7 +119,7 @@ func TestMoreThanThePlanAllows(t *testing.T) {
 		{"inner", `http = { allow = ["http://10.0.0.5:81"] }`, "is not allowed by plan inner"},
 		{"bare", `http = { allow = ["example.com"] }`, "http: is not allowed by plan bare"},
 		{"bare", `kv = {}`, "kv: is not allowed"},
-		{"bare", `send = ["default"]`, "which is no queue"},
+		{"bare", `send = ["default"]`, "which is an empty list"},
 		{"bare", `retry = { max_attempts = 1 }`, "retry: is not allowed"},
 	} {
 		r, excess, err := c.ResolveInPlan(tc.plan, "job", []byte(tc.sidecar))

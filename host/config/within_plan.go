@@ -237,7 +237,7 @@ func (w *withinPlan) send(n node) {
 		if slices.Contains(w.plan.Send, place) || slices.Contains(w.plan.Send, queue) {
 			w.handler.Send = append(w.handler.Send, place)
 		} else {
-			w.exceed(n, fmt.Sprintf("%.100q", place), cmp.Or(strings.Join(w.plan.Send, ", "), "no queue"))
+			w.exceed(n, fmt.Sprintf("%.100q", place), cmp.Or(strings.Join(w.plan.Send, ", "), "an empty list"))
 		}
 	}
 }

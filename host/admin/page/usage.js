@@ -48,7 +48,7 @@ async function usageView(show, _, params) {
     show(heading('Usage'), el('div', {key: 'filters', class: 'filters'},
       pick('period', 'Period', [['', 'this month'], ['24h', 'last 24 hours'], ['7d', 'last 7 days'], ...months.map((m) => [m, m])]),
       pick('by', 'By', [['', 'job and customer'], ['job', 'job'], ['customer', 'customer'], ['day', 'day']]), only('job', 'Job'), only('customer', 'Customer')),
-    unanswered(u.silent), u.unshared && el('p', {class: 'warn'}, `Other hosts at ${u.unshared.join(', ')} are missing, because there is no store.`),
+    unanswered(u.silent), u.unshared && el('p', {class: 'warn'}, `Other hosts at ${u.unshared.join(', ')} are missing, because they do not share a store.`),
     u.cut_short && fold(`${many(u.cut_short.length, 'host')} ended abruptly, so the last seconds may be missing`,
       u.cut_short.slice(-page).map((c) => el('div', {}, c.host, ', after ', when(c.after)))),
     el('p', {}, `${cpuSeconds(u.total.cpu_ms)} of processor time and ${many(u.total.runs, 'run')}, from `, when(u.since), ' until ', when(u.until), '.'),

@@ -44,7 +44,7 @@ func (g *Globals) find() (string, error) {
 	return "", err
 }
 
-// DataDir returns the configured data directory, or "" if there is no configuration that names one.
+// DataDir returns the configured data directory, or "" unless a configuration names one.
 func (g *Globals) DataDir() string {
 	file, err := g.find()
 	if err != nil {

@@ -106,7 +106,7 @@ func (i *Image) Free() { i.store.free() }
 // Unshared says why each instance is a whole copy of the image. It is nil if they share it.
 func (i *Image) Unshared() error { return i.unshared }
 
-// Cost returns the memory that an image takes, in bytes. Its blank pages take none, nor do those that it leaves to a base.
+// Cost returns the memory that an image takes, in bytes. Its blank pages take none, nor do the pages that it leaves to a base.
 func (i *Image) Cost() uint64 {
 	pages := i.kept
 	if b := i.borrowed; b != nil && !b.copied.Load() {
