@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -49,8 +50,10 @@ type version struct {
 	terms          terms
 	// urgent is true if what served before had other terms, and so must end even if this version cannot be loaded. following.mu guards it.
 	urgent bool
-	serves atomic.Bool
-	err    atomic.Pointer[error] // of the latest load that has failed
+	// withdrawnFor is the error of this version's previous try, if the version that served was withdrawn for it.
+	withdrawnFor error
+	serves       atomic.Bool
+	err          atomic.Pointer[error] // of the latest load that has failed
 }
 
 // failure returns why the version has never served, or nil if it serves or has not been tried yet.
@@ -147,6 +150,9 @@ func (s *Shipper) followServing(name string, j *job, changed bool) {
 		return
 	}
 	j.main = &version{Version: want, terms: now, urgent: urgent}
+	if withdraw && before.Same(want) && before.terms.equal(now) && before.refused() {
+		j.main.withdrawnFor = before.failure()
+	}
 	a := &plugindir.Assignment{}
 	if want.Number != 0 {
 		a = s.assignment(name, j.main, false)
@@ -155,6 +161,18 @@ func (s *Shipper) followServing(name string, j *job, changed bool) {
 		}
 	}
 	s.Plugins.Assign(name, a)
+}
+
+// withdrawals returns an error for each job that has lost its handler, because its version cannot be loaded under new terms.
+func (f *following) withdrawals() (errs []error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for name, j := range f.all {
+		if j.main != nil && j.main.withdrawnFor != nil && !j.main.serves.Load() {
+			errs = append(errs, fmt.Errorf("plugin %s: %w", name, j.main.withdrawnFor))
+		}
+	}
+	return errs
 }
 
 // isServed reports whether a version of the job gets its messages on this host.

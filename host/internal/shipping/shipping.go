@@ -21,6 +21,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -246,6 +247,11 @@ func (s *Shipper) Reconfigure(ctx context.Context) []error {
 	s.follow()
 	defer s.follow() // which withdraws the versions that cannot work within their changed plans
 	errs := s.Plugins.Reconfigure(ctx)
+	for _, err := range s.jobs.withdrawals() { // watch may have withdrawn a version meanwhile, and Plugins then forgets its error
+		if !slices.ContainsFunc(errs, func(reported error) bool { return reported.Error() == err.Error() }) {
+			errs = append(errs, err)
+		}
+	}
 	for _, err := range s.canaries.Reconfigure(ctx) {
 		errs = append(errs, fmt.Errorf("the canary of %w", err))
 	}
