@@ -164,13 +164,15 @@ func (m *Metrics) CallTook(job, capability string, d time.Duration) {
 
 // UsedCPU counts processor time that a handler has used. It needs the plan, because a handler starts before it serves its job.
 func (m *Metrics) UsedCPU(job, plan string, d time.Duration) {
-	var label string
+	label := job
 	if plan != "" {
 		label = planLabel(plan)
-	} else {
-		label = m.labels.of(job)
 	}
-	counter, ok := m.cpuCounters.Load(label)
+	counter, ok := m.cpuCounters.Load(label) // most jobs are their own label
+	if !ok && plan == "" {
+		label = m.labels.of(job)
+		counter, ok = m.cpuCounters.Load(label)
+	}
 	if !ok {
 		counter, _ = m.cpuCounters.LoadOrStore(label, m.cpu.WithLabelValues(label, label))
 	}

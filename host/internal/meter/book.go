@@ -44,6 +44,9 @@ type Book struct {
 	mu     sync.Mutex
 	recent map[entry]*Use // what no sheet has yet
 	since  time.Time      // when recent was begun; all of it counts for that hour
+	// last is the entry of the previous use, and lastSum its value in recent, or nil. On a busy host, most runs repeat it.
+	last    entry
+	lastSum *Use
 
 	writing sync.Mutex // guards what follows
 	draft   *draft     // nil until something is used on a day
@@ -79,6 +82,15 @@ func (b *Book) Process() string { return b.o.Process }
 func (b *Book) add(e entry, u Use) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.lastSum == nil || e != b.last {
+		b.last = e
+		b.lastSum = b.sumOf(e)
+	}
+	b.lastSum.add(u)
+}
+
+// sumOf returns the recent sum for an entry. The caller holds mu.
+func (b *Book) sumOf(e entry) *Use {
 	sum := b.recent[e]
 	if sum == nil && e.bySender && len(b.recent) >= 2*maxCustomers {
 		e.Customer = Others
@@ -88,7 +100,7 @@ func (b *Book) add(e entry, u Use) {
 		sum = new(Use)
 		b.recent[e] = sum
 	}
-	sum.add(u)
+	return sum
 }
 
 // Run writes the book in the background until ctx ends.
@@ -145,6 +157,7 @@ func (b *Book) takeChanges(last bool) (map[part][]byte, error) {
 	recent := b.recent
 	since := b.since
 	b.recent = make(map[entry]*Use, len(recent))
+	b.lastSum = nil
 	b.since = now
 	b.mu.Unlock()
 

@@ -100,10 +100,14 @@ func (a *Attempt) Customer() string {
 	if a.Handler != nil && a.Handler.Customer != "" {
 		return a.Handler.Customer
 	}
-	if !a.knowsCustomer { // finding it may parse the payload
+	switch { // finding it may parse the payload
+	case a.knowsCustomer:
+	case a.Handler != nil: // which has no owner
+		a.customer = a.Queue.customerNamedIn(a.Delivery)
+	default:
 		a.customer = a.Queue.Customer(a.Delivery)
-		a.knowsCustomer = true
 	}
+	a.knowsCustomer = true
 	return a.customer
 }
 
@@ -113,6 +117,10 @@ func (q *Queue) Customer(d *drivers.Delivery) string {
 	if owner := q.Host.CustomerOf(q.Config().Route(d.Job)); owner != "" {
 		return owner
 	}
+	return q.customerNamedIn(d)
+}
+
+func (q *Queue) customerNamedIn(d *drivers.Delivery) string {
 	customerOf := causes.CustomerAt(cmp.Or(q.Host.Config().Customer, q.Config().Fair))
 	if customerOf == nil {
 		return ""
