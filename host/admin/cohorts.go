@@ -190,7 +190,7 @@ func (s *Server) members(w http.ResponseWriter, r *http.Request) {
 	}
 	s.withCohort(w, r, func(cohorts host.CohortService, c host.Cohort) (any, error) {
 		list, err := cohorts.Members(r.Context(), c.ID, host.MemberFilter{State: query.Get("state"), From: from, Limit: limit})
-		if !callerOf(r).has(send | operate) {
+		if !callerOf(r).has(send | details) {
 			for i, m := range list.Items {
 				if m.Result != "" || m.Binary != nil {
 					list.Items[i].Result, list.Items[i].Binary = redacted, nil

@@ -104,7 +104,7 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	f.Redacted = !c.has(send | operate)
+	f.Redacted = !c.has(send | details)
 	respond(s, w, f, err)
 }
 

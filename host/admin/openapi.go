@@ -46,7 +46,7 @@ func (s *Server) openAPI(w http.ResponseWriter, _ *http.Request) {
 	s.answer(w, http.StatusOK, object{
 		"openapi": "3.1.0",
 		"info": object{"title": "guesthand", "version": "1",
-			"description": "A token needs one of an operation's x-roles; operate includes read. Answers may get more fields."},
+			"description": "A token needs one of an operation's x-roles; operate and inspect include read. Answers may get more fields."},
 		"paths":    paths,
 		"security": []object{{"token": []string{}}},
 		"components": object{"schemas": types,

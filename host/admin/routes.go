@@ -65,7 +65,7 @@ func (s *Server) routes() []route {
 		{"GET /v1/queues/{queue}/dead/{id}", read, byJob, s.deadGet},
 
 		{"POST /v1/reload", operate, wholeHost, s.reload},
-		{"GET /v1/messages/{id}/calls", operate, byJob, s.calls},
+		{"GET /v1/messages/{id}/calls", details, byJob, s.calls},
 		{"POST /v1/batches", operate, byJob, s.startBatch},
 		{"GET /v1/batches/{id}/letters", operate, byJob, s.batchLetters},
 		{"DELETE /v1/batches/{id}", operate, byJob, s.stopBatch},

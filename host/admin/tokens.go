@@ -24,13 +24,18 @@ const (
 	read                     // sees counts, states and errors, but no payloads
 	operate                  // reads with payloads, and changes queues and messages
 	deploy                   // replaces handlers
+	inspect                  // reads with payloads and logs, and changes nothing
 	public                   // every client has it, even without a token
 
-	anyRole = send | read | operate | deploy
+	anyRole = send | read | operate | deploy | inspect
+	// ownerRoles are the roles of [admin] token. They need not name inspect, because operate has its rights.
+	ownerRoles = send | read | operate
+	// details are the roles that see payloads, headers and logs.
+	details = operate | inspect
 )
 
 // roleNames are in the order of the bits.
-var roleNames = []string{"send", "read", "operate", "deploy"}
+var roleNames = []string{"send", "read", "operate", "deploy", "inspect"}
 
 func (r role) names() []string {
 	names := []string{}
@@ -144,9 +149,9 @@ type credential struct {
 func (s *Server) SetTokens(c config.Admin) {
 	var all []credential
 	if c.Token != "" {
-		owner := caller{name: mainToken, roles: anyRole &^ deploy}
+		owner := caller{name: mainToken, roles: ownerRoles}
 		if s.config.Deploy {
-			owner.roles = anyRole
+			owner.roles |= deploy
 		}
 		all = append(all, credential{sha256.Sum256([]byte(c.Token)), owner})
 	}
@@ -169,7 +174,7 @@ func rolesOf(t config.Token) (roles role) {
 			roles |= 1 << i
 		}
 	}
-	if roles&operate != 0 {
+	if roles&details != 0 {
 		roles |= read
 	}
 	return roles
@@ -180,9 +185,9 @@ func (s *Server) identify(r *http.Request) (found caller) {
 	all := *s.credentials.Load()
 	switch {
 	case isLocal(r):
-		return caller{name: viaSocket, roles: anyRole}
+		return caller{name: viaSocket, roles: ownerRoles | deploy}
 	case len(all) == 0:
-		return caller{name: noToken, roles: anyRole &^ deploy}
+		return caller{name: noToken, roles: ownerRoles}
 	}
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	digest := sha256.Sum256([]byte(given))

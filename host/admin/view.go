@@ -210,10 +210,12 @@ func visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) 
 
 // visibleRun takes out what the caller's roles hide.
 func (c caller) visibleRun(row ledger.Row) ledger.Row {
-	if c.has(operate) {
+	if c.has(details) {
 		return row
 	}
 	row.Log = ""
+	row.Message = nil
+	row.Match = ""
 	if !c.has(send) && len(row.Result) > 0 {
 		row.Result = []byte(redacted)
 	}
@@ -315,7 +317,7 @@ func (v view) Calls(ctx context.Context, f ledger.Filter) (all host.Gathered[rec
 // visibleLetters returns what the caller may see of the dead letters of a queue.
 func (c caller) visibleLetters(queue string, letters []drivers.DeadLetter) []drivers.DeadLetter {
 	letters = keep(letters, func(l drivers.DeadLetter) bool { return c.covers(queue, l.Job) })
-	if c.has(operate) {
+	if c.has(details) {
 		return letters
 	}
 	for i := range letters {

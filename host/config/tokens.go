@@ -13,7 +13,7 @@ import (
 // Token is [admin.tokens.NAME].
 type Token struct {
 	Token Secret
-	Roles []string // send, read, operate or deploy
+	Roles []string // send, read, inspect, operate or deploy
 	// Queues limits the roles. Each entry is QUEUE, QUEUE/JOB or QUEUE/PREFIX*, and no two overlap. Without entries there is no limit.
 	Queues []string
 	// Plans limits the roles to the handlers of these plans. Queues is never empty then.
@@ -45,7 +45,7 @@ func parseTokenCustomer(name string) (string, error) {
 }
 
 func validRole(name string) bool {
-	return slices.Contains([]string{"send", "read", "operate", "deploy"}, name)
+	return slices.Contains([]string{"send", "read", "inspect", "operate", "deploy"}, name)
 }
 
 // validPlace allows any text as the job, because a queue's `jobs` table can route such names.
@@ -75,7 +75,7 @@ func readTokens(n node, a *Admin) {
 func readToken(n node) (t Token) {
 	given := n.table(fields{
 		"token":    secret((*string)(&t.Token)),
-		"roles":    filled(list(&t.Roles, "send", must(validRole, "is not a role; write send, read, operate or deploy"))),
+		"roles":    filled(list(&t.Roles, "send", must(validRole, "is not a role; write send, read, inspect, operate or deploy"))),
 		"queues":   filled(list(&t.Queues, "default", must(validTokenPlace, "is not QUEUE, QUEUE/JOB or QUEUE/PREFIX*"))),
 		"plans":    filled(list(&t.Plans, "basic", must(queueName.MatchString, "is not a name for a plan"))),
 		"customer": parsed(&t.Customer, "acme", parseTokenCustomer),

@@ -40,7 +40,7 @@ type Row struct {
 	Code       int    // the outcome's low byte; -1 if the run returned none
 	Delay      time.Duration
 	Error      string
-	Log        string // of a failed run: the end of its log, and the stack of a crash
+	Log        string // the end of the run's log, and the stack of a crash
 	Result     []byte
 	Started    time.Time // zero if unknown
 	Finished   time.Time
@@ -51,6 +51,11 @@ type Row struct {
 	Awaits     string // the name of the signal for which the message waits after this run
 	// CPU is the processor time of the run, with the start of an instance for it. It is 0 if it is unknown.
 	CPU time.Duration
+
+	Message *Message // nil unless the configuration keeps payloads
+	Links   *Links   // nil if the run has none
+	// Match is the text around the place where a search has found the run in its payload or log. It is not stored.
+	Match string
 }
 
 // The settlements: the verdict that the host sent to the broker, or why there is none.
@@ -79,12 +84,14 @@ const DefaultLimit = 1000
 
 // Filter selects rows. A zero field selects all.
 type Filter struct {
-	Queue, Job, Outcome, ID string    // only rows of one ID have their Log
+	Queue, Job, Outcome, ID string    // only rows of one ID have their Log, Message and Links
 	Since                   time.Time // finished at this time or later
 	Before                  time.Time // finished before this time
 	Failed                  bool      // only failures
 	Dead                    bool      // only runs after which the message became a dead letter
 	Text                    string    // only rows with this text in their id, key, customer, signal or error, in any case
+	Deep                    bool      // Text is also sought in payloads and logs
+	Logged                  bool      // only rows that have a Log, and with it
 	Customer                string    // only rows of this customer
 	JobPrefix               string    // only rows whose job begins with this
 	Limit                   int       // of the newest rows; 0: DefaultLimit
@@ -124,7 +131,7 @@ func (f Filter) matches(r *Row) bool {
 	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) && strings.HasPrefix(r.Job, f.JobPrefix) &&
 		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
-		(!f.Dead || r.Settlement == DeadLettered) &&
+		(!f.Logged || r.Log != "") && (!f.Dead || r.Settlement == DeadLettered) &&
 		(f.Customer == "" || f.Customer == r.Customer) &&
 		(f.Text == "" || contains(f.Text, r.ID, r.Key, r.Error, r.Customer, r.Awaits, r.Name)) &&
 		!r.Finished.Before(f.Since) && (f.Before.IsZero() || r.Finished.Before(f.Before))

@@ -21,7 +21,8 @@ func (r *Row) plainSuccess() bool {
 // size returns roughly how many bytes of memory a buffered row takes.
 func (r *Row) size() int {
 	const fixed = 256
-	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits) + len(r.Name)
+	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits) + len(r.Name) +
+		r.Links.size()
 }
 
 // timeFormat is RFC 3339, always with nine digits of nanoseconds.
@@ -52,6 +53,10 @@ type rowJSON struct {
 	Awaits       string  `json:"awaits,omitempty"`
 	Result       string  `json:"result"`
 	ResultBase64 *string `json:"result_base64,omitempty"`
+
+	Message *Message `json:"message,omitempty"`
+	Links   *Links   `json:"links,omitempty"`
+	Match   string   `json:"match,omitempty"`
 }
 
 // MarshalJSON writes every field, except for an empty key, name, log, customer, signal or processor time.
@@ -65,6 +70,7 @@ func (r Row) MarshalJSON() ([]byte, error) {
 		Log:     r.Log,
 		Started: timeText(r.Started), Finished: timeText(r.Finished), CPUMS: float64(r.CPU) / float64(time.Millisecond),
 		Settlement: r.Settlement, Digest: r.Digest, Worker: r.Worker, Customer: r.Customer, Awaits: r.Awaits,
+		Message: r.Message, Links: r.Links, Match: r.Match,
 	}
 	if utf8.Valid(r.Result) {
 		j.Result = string(r.Result)
@@ -87,6 +93,7 @@ func (r *Row) UnmarshalJSON(b []byte) error {
 		Outcome: j.Outcome, Cause: j.Cause, Code: j.Code, Delay: time.Duration(j.DelayMS) * time.Millisecond, Error: j.Error,
 		Log: j.Log, CPU: time.Duration(math.Round(j.CPUMS * float64(time.Millisecond))),
 		Settlement: j.Settlement, Digest: j.Digest, Worker: j.Worker, Customer: j.Customer, Awaits: j.Awaits,
+		Message: j.Message, Links: j.Links, Match: j.Match,
 	}
 	var err error
 	if row.Started, err = parseTime(j.Started); err != nil {

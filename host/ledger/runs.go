@@ -50,7 +50,7 @@ func (l *Ledger) runs(ctx context.Context, s *store, f Filter) ([]Row, error) {
 		return nil, err
 	}
 	rows = latest(rows, f.limit())
-	if f.ID == "" {
+	if f.ID == "" && !f.Logged {
 		for i := range rows {
 			rows[i].Log = ""
 		}
@@ -161,6 +161,9 @@ func conditions(f Filter) (where string, args []any) {
 	}
 	if f.again {
 		parts = append(parts, again)
+	}
+	if f.Logged {
+		parts = append(parts, "log != ''")
 	}
 	if f.Failed {
 		parts = append(parts, "+outcome IN ('"+strings.Join(failures, "', '")+"')")

@@ -24,6 +24,11 @@ func (a *Attempt) Row() ledger.Row {
 	}
 }
 
+// LedgerRow is Row with the details that only the ledger keeps.
+func (a *Attempt) LedgerRow() ledger.Row {
+	return a.Row()
+}
+
 // maxName is how much of the name of a message's job a row has, in bytes.
 const maxName = 256
 

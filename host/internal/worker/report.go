@@ -40,7 +40,7 @@ func (q *queue) settled(s settlement, err error) {
 // settlement, and otherwise says why the settlement was given up.
 func (a *attempt) report(err error) {
 	q := a.q
-	row := a.Row()
+	row := a.LedgerRow()
 	if err != nil {
 		row.Settlement = ledger.Failed
 		a.logUnsettled(err)
