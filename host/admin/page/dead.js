@@ -19,8 +19,8 @@ function letter(d, done) {
       fact('Attempts', count(d.attempt), muted([['failure', d.failures], ['delay', d.delays], ['stall', d.stalls], ['interruption', d.interruptions], ['replay', d.replays]]
         .map(([word, n]) => n > 0 && `, ${many(n, word)}`))),
       fact('Ran on', d.worker, d.digest && [', version ', version(d.digest)])),
-    el('h3', {}, 'Payload'), may('operate') ? pre(payloadText(d)) : el('p', {}, muted('Only the role operate sees it.')),
-    may('operate') && fold('Headers', pre(Object.entries(d.headers).flatMap(([k, all]) => all.map((v) => `${k}: ${v}`)).join('\n'))),
+    el('h3', {}, 'Payload'), may('inspect') ? pre(payloadText(d)) : el('p', {}, muted('Only the roles inspect and operate see it.')),
+    may('inspect') && fold('Headers', pre(Object.entries(d.headers).flatMap(([k, all]) => all.map((v) => `${k}: ${v}`)).join('\n'))),
     d.errors.at(-1)?.log && fold('Log of the last attempt', pre(d.errors.at(-1).log)),
     d.errors.length > 1 && fold(`All ${d.errors.length} errors`, d.errors.map((e) => pre(`attempt ${e.attempt}: ${e.text}`))),
     may('operate') && el('p', {class: 'actions'},

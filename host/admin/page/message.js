@@ -61,7 +61,7 @@ async function messageView(show, id, params) {
     at = ended();
     f = await api(named('/v1/messages/{id}', 'id', id, {queue: params.get('queue')}));
     draw();
-    if (!may('operate') || !trace()?.job || runs === f.runs.length && f.state !== 'running') return;
+    if (!may('inspect') || !trace()?.job || runs === f.runs.length && f.state !== 'running') return;
     calls = await api(named('/v1/messages/{id}/calls', 'id', id, {queue: trace().queue, job: trace().job})).catch((err) => ({items: [], failed: err.message}));
     draw();
   };

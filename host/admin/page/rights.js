@@ -12,7 +12,8 @@ let rights = {name: '', roles: [], queues: []};
 function may(role, queue, job) {
   const limited = queue && rights.queues.length > 0;
   const covers = (/** @type {string} */ place) => place === queue || (place.startsWith(queue + '/') && namesJob(place, job));
-  return rights.roles.includes(role) && (!limited || rights.queues.some(covers));
+  const has = rights.roles.includes(role) || (role === 'inspect' && rights.roles.includes('operate'));
+  return has && (!limited || rights.queues.some(covers));
 }
 
 /**
