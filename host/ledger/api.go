@@ -52,7 +52,7 @@ type Row struct {
 	// CPU is the processor time of the run, with the start of an instance for it. It is 0 if it is unknown.
 	CPU time.Duration
 
-	Message *Message // nil unless the configuration keeps payloads
+	Message *Message // nil unless the configuration keeps payloads; of the runs with the same one, only the latest has it
 	Links   *Links   // nil if the run has none
 	// Match is the text around the place where a search has found the run in its payload or log. It is not stored.
 	Match string
@@ -90,7 +90,7 @@ type Filter struct {
 	Failed                  bool      // only failures
 	Dead                    bool      // only runs after which the message became a dead letter
 	Text                    string    // only rows with this text in their id, key, customer, signal or error, in any case
-	Deep                    bool      // Text is also sought in payloads and logs
+	Deep                    bool      // Text is also sought in payloads, headers and logs
 	Logged                  bool      // only rows that have a Log, and with it
 	Customer                string    // only rows of this customer
 	JobPrefix               string    // only rows whose job begins with this
@@ -127,13 +127,27 @@ func (f Filter) maxResult() int {
 	return f.MaxResult
 }
 
+func (f Filter) deep() bool { return f.Deep && f.Text != "" }
+
+// withLogs reports whether the rows of the result have their Log.
+func (f Filter) withLogs() bool { return f.ID != "" || f.Logged }
+
+// withDetails reports whether the rows of the result have their Message and Links. A caller that wants no large results
+// has no use for them.
+func (f Filter) withDetails() bool { return f.ID != "" && f.MaxResult <= 0 && !f.again }
+
+// listedTexts returns the texts in which every search looks.
+func (r *Row) listedTexts() []string {
+	return []string{r.ID, r.Key, r.Error, r.Customer, r.Awaits, r.Name}
+}
+
 func (f Filter) matches(r *Row) bool {
 	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) && strings.HasPrefix(r.Job, f.JobPrefix) &&
 		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
 		(!f.Logged || r.Log != "") && (!f.Dead || r.Settlement == DeadLettered) &&
 		(f.Customer == "" || f.Customer == r.Customer) &&
-		(f.Text == "" || contains(f.Text, r.ID, r.Key, r.Error, r.Customer, r.Awaits, r.Name)) &&
+		(f.Text == "" || contains(f.Text, r.listedTexts()...)) &&
 		!r.Finished.Before(f.Since) && (f.Before.IsZero() || r.Finished.Before(f.Before))
 }
 

@@ -122,11 +122,13 @@ func TestNewerFileIsRefused(t *testing.T) {
 
 // A file of an earlier version can be read as it is. The next host upgrades it.
 func TestOlderFileIsUpgraded(t *testing.T) {
-	to4 := "ALTER TABLE runs DROP COLUMN key; PRAGMA user_version = 4;"
+	const withoutDetails = `DROP INDEX runs_logged; DROP TABLE run_texts; ALTER TABLE runs DROP COLUMN payload; ALTER TABLE runs DROP COLUMN details;
+		ALTER TABLE block_rows DROP COLUMN logs; ALTER TABLE block_rows DROP COLUMN details;`
+	to4 := withoutDetails + "ALTER TABLE runs DROP COLUMN key; PRAGMA user_version = 4;"
 	to3 := to4 + "ALTER TABLE runs DROP COLUMN log; PRAGMA user_version = 3;"
 	to2 := to3 + "ALTER TABLE blocks DROP COLUMN low_id; ALTER TABLE blocks DROP COLUMN high_id; PRAGMA user_version = 2;"
 	to1 := to2 + "ALTER TABLE runs DROP COLUMN failures; ALTER TABLE runs DROP COLUMN delays; PRAGMA user_version = 1"
-	for version, downgrade := range map[int]string{1: to1, 2: to2, 3: to3, 4: to4} {
+	for version, downgrade := range map[int]string{1: to1, 2: to2, 3: to3, 4: to4, 5: withoutDetails} {
 		t.Run(fmt.Sprint(version), func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "ledger.db")
 			at := func(o *ledger.Options) { o.Path = path }
@@ -140,6 +142,9 @@ func TestOlderFileIsUpgraded(t *testing.T) {
 			execute(t, path, downgrade)
 			for _, readOnly := range []bool{true, false, true} {
 				l := open(t, at, func(o *ledger.Options) { o.ReadOnly = readOnly })
+				if found := runs(t, l, ledger.Filter{Text: packed[7], Deep: true}); len(found) != 1 {
+					t.Errorf("read-only %v: a deep search for an id found %d runs, want 1", readOnly, len(found))
+				}
 				if !readOnly {
 					r := failure("new")
 					r.Failures, r.Delays = 2, 3

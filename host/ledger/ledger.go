@@ -25,11 +25,11 @@ type Options struct {
 // Bounds for the rows that wait for the writer, and when it writes them.
 const (
 	maxSuccesses     = 32 << 10
-	maxSuccessBytes  = 16 << 20
+	maxSuccessBytes  = 64 << 20
 	maxOthers        = 128 << 10
 	maxOtherBytes    = 64 << 20
 	batchRows        = 4096                   // write at once if this many rows are waiting
-	batchBytes       = maxSuccessBytes / 4    // or this many bytes
+	batchBytes       = 4 << 20                // or this many bytes
 	batchWait        = 200 * time.Millisecond // fewer rows wait this long for others
 	retryWait        = time.Second            // after a failed write
 	retainEvery      = 10 * time.Second
@@ -132,7 +132,7 @@ func (l *Ledger) setAside(damage error) error {
 }
 
 // Record queues a row for writing. It never waits and does no I/O. The caller must not change
-// r.Result afterwards.
+// r.Result, r.Message or r.Links afterwards.
 func (l *Ledger) Record(r Row) {
 	if l == nil {
 		return

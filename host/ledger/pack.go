@@ -92,7 +92,11 @@ func pack(rows []Row) packed {
 		last = finished
 		body = appendStarted(body, r.Started, finished)
 		body = appendText(body, string(r.Result))
-		for k, s := range [...]string{r.Queue, r.Job, r.Outcome, r.Cause, r.Error, r.Settlement, r.Digest, r.Worker, r.Log} {
+		log := r.Log
+		if r.plainSuccess() { // see packer
+			log = ""
+		}
+		for k, s := range [...]string{r.Queue, r.Job, r.Outcome, r.Cause, r.Error, r.Settlement, r.Digest, r.Worker, log} {
 			if i == 0 || s != before[k].s {
 				before[k] = text{s, ref(s)}
 			}
@@ -260,11 +264,17 @@ func (d *decoder) count() int {
 	return int(v)
 }
 
-func (d *decoder) text() string {
-	n := d.count()
-	s := string(d.b[:n])
+func (d *decoder) text() string { return string(d.bytes(d.uvarint())) }
+
+// bytes returns the next n bytes without copying them.
+func (d *decoder) bytes(n uint64) []byte {
+	if n > uint64(len(d.b)) {
+		d.fail()
+		return nil
+	}
+	b := d.b[:n]
 	d.b = d.b[n:]
-	return s
+	return b
 }
 
 func (d *decoder) ref(texts []string) string {

@@ -18,7 +18,7 @@ const (
 	sizeSlack = 16
 )
 
-// retainer keeps a file within its limits of age and size.
+// retainer keeps a file within its limits of age and size. When that is done, it copies texts for searches.
 type retainer struct {
 	next   time.Time // when to check the age again
 	shrink bool      // the file was over its size and is not yet down to limit minus slack
@@ -36,10 +36,12 @@ func (r *retainer) step(ctx context.Context, s *store, o Options, now time.Time)
 		}
 		r.next = now.Add(retainEvery)
 	}
-	if o.MaxBytes <= 0 {
-		return false
+	if o.MaxBytes > 0 {
+		more, r.err = r.bound(ctx, s, o.MaxBytes)
 	}
-	more, r.err = r.bound(ctx, s, o.MaxBytes)
+	if !more && r.err == nil {
+		more, r.err = s.copyTexts(ctx)
+	}
 	return more
 }
 
@@ -89,13 +91,15 @@ func (s *store) expire(ctx context.Context, before time.Time) (n int, err error)
 // packed successes.
 func (s *store) dropOldest(ctx context.Context, bytes int64) (n int, err error) {
 	const upTo = `SELECT n FROM (SELECT n, sum(size) OVER (ORDER BY t, n) - size AS before FROM (%s)) WHERE before < ?`
-	const blocks = `SELECT n, last AS t, length(ids) + length(block_rows.rows) AS size
+	const blocks = `SELECT n, last AS t,
+		length(ids) + length(block_rows.rows) + coalesce(length(logs), 0) + coalesce(length(details), 0) AS size
 		FROM blocks JOIN block_rows USING (n) WHERE %s ORDER BY last, n LIMIT ?`
 	for _, v := range []victims{
 		{"blocks", fmt.Sprintf(upTo, fmt.Sprintf(blocks, "successes = 1")), []any{stepBlocks, bytes}},
 		{"blocks", fmt.Sprintf(upTo, fmt.Sprintf(blocks, "last <= (SELECT coalesce(min(finished), last) FROM runs)")),
 			[]any{stepBlocks, bytes}},
-		{"runs", fmt.Sprintf(upTo, `SELECT n, finished AS t, 300 + length(error) + coalesce(length(result), 0) AS size
+		{"runs", fmt.Sprintf(upTo, `SELECT n, finished AS t, 300 + length(error) + coalesce(length(result), 0) +
+			octet_length(log) + coalesce(length(payload), 0) + octet_length(details) AS size
 			FROM runs ORDER BY finished, n LIMIT ?`), []any{stepRows, bytes}},
 	} {
 		if n, err = s.drop(ctx, v); n > 0 || err != nil {
@@ -135,6 +139,9 @@ func (s *store) drop(ctx context.Context, all ...victims) (n int, err error) {
 	}
 	if n == 0 {
 		return 0, nil
+	}
+	if _, err := tx.ExecContext(ctx, dropStaleCopies); err != nil {
+		return 0, err
 	}
 	return n, tx.Commit()
 }

@@ -22,7 +22,7 @@ func (r *Row) plainSuccess() bool {
 func (r *Row) size() int {
 	const fixed = 256
 	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits) + len(r.Name) +
-		r.Links.size()
+		r.Message.size() + r.Links.size()
 }
 
 // timeFormat is RFC 3339, always with nine digits of nanoseconds.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -42,19 +41,18 @@ func (l *Ledger) runs(ctx context.Context, s *store, f Filter) ([]Row, error) {
 	}
 	defer tx.Rollback() //nolint:errcheck // nothing to undo after reading
 	r := reader{tx: tx, f: f, store: s, log: l.log}
-	rows, err := r.plain(ctx)
+	var rows []Row
+	if f.deep() {
+		r.query = newQuery(f.Text)
+		rows, err = r.search(ctx)
+	} else if rows, err = r.plain(ctx); err == nil {
+		rows, err = r.packed(ctx, rows)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if rows, err = r.packed(ctx, rows); err != nil {
-		return nil, err
-	}
 	rows = latest(rows, f.limit())
-	if f.ID == "" && !f.Logged {
-		for i := range rows {
-			rows[i].Log = ""
-		}
-	}
+	dropRepeatedMessages(rows)
 	return rows, nil
 }
 
@@ -75,6 +73,32 @@ type reader struct {
 	f     Filter
 	store *store
 	log   *slog.Logger
+	query *query // nil unless the search is deep
+	floor int64  // the result is full of rows that have finished at this time or later; 0 while it has room
+}
+
+// enough reports whether rows that have finished at some time or earlier can be left out. It may drop such rows from rows.
+func (r *reader) enough(rows *[]Row, finished int64) bool {
+	if limit := r.f.limit(); len(*rows) > limit || (len(*rows) == limit && r.floor == 0) {
+		*rows = latest(*rows, limit)
+		r.floor = max(r.floor, unixNano((*rows)[limit-1].Finished))
+	}
+	return finished < r.floor
+}
+
+// listed takes out of a matching row what the filter does not ask for.
+func (r *reader) listed(row Row) Row {
+	if !r.f.withLogs() {
+		row.Log = ""
+	}
+	if !r.f.withDetails() {
+		row.Message = nil
+		row.Links = nil
+	}
+	if len(row.Result) > r.f.maxResult() {
+		row.Result = nil
+	}
+	return row
 }
 
 // latest sorts rows, latest finished first, and cuts them to limit.
@@ -84,39 +108,55 @@ func latest(rows []Row, limit int) []Row {
 }
 
 // plain reads rows from the table runs.
-func (r *reader) plain(ctx context.Context) ([]Row, error) {
+func (r *reader) plain(ctx context.Context) (list []Row, err error) {
 	where, args := conditions(r.f)
-	args = append(append([]any{r.f.maxResult()}, args...), r.f.limit())
-	rows, err := r.tx.QueryContext(ctx,
-		"SELECT "+r.store.selected+" FROM runs"+where+" ORDER BY finished DESC, n DESC LIMIT ?", args...)
+	err = r.eachPlain(ctx, where+" ORDER BY finished DESC, n DESC LIMIT ?", append(args, r.f.limit()), func(row Row) {
+		list = append(list, r.listed(row))
+	})
+	return list, err
+}
+
+// eachPlain calls use for each row that the end of a statement selects from the table runs.
+func (r *reader) eachPlain(ctx context.Context, clauses string, args []any, use func(Row)) error {
+	details := ", NULL, ''"
+	if r.store.hasDetails && (r.f.withDetails() || r.f.deep()) {
+		details = ", CAST(x'01' || payload AS BLOB), details" // the driver cannot tell an empty value from NULL
+	}
+	rows, err := r.tx.QueryContext(ctx, "SELECT "+r.store.selected+details+" FROM runs"+clauses, append([]any{r.f.maxResult()}, args...)...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer rows.Close()
-	var list []Row
 	for rows.Next() {
 		var row Row
 		var started sql.NullInt64
 		var finished int64
 		var cpu string // in ns; "" from an older host
+		var payload, extra sql.RawBytes
 		err := rows.Scan(&row.ID, &row.Queue, &row.Job, &row.Attempt, &row.Outcome, &row.Cause, &row.Code, &row.Delay,
 			&row.Error, &row.Result, &started, &finished, &row.Settlement, &row.Digest, &row.Worker,
-			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits, &row.Name, &cpu)
+			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits, &row.Name, &cpu, &payload, &extra)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		ns, err := strconv.ParseInt(cmp.Or(cpu, "0"), 10, 64)
 		if err != nil {
-			return nil, err
+			return err
+		}
+		if len(payload) > 0 {
+			payload = payload[1:]
+		}
+		if err := row.setDetails(payload, extra); err != nil {
+			return fmt.Errorf("the details of a run of %.100q: %w", row.ID, err)
 		}
 		row.CPU = time.Duration(ns)
 		if started.Valid {
 			row.Started = time.Unix(0, started.Int64).UTC()
 		}
 		row.Finished = fromUnixNano(finished)
-		list = append(list, row)
+		use(row)
 	}
-	return list, rows.Err()
+	return rows.Err()
 }
 
 // conditions returns the filter as SQL. It picks the index of the column that most likely selects
@@ -183,98 +223,4 @@ func conditions(f Filter) (where string, args []any) {
 		return "", nil
 	}
 	return " WHERE " + strings.Join(parts, " AND "), args
-}
-
-// packed adds rows from blocks, latest blocks first. It stops when no earlier block can have a row
-// that belongs to the result.
-func (r *reader) packed(ctx context.Context, rows []Row) ([]Row, error) {
-	query, args := "SELECT n, last, names, NULL FROM blocks WHERE last >= ?", []any{unixNano(r.f.Since)}
-	if r.f.ID != "" {
-		query = "SELECT n, last, names, ids FROM blocks JOIN block_rows USING (n) WHERE last >= ?"
-		if r.store.version >= 3 {
-			query, args = query+" AND ? BETWEEN low_id AND high_id", append(args, r.f.ID)
-		}
-	}
-	if !r.f.Before.IsZero() {
-		query, args = query+" AND first < ?", append(args, r.f.Before.UnixNano())
-	}
-	if r.f.again || r.f.Failed || r.f.Dead || r.f.Outcome != "" && r.f.Outcome != abi.Success.String() {
-		query += " AND successes = 0"
-	}
-	blocks, err := r.tx.QueryContext(ctx, query+" ORDER BY last DESC, n DESC", args...)
-	if err != nil {
-		return nil, err
-	}
-	defer blocks.Close()
-	id := hashID(r.f.ID)
-	for blocks.Next() {
-		var n, last int64
-		var names string
-		var ids []byte
-		if err := blocks.Scan(&n, &last, &names, &ids); err != nil {
-			return nil, err
-		}
-		if len(rows) >= r.f.limit() {
-			rows = latest(rows, r.f.limit())
-			if unixNano(rows[len(rows)-1].Finished) > last {
-				break
-			}
-		}
-		if r.f.ID != "" && !mayHave(ids, id) {
-			continue
-		}
-		found, err := r.block(ctx, n, names)
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, found...)
-	}
-	return rows, blocks.Err()
-}
-
-// block returns a block's matching rows, last written first.
-func (r *reader) block(ctx context.Context, n int64, names string) ([]Row, error) {
-	if ok, err := named(r.f, names); err != nil || !ok {
-		return nil, err
-	}
-	rows, err := r.unpacked(ctx, n)
-	rows = slices.DeleteFunc(rows, func(row Row) bool { return !r.f.matches(&row) })
-	for i := range rows {
-		if len(rows[i].Result) > r.f.maxResult() {
-			rows[i].Result = nil
-		}
-	}
-	slices.Reverse(rows)
-	return rows, err
-}
-
-// unpacked returns all rows of a block, or none if it is damaged.
-func (r *reader) unpacked(ctx context.Context, n int64) ([]Row, error) {
-	var data []byte
-	if err := r.tx.QueryRowContext(ctx, "SELECT rows FROM block_rows WHERE n = ?", n).Scan(&data); err != nil {
-		return nil, err
-	}
-	rows, err := unpack(data)
-	if err != nil {
-		// The other blocks can still be read.
-		r.log.Warn("could not read a block of the ledger, leaving out its runs", "block", n, "error", err)
-		return nil, nil
-	}
-	return rows, nil
-}
-
-// named reports whether a block may have rows with the filter's queue, job and outcome.
-func named(f Filter, names string) (bool, error) {
-	if f.Queue == "" && f.Job == "" && f.JobPrefix == "" && f.Outcome == "" && !f.again && !f.Failed {
-		return true, nil
-	}
-	var list []name
-	if err := json.Unmarshal([]byte(names), &list); err != nil {
-		return false, err
-	}
-	return slices.ContainsFunc(list, func(n name) bool {
-		return (f.Queue == "" || f.Queue == n.Queue) && (f.Job == "" || f.Job == n.Job) && strings.HasPrefix(n.Job, f.JobPrefix) &&
-			(f.Outcome == "" || f.Outcome == n.Outcome) && (!f.again || mayRunAgain(n.Outcome)) &&
-			(!f.Failed || slices.Contains(failures, n.Outcome))
-	}), nil
 }

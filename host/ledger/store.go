@@ -94,6 +94,12 @@ ALTER TABLE runs ADD COLUMN key TEXT NOT NULL DEFAULT '';
 // start again on a file that has them.
 var addedColumns = []string{"customer", "awaits", "name", "cpu"}
 
+// detailColumns came in the same way, together with copiesTable. details.go describes them.
+var detailColumns = []struct{ table, name, kind string }{
+	{"runs", "payload", "BLOB"}, {"runs", "details", "TEXT NOT NULL DEFAULT ''"},
+	{"block_rows", "logs", "BLOB"}, {"block_rows", "details", "BLOB"},
+}
+
 // indexes are the indexes of the table runs. Opening a file creates missing ones. Each serves one
 // column of a filter, newest rows first; see conditions. runs_again covers only the few rows after
 // which a message was to run again.
@@ -103,6 +109,7 @@ CREATE INDEX IF NOT EXISTS runs_finished ON runs (finished);
 CREATE INDEX IF NOT EXISTS runs_queue ON runs (queue, finished);
 CREATE INDEX IF NOT EXISTS runs_of_job ON runs (job, finished);
 CREATE INDEX IF NOT EXISTS runs_outcome ON runs (outcome, finished);
+CREATE INDEX IF NOT EXISTS runs_logged ON runs (finished) WHERE log != '';
 CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
 `
 
@@ -110,7 +117,7 @@ CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
 const again = "settlement IN ('" + Retried + "', '" + Delayed + "', '" + None + "', '" + Failed + "')"
 
 const columns = `id, queue, job, attempt, outcome, cause, code, delay, error, result, started, finished, settlement,
-	digest, worker, failures, delays, log, key, customer, awaits, name, cpu`
+	digest, worker, failures, delays, log, key, customer, awaits, name, cpu, payload, details`
 
 // These are the columns to read, with results up to a given size. A command may read a file of
 // an earlier version before the first new host has upgraded it.
@@ -135,6 +142,12 @@ type store struct {
 	insert   *sql.Stmt
 	block    *sql.Stmt
 	rows     *sql.Stmt
+	// hasDetails is true if the file has detailColumns.
+	hasDetails bool
+
+	// Only the writer uses these.
+	packer      packer
+	copiesTried int64 // the newest n when there were too few rows for a copy
 }
 
 // openStore opens the file, creates or checks its tables, and prepares the statements.
@@ -194,7 +207,7 @@ func (s *store) openReader(ctx context.Context) (err error) {
 		return versionError(s.path, s.version)
 	}
 	for _, column := range addedColumns {
-		has, err := hasColumn(ctx, s.read, column)
+		has, err := hasColumn(ctx, s.read, "runs", column)
 		if err != nil {
 			return err
 		}
@@ -203,7 +216,8 @@ func (s *store) openReader(ctx context.Context) (err error) {
 		}
 		s.selected += ", " + column
 	}
-	return nil
+	s.hasDetails, err = hasColumn(ctx, s.read, "runs", "payload")
+	return err
 }
 
 func (s *store) close() error {
@@ -269,19 +283,32 @@ func (s *store) migrate(ctx context.Context) error {
 	default:
 		return versionError(s.path, v)
 	}
-	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+indexes+historyTables); err != nil {
+	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+indexes+historyTables+copiesTable); err != nil {
 		return err
 	}
 	for _, column := range addedColumns {
-		has, err := hasColumn(ctx, tx, column)
-		if err == nil && !has {
-			_, err = tx.ExecContext(ctx, "ALTER TABLE runs ADD COLUMN "+column+" TEXT NOT NULL DEFAULT ''")
-		}
-		if err != nil {
+		if err := addColumn(ctx, tx, "runs", column, "TEXT NOT NULL DEFAULT ''"); err != nil {
 			return err
 		}
 	}
+	for _, c := range detailColumns {
+		if err := addColumn(ctx, tx, c.table, c.name, c.kind); err != nil {
+			return err
+		}
+	}
+	if _, err := tx.ExecContext(ctx, dropStaleCopies); err != nil {
+		return err
+	}
 	return tx.Commit()
+}
+
+// addColumn does nothing if the table has the column.
+func addColumn(ctx context.Context, tx *sql.Tx, table, column, kind string) error {
+	has, err := hasColumn(ctx, tx, table, column)
+	if err == nil && !has {
+		_, err = tx.ExecContext(ctx, "ALTER TABLE "+table+" ADD COLUMN "+column+" "+kind)
+	}
+	return err
 }
 
 // querier is a database or a transaction.
@@ -289,8 +316,8 @@ type querier interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }
 
-func hasColumn(ctx context.Context, q querier, column string) (has bool, err error) {
-	err = q.QueryRowContext(ctx, "SELECT count(*) FROM pragma_table_info('runs') WHERE name = ?", column).Scan(&has)
+func hasColumn(ctx context.Context, q querier, table, column string) (has bool, err error) {
+	err = q.QueryRowContext(ctx, "SELECT count(*) FROM pragma_table_info(?) WHERE name = ?", table, column).Scan(&has)
 	return has, err
 }
 
@@ -314,7 +341,7 @@ func (s *store) prepare(ctx context.Context) (err error) {
 	}{
 		{&s.insert, "INSERT INTO runs (" + columns + ") VALUES (?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"},
 		{&s.block, "INSERT INTO blocks (first, last, rows, successes, names, low_id, high_id) VALUES (?, ?, ?, ?, ?, ?, ?)"},
-		{&s.rows, "INSERT INTO block_rows (n, ids, rows) VALUES (?, ?, ?)"},
+		{&s.rows, "INSERT INTO block_rows (n, ids, rows, logs, details) VALUES (?, ?, ?, ?, ?)"},
 	} {
 		if *p.to, err = s.write.PrepareContext(ctx, p.sql); err != nil {
 			return err
@@ -360,21 +387,32 @@ func (s *store) add(ctx context.Context, b batch) error {
 func (s *store) addRows(ctx context.Context, tx *sql.Tx, rows []Row) error {
 	insert := tx.StmtContext(ctx, s.insert)
 	for i := range rows {
-		if _, err := insert.ExecContext(ctx, values(&rows[i])...); err != nil {
+		list, err := values(&rows[i])
+		if err == nil {
+			_, err = insert.ExecContext(ctx, list...)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func values(r *Row) []any {
-	var started any
+func values(r *Row) ([]any, error) {
+	extra, err := extraOf(r)
+	if err != nil {
+		return nil, err
+	}
+	var started, payload any
+	if r.Message != nil {
+		payload = append([]byte{}, r.Message.Payload...) // nil would be NULL
+	}
 	if !r.Started.IsZero() {
 		started = r.Started.UnixNano()
 	}
 	return []any{r.ID, r.Queue, r.Job, r.Attempt, r.Outcome, r.Cause, r.Code, int64(r.Delay), r.Error,
 		r.Result, started, unixNano(r.Finished), r.Settlement, r.Digest, r.Worker, r.Failures, r.Delays,
-		r.Log, r.Key, r.Customer, r.Awaits, r.Name, strconv.FormatInt(int64(r.CPU), 10)}
+		r.Log, r.Key, r.Customer, r.Awaits, r.Name, strconv.FormatInt(int64(r.CPU), 10), payload, string(extra)}, nil
 }
 
 func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {
@@ -384,7 +422,7 @@ func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes
 			bytes += rows[n].size()
 			n++
 		}
-		if err := s.addBlock(ctx, tx, pack(rows[:n]), successes); err != nil {
+		if err := s.addBlock(ctx, tx, rows[:n], successes); err != nil {
 			return err
 		}
 		rows = rows[n:]
@@ -392,7 +430,16 @@ func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes
 	return nil
 }
 
-func (s *store) addBlock(ctx context.Context, tx *sql.Tx, p packed, successes bool) error {
+func (s *store) addBlock(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {
+	p := pack(rows)
+	var logs []byte
+	if successes {
+		logs = s.packer.packLogs(rows)
+	}
+	details, err := s.packer.packDetails(rows)
+	if err != nil {
+		return err
+	}
 	list := make([]name, 0, len(p.names))
 	for n := range p.names {
 		list = append(list, n)
@@ -410,7 +457,7 @@ func (s *store) addBlock(ctx context.Context, tx *sql.Tx, p packed, successes bo
 	if err != nil {
 		return err
 	}
-	_, err = tx.StmtContext(ctx, s.rows).ExecContext(ctx, n, p.ids, p.data)
+	_, err = tx.StmtContext(ctx, s.rows).ExecContext(ctx, n, p.ids, p.data, logs, details)
 	return err
 }
 

@@ -1,0 +1,167 @@
+package ledger
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
+)
+
+// query is the text of a deep search. It finds that text in any case, and also if JSON has written it with escapes.
+//
+// That is too slow for a million runs. So mayOccurIn first looks at the raw bytes of many runs at once, and excludes most of them.
+type query struct {
+	lower []byte
+	// anchors are folded. A text that has the query has at least one of them.
+	anchors [][]byte
+	// caseless is true if the anchors have no letters. They are then not folded, and neither is the text.
+	caseless bool
+}
+
+const (
+	// shortAnchor is the length below which a part of a query excludes few texts.
+	shortAnchor = 3
+	// excerptSide is how much of a text Row.Match has on each side of the query, in bytes.
+	excerptSide = 40
+)
+
+func newQuery(text string) *query {
+	q := &query{lower: bytes.ToLower([]byte(text))}
+	literal := ""
+	for part := range strings.FieldsFuncSeq(text, mayBeEscaped) {
+		if len(part) > len(literal) {
+			literal = part
+		}
+	}
+	forms := []string{literal}
+	if at := strings.IndexFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }); at >= 0 && len(literal) < shortAnchor {
+		forms = formsOf(text[at:])
+	}
+	q.caseless = len(forms) == 1 && strings.ToLower(literal) == strings.ToUpper(literal)
+	for _, form := range forms {
+		anchor := []byte(form)
+		if !q.caseless {
+			fold(anchor)
+		}
+		q.anchors = append(q.anchors, anchor)
+	}
+	return q
+}
+
+// mayBeEscaped reports whether a usual encoder of JSON writes a character as an escape.
+func mayBeEscaped(r rune) bool {
+	return r < ' ' || r >= unicode.MaxASCII || strings.ContainsRune("\"\\/<>&'+=`", r)
+}
+
+// formsOf returns the ways to write the beginning of a text that is not ASCII: in each case, in UTF-8 and as escapes.
+func formsOf(text string) []string {
+	const mostSpellings = 4
+	spellings := []string{""}
+	for _, r := range text {
+		cases := []rune{r}
+		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
+			cases = append(cases, other)
+		}
+		if r < utf8.RuneSelf || (spellings[0] != "" && len(spellings)*len(cases) > mostSpellings) {
+			break
+		}
+		var longer []string
+		for _, s := range spellings {
+			for _, c := range cases {
+				longer = append(longer, s+string(c))
+			}
+		}
+		spellings = longer
+	}
+	forms := slices.Clone(spellings)
+	for _, s := range spellings {
+		var escaped strings.Builder
+		for _, unit := range utf16.Encode([]rune(s)) {
+			fmt.Fprintf(&escaped, `\u%04x`, unit)
+		}
+		forms = append(forms, escaped.String())
+	}
+	return forms
+}
+
+// fold makes the upper and lower case of ASCII equal, and some other bytes too.
+func fold(text []byte) {
+	const bits = 0x2020202020202020
+	for ; len(text) >= 16; text = text[16:] {
+		binary.LittleEndian.PutUint64(text, binary.LittleEndian.Uint64(text)|bits)
+		binary.LittleEndian.PutUint64(text[8:], binary.LittleEndian.Uint64(text[8:])|bits)
+	}
+	for i := range text {
+		text[i] |= bits & 0xff
+	}
+}
+
+// mayOccurIn returns false if the query is not in a text. It overwrites the text.
+func (q *query) mayOccurIn(text []byte) bool {
+	if !q.caseless {
+		fold(text)
+	}
+	return slices.ContainsFunc(q.anchors, func(anchor []byte) bool { return bytes.Contains(text, anchor) })
+}
+
+// finds reports whether a row has the query. If only its message or its log has it, finds sets r.Match.
+func (q *query) finds(r *Row) bool {
+	var scratch []byte
+	in := func(where string, text []byte) bool {
+		if scratch = append(scratch[:0], text...); len(text) == 0 || !q.mayOccurIn(scratch) {
+			return false
+		}
+		around, found := q.excerpt(text)
+		if found && where != "" {
+			r.Match = where + ": " + around
+		}
+		return found
+	}
+	if slices.ContainsFunc(r.listedTexts(), func(text string) bool { return in("", []byte(text)) }) {
+		return true
+	}
+	if m := r.Message; m != nil {
+		if in("payload", m.Payload) {
+			return true
+		}
+		for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
+			if slices.ContainsFunc(m.Headers[name], func(v string) bool { return in(name, []byte(v)) }) {
+				return true
+			}
+		}
+	}
+	return in("log", []byte(r.Log))
+}
+
+// excerpt returns the query with the text around it, as one line.
+func (q *query) excerpt(text []byte) (around string, found bool) {
+	text = bytes.ToValidUTF8(text, []byte("\ufffd"))
+	lower := bytes.ToLower(text)
+	at := bytes.Index(lower, q.lower)
+	if at < 0 {
+		if plain, ok := secrets.Unescaped(text); ok { // which is shorter, so this ends
+			return q.excerpt(plain.Text)
+		}
+		return "", false
+	}
+	if len(lower) != len(text) { // a few letters have another length in lower case
+		text = lower
+	}
+	from := max(0, at-excerptSide)
+	to := min(len(text), at+len(q.lower)+excerptSide)
+	around = strings.Join(strings.Fields(strings.ToValidUTF8(string(text[from:to]), "")), " ")
+	if from > 0 {
+		around = "..." + around
+	}
+	if to < len(text) {
+		around += "..."
+	}
+	return around, true
+}
