@@ -50,6 +50,9 @@ const (
 	HeaderResult      = "Guesthand-Result" // "none" if the sender will not ask for the result
 )
 
+// HeaderResentFrom has the id of the message that an operator has sent again as this one.
+const HeaderResentFrom = "Guesthand-Resent-From"
+
 // The values of HeaderPriority.
 const (
 	PriorityHigh   = "high"

@@ -79,6 +79,7 @@ func reloaded(old, c *config.Config) *config.Config {
 	}
 	r.Drain, r.TrustSidecars, r.Warnings = c.Drain, c.TrustSidecars, c.Warnings
 	r.Loaded = c.Loaded
+	r.Ledger.Payloads = c.Ledger.Payloads
 	r.Queues = maps.Clone(old.Queues)
 	for name, q := range r.Queues {
 		if n, ok := c.Queues[name]; ok {

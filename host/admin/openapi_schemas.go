@@ -31,12 +31,17 @@ var schemaNames = map[reflect.Type]string{
 // ownJSON lists the fields of the types with a MarshalJSON method: their names, and a value of their type.
 var ownJSON = map[reflect.Type]map[string]any{
 	reflect.TypeFor[ledger.Row](): {
-		"id key queue job name outcome cause error log settlement digest worker customer awaits result": "",
+		"id key queue job name outcome cause error log settlement digest worker customer awaits result match": "",
 
 		"attempt failures delays code delay_ms": 0,
 		"cpu_ms":                                0.0,
 		"started finished":                      &time.Time{},
 		"result_base64":                         []byte{},
+		"message":                               &ledger.Message{},
+		"links":                                 &ledger.Links{},
+	},
+	reflect.TypeFor[ledger.Message](): {
+		"payload": "", "payload_base64": []byte{}, "size": 0, "whole": false, "headers": drivers.Header{}, "withheld": []string{},
 	},
 	reflect.TypeFor[drivers.DeadLetter](): {
 		"id entry job queue reason outcome cause digest worker payload": "",

@@ -199,6 +199,10 @@ func (v view) AllRuns(ctx context.Context, f ledger.Filter) (host.Gathered[ledge
 }
 
 func visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) (host.Gathered[ledger.Row], error) {
+	if c := callerIn(ctx); f.Deep && !c.has(details) {
+		return host.Gathered[ledger.Row]{}, fmt.Errorf("%w: a search in payloads and logs needs the role inspect or operate, but token %s has only %s",
+			errForbidden, c.name, strings.Join(c.roles.names(), ", "))
+	}
 	all, err := gather(ctx, f, list, func(r ledger.Row) string { return r.Job },
 		func(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) })
 	all.Items = slices.Clone(all.Items)

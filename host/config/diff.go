@@ -87,6 +87,7 @@ func (c *Config) settings() map[string]setting {
 	}
 	delete(s, "store.handlersmax")
 	fixed(c.Store.HandlersMax, "store", "handlers_max")
+	live(c.Ledger.Payloads, "ledger", "payloads")
 	live(c.Log.Level, "log", "level")
 	for name, b := range c.Brokers {
 		fixed(true, "brokers", name)
@@ -127,7 +128,7 @@ func (c *Config) settings() map[string]setting {
 		live([]any{sched.Times.String(), sched.Queue, sched.Job, string(sched.Payload), sched.Missed}, "schedules", name)
 	}
 	for key := range handlerFields(&c.Limits.Default) {
-		unset := key == sendAsCustomer && !c.Limits.Default.SendAsCustomer // for the same hash as on hosts without the key
+		unset := slices.Contains(laterKeys, key) && c.Limits.Default.field(key).IsZero() // for the same hash as on hosts without the key
 		if hasDefault(key) && !unset {
 			live(c.Limits.Default.field(key).Interface(), "limits", key)
 		}

@@ -39,6 +39,8 @@ const (
 	sendAsCustomer     = "send_as_customer"
 	scheduledElsewhere = "scheduled_elsewhere"
 	randomAtStart      = "random_at_start"
+	hidePayload        = "hide_payload"
+	redact             = "redact"
 )
 
 func defaultHandler() Handler {
@@ -89,6 +91,8 @@ func handlerFields(h *Handler) fields {
 	known[folders.Key] = h.grantFolders
 	known[sendAsCustomer] = boolean(&h.SendAsCustomer)
 	known[scheduledElsewhere] = list(&h.ScheduledElsewhere, "cleanup", must(func(name string) bool { return name != "" }, "is empty"))
+	known[hidePayload] = boolean(&h.HidePayload)
+	known[redact] = redactedNames(&h.Redact)
 	known[secretsAtStart] = boolean(&h.SecretsAtStart)
 	known[randomAtStart] = drawers(&h.RandomAtStart)
 	for _, k := range builtin.All {
@@ -167,7 +171,7 @@ func (l *Limits) instances() string {
 
 var (
 	// harmless are the keys that every sidecar may have.
-	harmless = []string{"timeout", "cpu", "memory", "concurrency", "rate", "limits", "instances", "retry"}
+	harmless = []string{"timeout", "cpu", "memory", "concurrency", "rate", "limits", "instances", "retry", hidePayload, redact}
 	// individual are the keys, beside grants, that have no default in [limits].
 	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "priority",
 		"retry", "sha256", "function", "record", "durable",
@@ -302,7 +306,9 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 	h.Job, h.given = job, nil
 	h.Instances = c.Limits.instances()
 	own := c.Handlers[job]
+	redacted := allRedacted(h.Redact, own.Redact)
 	if s != nil {
+		redacted = allRedacted(redacted, s.handler.Redact)
 		if issues := c.overreach(s, own.given); len(issues) > 0 {
 			return r, &Error{Issues: issues}
 		}
@@ -312,6 +318,7 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 		h.overlay(&allowed)
 	}
 	h.overlay(&own)
+	h.Redact = redacted
 	if h.Concurrency == 0 && !own.given["concurrency"] {
 		h.Concurrency = c.Limits.Concurrency
 	}

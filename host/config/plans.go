@@ -24,7 +24,7 @@ var planCeilings = []string{"timeout", "cpu", "memory", "concurrency", "payload"
 	"start_timeout", "send_max", "send_total", "send_bytes"}
 
 // planKeys are the other keys of a plan. A key of handlers that neither list has is not available within a plan.
-var planKeys = []string{"rate", "limits", "retry", "kv", "send", "http", "compile_memory", "compile_time"}
+var planKeys = []string{"rate", "limits", "retry", "kv", "send", "http", "compile_memory", "compile_time", hidePayload, redact}
 
 // planCustomerKey is where messages name their customer if the configuration has plans, and names no such place.
 const planCustomerKey limit.Key = "header:Customer"

@@ -176,3 +176,25 @@ func TestStricterBudgetLeavesThePlansInForce(t *testing.T) {
 		}
 	}
 }
+
+// What one place redacts, another place cannot show. Only the operator can undo hide_payload.
+func TestRedactedNamesAddUp(t *testing.T) {
+	c := plansConfig(t, "[plans.strict]\nhide_payload = true\nredact = ['plan']\n[handlers.own]\nredact = ['own']\nhide_payload = false\n")
+	c.Limits.Default.Redact = []string{"all"}
+	sidecar, err := config.ParseSidecar("own.toml", []byte("redact = ['side']\nhide_payload = true"), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for job, want := range map[string]string{"own": "[all own side] false", "other": "[all side] true"} {
+		if h, err := c.Handler(job, sidecar); err != nil || fmt.Sprint(h.Redacted(), h.HidePayload) != want {
+			t.Errorf("the handler %s has %v %v, %v; want %s", job, h.Redacted(), h.HidePayload, err, want)
+		}
+	}
+	r, _, err := c.ResolveInPlan("strict", "job", []byte("redact = ['side']\nhide_payload = false"))
+	if got := fmt.Sprint(r.Handler.Redacted(), r.Handler.HidePayload); err != nil || got != "[all plan side] true" {
+		t.Errorf("a handler of the plan has %s, %v; want [all plan side] true", got, err)
+	}
+	if got := c.Plans["strict"].Handler.Redact; !slices.Equal(got, []string{"plan"}) {
+		t.Errorf("afterwards the plan redacts %q, want only plan", got)
+	}
+}

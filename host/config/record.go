@@ -1,6 +1,9 @@
 package config
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Record is a handler's record key: which of its runs are kept, to repeat them later.
 type Record struct {
@@ -30,11 +33,28 @@ func recording(p **Record) setter {
 			"failures": boolean(&r.Failures),
 			"keep":     durationFrom(&r.Keep, time.Minute),
 			"max":      size(&r.Max, 1<<20, 1<<50),
-			"redact":   list(&r.Redact, "card", must(func(s string) bool { return s != "" }, "is not the name of a header or field")),
+			"redact":   redactedNames(&r.Redact),
 		})
 		if _, table := n.v.(map[string]any); table && r.Share == 0 && !r.Failures {
 			n.fail("records nothing; write share = 0.01 or failures = true, or remove it")
 		}
 		*p = r
 	}
+}
+
+func redactedNames(p *[]string) setter {
+	return list(p, "card", must(func(s string) bool { return s != "" }, "is not the name of a header or field"))
+}
+
+// Redacted returns the headers and fields whose values neither the ledger nor a record may have.
+func (h *Handler) Redacted() []string {
+	if h.Record == nil {
+		return h.Redact
+	}
+	return slices.Concat(h.Redact, h.Record.Redact)
+}
+
+// allRedacted joins the lists of several places, because none of them may undo what another one redacts.
+func allRedacted(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }

@@ -233,6 +233,8 @@ func readLedger(n node, l *Ledger) keys {
 		"path":   path(&l.Path, "data/ledger.db"),
 		"keep":   optional(&l.Keep, duration(&l.Keep)),
 		"max":    optional(&l.Max, size(&l.Max, 1<<20, 1<<50)),
+
+		"payloads": optional(&l.Payloads, size(&l.Payloads, 1, 1<<20)),
 	})
 }
 

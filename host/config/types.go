@@ -116,6 +116,9 @@ type Handler struct {
 
 	SendAsCustomer bool // follow-up messages have the customer of their parent
 
+	HidePayload bool     // the ledger keeps neither payload nor headers
+	Redact      []string // names of headers and fields; see Redacted
+
 	ScheduledElsewhere []string // periodic jobs of its program that need no schedule; "*": all
 
 	SecretsAtStart bool     // the top level may read Secrets
@@ -179,6 +182,8 @@ type Ledger struct {
 	Path   string
 	Keep   time.Duration // 0: for ever
 	Max    int64         // bytes; 0: no limit
+	// Payloads is how much of its payload a run keeps, in bytes; 0: nothing.
+	Payloads int
 }
 
 // Results is [results].

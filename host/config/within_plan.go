@@ -29,6 +29,7 @@ func (c *Config) ResolveInPlan(plan, job string, sidecar []byte) (r Resolved, ex
 	w := &withinPlan{plan: p.Handler, handler: p.Handler}
 	w.handler.Job = job
 	w.handler.given = nil
+	w.handler.Redact = nil
 	w.handler.HTTP = nil // a handler reaches only the servers that it names
 	file := &reader{file: job + ".toml", noEnv: true}
 	if root, ok := file.decode(sidecar); ok {
@@ -37,6 +38,8 @@ func (c *Config) ResolveInPlan(plan, job string, sidecar []byte) (r Resolved, ex
 	if err := file.result(); err != nil {
 		return r, nil, err
 	}
+	w.handler.Redact = allRedacted(c.Limits.Default.Redact, p.Handler.Redact, w.handler.Redact)
+	w.handler.HidePayload = w.handler.HidePayload || p.Handler.HidePayload
 	r = Resolved{Handler: w.handler, Warnings: file.warnings}
 	if _, configured := c.Handlers[job]; configured {
 		r.Warnings = append(r.Warnings, Issue{Key: "handlers." + job, Text: "is ignored, because the handler belongs to plan " + plan})
@@ -67,7 +70,7 @@ func (w *withinPlan) fields() fields {
 			n.fail("cannot be set in a sidecar; give the values to the deploy, as in: guesthand deploy --secret NAME")
 		},
 	}
-	for _, key := range []string{"config", "function", secretsAtStart, randomAtStart} {
+	for _, key := range []string{"config", "function", secretsAtStart, randomAtStart, hidePayload, redact} {
 		known[key] = usual[key]
 	}
 	for _, key := range planCeilings {

@@ -70,6 +70,9 @@ func newModule(e *Engine, cfg Config, p *program, info ModuleInfo) *Module {
 // Info describes the module. Its Instances are certain only after Start.
 func (m *Module) Info() ModuleInfo { return m.report.currentInfo() }
 
+// Scrubber finds the handler's secrets in texts. It may be called after Close.
+func (m *Module) Scrubber() *secrets.Scrubber { return m.scrub }
+
 // Config returns the configuration in effect, with its defaults.
 func (m *Module) Config() Config { return m.cfg }
 

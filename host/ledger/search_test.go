@@ -60,8 +60,15 @@ func number(tb testing.TB, path, query string) (n int) {
 	return n
 }
 
+// opened returns a ledger that is closed at the end of the test.
+func opened(tb testing.TB, change ...func(*ledger.Options)) *ledger.Ledger {
+	l := open(tb, change...)
+	tb.Cleanup(func() { closed(tb, l) })
+	return l
+}
+
 func openAt(tb testing.TB, path string, maxBytes int64) *ledger.Ledger {
-	return open(tb, func(o *ledger.Options) { o.Path, o.MaxBytes = path, maxBytes })
+	return opened(tb, func(o *ledger.Options) { o.Path, o.MaxBytes = path, maxBytes })
 }
 
 func awaitCopies(t *testing.T, path string, want int) {
@@ -82,7 +89,7 @@ func TestDetailsComeBack(t *testing.T) {
 			for i := 7; i < 100; i++ {
 				rows[i].Outcome = "retry"
 			}
-			l := open(t)
+			l := opened(t)
 			recordAll(t, l, rows, batch)
 			for _, want := range rows[:8] {
 				if got := runs(t, l, ledger.Filter{ID: want.ID}); len(got) != 1 || !reflect.DeepEqual(got[0], want) {
@@ -108,7 +115,7 @@ func TestOnlyTheLatestAttemptShowsAPayload(t *testing.T) {
 		rows[i].ID = "same"
 	}
 	rows[1].Message = rows[2].Message
-	l := open(t)
+	l := opened(t)
 	recordAll(t, l, rows, 4)
 	var got []bool
 	for _, r := range runs(t, l, ledger.Filter{ID: "same"}) {
@@ -201,7 +208,7 @@ func TestCopiesOfRowsThatAreGone(t *testing.T) {
 	awaitCopies(t, path, 1)
 	closed(t, l)
 	number(t, path, "UPDATE runs SET finished = finished + 1e12, error = iif(n = 7, 'written later', '') RETURNING n")
-	reading := open(t, func(o *ledger.Options) { o.Path, o.ReadOnly = path, true })
+	reading := opened(t, func(o *ledger.Options) { o.Path, o.ReadOnly = path, true })
 	for _, l := range []*ledger.Ledger{reading, openAt(t, path, 0)} {
 		if got := runs(t, l, ledger.Filter{Text: "written later", Deep: true}); len(got) != 1 {
 			t.Errorf("the search found %d runs, want 1", len(got))

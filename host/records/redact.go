@@ -41,6 +41,12 @@ func newRedactor(names []string, own map[string]string, added ...map[string]stri
 	return redactor{names: names, secrets: secrets.Of(own), scrub: secrets.NewScrubber(append(added, own)...)}
 }
 
+// Redactor returns a function that replaces the values of the named fields in a text. It also replaces the values that
+// those fields have in a message, wherever they stand. The function does not change its argument.
+func Redactor(names []string, payload []byte, headers map[string][]string) func([]byte) []byte {
+	return redactor{names: names}.knowing(engine.Record{Payload: payload, Headers: headers}).body
+}
+
 // redact changes only r itself, not what its fields refer to.
 func (d redactor) redact(r *engine.Record) {
 	streams := streamsOf(r)

@@ -139,7 +139,7 @@ func (s *Store) write() {
 
 func (s *Store) add(i item) {
 	defer s.waiting.Add(-int64(i.record.Size()))
-	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Record.Redact, Record: *i.record}
+	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Redacted(), Record: *i.record}
 	newRedactor(run.Redacted, i.handler.Secrets, i.handler.Injected()).redact(&run.Record)
 	line, err := json.Marshal(run)
 	if err == nil {

@@ -52,11 +52,7 @@ var tokenFields = func() (all []string) {
 func Transcribe(r engine.Record, h config.Handler) Transcript {
 	calls := slices.DeleteFunc(slices.Clone(r.Calls), func(c engine.OutsideCall) bool { return Incidental(&c) })
 	t := Transcript{Attempt: r.Tally.Attempt(), Calls: []Exchange{}, More: max(0, len(calls)-maxExchanges)}
-	names := tokenFields
-	if h.Record != nil {
-		names = slices.Concat(names, h.Record.Redact)
-	}
-	hidden := newRedactor(names, h.Secrets, h.Injected()).knowing(r)
+	hidden := newRedactor(slices.Concat(tokenFields, h.Redacted()), h.Secrets, h.Injected()).knowing(r)
 	shown := func(b []byte) string { return drivers.Abridge(text(hidden.outgoing(b)), maxExchangeText) }
 	for _, c := range calls[:len(calls)-t.More] {
 		e := Exchange{Name: c.Name, Target: shown([]byte(c.Target)), Request: shown(c.Body)}

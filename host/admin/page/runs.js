@@ -8,6 +8,16 @@ const messageLink = (id, queue) => el('a', {class: 'mono', href: address('#/runs
 const runHeads = [['Finished'], ['Result'], ['Job'], ['Customer'], ['Queue', 'minor'], ['Attempt', 'number minor'],
   ['Took', 'number minor', 'From the start of the run until the broker confirmed the settlement'], ['Message'], ['Error']];
 
+/**
+ * headsOf returns the heads of a list of runs.
+ * @param {{match?: string}[]} rows
+ * @param {boolean} customers
+ */
+function headsOf(rows, customers) {
+  const heads = runHeads.filter(([text]) => customers || text !== 'Customer');
+  return rows.some((r) => r.match) ? [...heads.slice(0, -1), ['Error or match']] : heads;
+}
+
 // reasonOf leaves out what the host puts before the error of a last attempt, so that a short line shows the error.
 const reasonOf = (text) => firstLine(text.replace(/^(max attempts \(\d+\) exhausted[^:]*: )?((retry(-after)?|permanent): )?/, ''));
 
@@ -23,7 +33,7 @@ function verdict(r) {
 function runRow(r, customers, filter) {
   const [word, kind] = verdict(r);
   return el('tr', {key: [r.id, r.attempt, r.finished].join()}, cell(when(r.finished)), el('td', {title: 'outcome: ' + r.outcome}, badge(word, kind)),
-    cell(clip(r.name || r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), prose(reasonOf(r.error)));
+    cell(clip(r.name || r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), r.match ? el('td', {class: 'mono match'}, r.match) : prose(reasonOf(r.error)));
 }
 
 let pointed = 0; // when the pointer last moved
@@ -52,7 +62,7 @@ async function runsView(show, params) {
   const time = (name, label) => el('label', {}, label, el('input', {type: 'datetime-local', step: 1, value: filter[name] && toField(filter[name]),
     onchange: (e) => { if (!e.target.value.startsWith('0')) go({[name]: fromField(e.target.value)}); }})); // not while the year is being typed
   const bar = () => [heading('Runs'), el('div', {class: 'filters'},
-    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, key, customer or error, then Enter', value: filter.text, autocomplete: 'off'}))),
+    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: may('inspect') ? 'payload, log, error or id, then Enter' : 'id, key, customer or error, then Enter', value: filter.text, autocomplete: 'off'}))),
     pick('queue', 'Queue', overview.queues.map((x) => x.queue)),
     crowded() ? el('label', {}, 'Job', jobField(filter.job, (e) => go({job: e.target.value.trim()}))) : pick('job', 'Job', overview.handlers.map((h) => h.job)),
     result(), time('since', 'Finished since'), time('before', 'Finished before'))];
@@ -60,7 +70,7 @@ async function runsView(show, params) {
   const still = filter.text || filter.end || filter.customer; // such a search may read whole ledgers, so it is not repeated by itself
   let rows = [], silent, more = false, older = false, at = 0;
   const load = async (before) => {
-    const answer = await api(address('/v1/runs', {...filter, limit: page, ...(before && {before})}));
+    const answer = await api(address('/v1/runs', {...filter, ...(may('inspect') && {text: '', search: filter.text}), limit: page, ...(before && {before})}));
     [more, silent] = [answer.items.length === page, answer.silent];
     return answer.items;
   };
@@ -70,7 +80,7 @@ async function runsView(show, params) {
       el('p', {class: 'slot muted'}, newer
         ? act('Show newer runs', async () => { scrollTo(0, 0); await refresh(); })
         : filter.before || still ? 'Newest first.' : 'Newest first, live.'),
-      rows.length ? table('Runs', runHeads.filter(([text]) => customers || text !== 'Customer'), rows.map((r) => runRow(r, customers, filter)), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.'),
+      rows.length ? table('Runs', headsOf(rows, customers), rows.map((r) => runRow(r, customers, filter)), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.'),
       more ? el('p', {}, act('Older runs', async () => {
         const next = await load(rows[rows.length - 1].finished);
         older = true;

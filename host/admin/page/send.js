@@ -12,11 +12,49 @@ const headerLines = (headers) => Object.entries(headers).filter(([name]) => !/^g
 
 let lastSent = null; // fills the form the next time
 
-// sendView shows the form to send a message. from is the queue and entry of a dead letter that fills it.
+/**
+ * keptMessage returns what the latest run of a message has kept of it, in the form of a dead letter. It returns null if none has.
+ * @param {URLSearchParams} params
+ */
+async function keptMessage(params) {
+  const {items} = await api(address('/v1/runs', {id: params.get('rerun'), queue: params.get('queue'), job: params.get('job')}), 'GET', undefined);
+  const run = items.find((/** @type {{message?: object}} */ r) => r.message);
+  if (!run) return null;
+  const m = run.message;
+  const payload = m.payload_base64 ? null : m.payload;
+  return {...m, id: run.id, queue: run.queue, job: run.name || run.job, headers: m.headers || {}, payload};
+}
+
+/**
+ * resendNotes says what the form lacks of a kept message.
+ * @param {{id: string, whole: boolean, withheld?: string[]}} kept
+ */
+const resendNotes = (kept) => [
+  el('p', {}, `This sends ${kept.id} again as a new message, so the handler does the work again.`),
+  !kept.whole && el('p', {class: 'warn'}, 'The ledger has only a part of the payload: it was cut off, or had secrets or redacted fields. Enter the whole payload.'),
+  kept.withheld && el('p', {class: 'warn'}, `The ledger has not kept these headers. Add them if the handler needs them: ${kept.withheld.join(', ')}`)];
+
+/**
+ * resentFields returns what a message needs if it repeats a kept one. It gets an id of its own, even if a header has one.
+ * @param {{id: string, headers: Record<string, string[]>}} kept
+ * @param {Record<string, string[]>} headers from the form, which leaves out those of guesthand
+ */
+function resentFields(kept, headers) {
+  const own = Object.entries(kept.headers).filter(([name]) => /^guesthand-/i.test(name));
+  const id = [...crypto.getRandomValues(new Uint8Array(16))].map((b) => b.toString(16).padStart(2, '0')).join('');
+  const hasID = Object.keys(headers).some((name) => name.toLowerCase() === 'ce-id');
+  const link = /^[!-~]+$/.test(kept.id) && {'Guesthand-Resent-From': [kept.id]};
+  return {headers: {...Object.fromEntries(own), ...link, ...headers}, ...(hasID && {id})};
+}
+
+// sendView shows the form to send a message. from is the queue and entry of a dead letter that fills it. The parameter rerun
+// is the id of a message that fills it from the ledger.
 async function sendView(show, from, params) {
   if (!may('send') || from.includes('/') && !may('operate')) return show(empty('This token may not send that.'));
   const [, queue, entry] = from.match(/^([^/]*)\/?(.*)$/);
-  const old = entry ? (await api(`/v1/queues/${q(queue)}/dead/${q(entry)}`)).items[0] : lastSent;
+  const kept = params.has('rerun') && await keptMessage(params);
+  if (kept === null) return show(empty('The ledger has no payload of this message, or this token may not see it.'));
+  const old = entry ? (await api(`/v1/queues/${q(queue)}/dead/${q(entry)}`)).items[0] : kept || lastSent;
   const input = (name, label, value, more) => el('label', {}, label, el('input', {name, value, autocomplete: 'off', ...more}));
   const area = (name, label, value, rows) => el('label', {}, label, el('textarea', {name, rows, spellcheck: 'false', class: 'mono'}, document.createTextNode(value)));
   let busy = false;
@@ -34,6 +72,8 @@ async function sendView(show, from, params) {
     if (f.payload === old?.payload?.replace(/\r\n?/g, '\n')) f.payload = old.payload; // the field changes the ends of lines
     const binary = old && old.payload == null && !f.payload;
     const m = {job: f.job.trim(), key: f.key, headers, payload_base64: binary ? old.payload_base64 : base64(f.payload)};
+    if (kept && !kept.whole && (binary || f.payload === kept.payload)) return note('This is only a part of the payload. Enter all of it.', 'bad');
+    if (kept) Object.assign(m, resentFields(kept, headers));
     if (f.at) m.not_before = fromField(f.at);
     busy = true; // until the next view replaces this form
     try {
@@ -48,7 +88,7 @@ async function sendView(show, from, params) {
       note(err.message, 'bad');
     }
   };
-  show(heading('Send a message'), el('form', {class: 'panel form', onsubmit: send},
+  show(heading('Send a message'), el('form', {class: 'panel form', onsubmit: send}, kept && resendNotes(kept),
     el('label', {}, 'Queue', el('select', {name: 'queue'}, overview.queues.map((s) => el('option', {selected: s.queue === (queue || params.get('queue') || old?.queue)}, s.queue)))),
     input('job', 'Job', old ? old.job : params.get('job') || '', {required: true, list: 'jobs'}), el('datalist', {id: 'jobs'}, overview.handlers.map((h) => el('option', {value: h.job}))),
     area('payload', old && old.payload == null ? 'Payload (empty: the same bytes as before, which are not text)' : 'Payload', old && old.payload || '', 10),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -30,13 +31,17 @@ func (l Lookup) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error)
 
 // AllRuns is like Runs, but reads the ledgers of all hosts.
 func (l Lookup) AllRuns(ctx context.Context, f ledger.Filter) (ask.Gathered[ledger.Row], error) {
+	var own []ledger.Row
+	var ownErr error
+	var reading sync.WaitGroup // a search can take a second on each host
+	reading.Go(func() { own, ownErr = l.Runs(ctx, f) })
 	all, err := ask.Gather[ledger.Row](ctx, l.Peers, ask.Question{Runs: &f})
+	reading.Wait()
 	if err != nil {
 		return all, err
 	}
-	own, err := l.Runs(ctx, f)
-	if err != nil && !(errors.Is(err, ErrNoLedger) && len(all.Items) > 0) {
-		return all, err
+	if ownErr != nil && !(errors.Is(ownErr, ErrNoLedger) && len(all.Items) > 0) {
+		return all, ownErr
 	}
 	// A host of an older version ignores the customer.
 	all.Items = slices.DeleteFunc(all.Items, func(r ledger.Row) bool { return f.Customer != "" && f.Customer != r.Customer })

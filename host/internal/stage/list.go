@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // List is the stages of a worker, in order. Each of its methods calls the function of that name in all stages.
@@ -144,6 +146,16 @@ func (l List) BeforeSettle(finishing []*Attempt, deadline time.Time) (failed map
 		}
 	}
 	return failed
+}
+
+// Describe passes a row through each Stage.Describe.
+func (l List) Describe(a *Attempt, row ledger.Row) ledger.Row {
+	for i := range l {
+		if l[i].Describe != nil {
+			row = l[i].Describe(a, row)
+		}
+	}
+	return row
 }
 
 // Settled calls each Stage.Settled.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -54,6 +55,8 @@ type Stage struct {
 	// batch. It returns nil, or an error for each attempt. An attempt with an error is held back and comes again in a later
 	// batch, and so does one whose settlement fails. The function should return before the deadline.
 	BeforeSettle func(finishing []*Attempt, deadline time.Time) []error
+	// Describe returns the ledger's row of a run with the stage's changes.
+	Describe func(*Attempt, ledger.Row) ledger.Row
 	// Settled is called last, when the ledger has the attempt, whatever the broker has answered.
 	Settled func(*Attempt)
 }

@@ -23,7 +23,7 @@ import (
 //	attempt.Run      runs a version of the handler                    run.go       BeforeRun, Run, AfterRun
 //	attempt.finish   gets the policy's decision                       finish.go    Publish, Persist
 //	settler          hands the verdict to the broker                  settle.go    BeforeSettle
-//	queue.settled    replies, and writes ledger, metrics and log      report.go    Settled
+//	queue.settled    replies, and writes ledger, metrics and log      report.go    Describe, Settled
 //	leases.remove    frees the delivery and its attempt               lease.go
 
 // attempt is the worker's side of a stage.Attempt. A slot fills it, the settler reads it until the broker has answered, and

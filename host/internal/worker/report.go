@@ -49,7 +49,7 @@ func (a *attempt) report(err error) {
 		a.Trace.Settled(row.Outcome, a.failureText(), err)
 	}
 	a.count(row.Outcome, err)
-	q.worker.Ledger.Record(row)
+	q.worker.Ledger.Record(q.worker.Stages.Describe(&a.Attempt, row))
 	verdict := a.Decision().Verdict
 	a.Finished = err == nil && verdict != 0 && verdict != drivers.Requeue
 	q.worker.Stages.Settled(&a.Attempt)

@@ -63,7 +63,7 @@ func (a *attempt) Discard() {
 	row.Error = cmp.Or(a.End().Text, a.Decision().Reason)
 	row.Finished = time.Now()
 	row.Settlement = ledger.FellBack
-	a.q.worker.Ledger.Record(row)
+	a.q.worker.Ledger.Record(a.q.worker.Stages.Describe(&a.Attempt, row))
 	a.q.worker.Stages.Discard(&a.Attempt)
 }
 

@@ -34,6 +34,9 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "runs", Short: "Show the runs of messages on all hosts, newest first", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if f.filter.Deep = c.Flag("search").Changed; f.filter.Deep && strings.TrimSpace(f.filter.Text) == "" {
+				return cli.Fail(cli.ExitUsage, "", errors.New("--search must not be empty"))
+			}
 			if err := f.validate(); err != nil {
 				return err
 			}
@@ -45,6 +48,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 			if f.here {
 				s = onlyHere{s}
 			}
+			f.filter = searchWithin(c.Context(), g, s, f.filter)
 			switch out := c.OutOrStdout(); {
 			case f.waiting, f.unfinished:
 				return waiting(c.Context(), g, out, s, f.filter, f.unfinished)
@@ -62,6 +66,8 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.Job, "job", "", "only this `job`")
 	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(append(abi.Words(), ledger.Merged), ", "))
 	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
+	fl.StringVar(&f.filter.Customer, "customer", "", "only the messages of this `customer`")
+	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, error, id or key, in any case")
 	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
 	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+
 		"(running, cancelled, paused, no-handler, delayed, retry, limit, budget, database, turn)")
@@ -77,12 +83,12 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 
 // validate checks and parses the flags.
 func (f *runsFlags) validate() (err error) {
-	ended := f.follow || f.since != "" || f.filter.Outcome != ""
+	ended := f.follow || f.since != "" || f.filter.Outcome != "" || f.filter.Deep
 	switch {
 	case f.filter.Limit < 1:
 		return cli.Fail(cli.ExitUsage, "", errors.New("--limit must be at least 1"))
 	case (f.waiting || f.unfinished) && (ended || f.wait):
-		return cli.Fail(cli.ExitUsage, "--unfinished and --waiting work with --queue, --job, --id and -n",
+		return cli.Fail(cli.ExitUsage, "--unfinished and --waiting work with --queue, --job, --customer, --id and -n",
 			errors.New("unfinished messages have no outcome yet"))
 	case f.wait && (ended || f.filter.ID == ""):
 		return cli.Fail(cli.ExitUsage, "write: guesthand runs --id ID --wait",
@@ -125,6 +131,9 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	if several {
 		heading = strings.Replace(heading, "ERROR", "HOST ERROR", 1)
 	}
+	if f.Deep {
+		heading += "-OR-MATCH"
+	}
 	return cli.Table(out, heading, func(add func(...any)) {
 		for _, r := range rows {
 			cells := []any{cli.Clock(r.Finished), r.Queue, jobOf(r), r.Attempt, r.Failures, r.Delays, r.Outcome,
@@ -132,7 +141,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 			if several {
 				cells = append(cells, cli.OrDash(r.Worker))
 			}
-			add(append(cells, causes.First(r.Error))...)
+			add(append(cells, cmp.Or(r.Match, causes.First(r.Error)))...)
 		}
 	})
 }

@@ -127,6 +127,13 @@ func send(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, queue
 	if m.Payload, err = cli.ReadPayload(ctx, f.payload, payloadBound(ctx, s, queue)); err != nil {
 		return err
 	}
+	return sendCopies(ctx, g, out, s, f, queue, m, timeout)
+}
+
+// sendCopies sends a message f.count times, and prints the ids, or with f.wait the result.
+func sendCopies(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, f sendFlags, queue string, m drivers.Message,
+	timeout time.Duration) (err error) {
+	job := m.Job
 	var w *waiter
 	if f.wait {
 		if w, err = newWaiter(ctx, g, s, queue); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
+	"github.com/guesthand/guesthand/host/internal/payloads"
 	"github.com/guesthand/guesthand/host/internal/recording"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
@@ -60,5 +61,6 @@ func Stages(s Stores) stage.List {
 		kept.Stage(s.Kept),
 		kvstage.Stage(),
 		meter.Stage(s.Meter),
+		payloads.Stage(),
 	}
 }

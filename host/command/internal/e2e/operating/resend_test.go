@@ -1,0 +1,132 @@
+package operating_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+)
+
+const keepingConfig = `
+[brokers.b]
+driver = "embedded"
+[queues.q]
+broker = "b"
+retry = {}
+[ledger]
+payloads = "100B"
+[handlers.echo]
+secrets = { KEY = "a-secret-key" }
+[admin]
+listen = %q
+`
+
+// keepingSite has the handlers echo and private, which return the payload and the header X-Shop.
+func keepingSite(t *testing.T, more string) (s *sitetest.Site, address string) {
+	address = drivertest.FreeAddress(t)
+	s = sitetest.New(t, fmt.Sprintf(keepingConfig, address)+more)
+	s.Write("echo.js", `export default (m) => m.text + " for " + (m.header("X-Shop") ?? "none");`)
+	s.BuildFor("echo.js", "echo", "private")
+	s.Put("echo.toml", []byte(`redact = ["card"]`))
+	s.Put("private.toml", []byte("hide_payload = true"))
+	s.Start()
+	return s, address
+}
+
+func ranWith(s *sitetest.Site, job string, header http.Header, payload string) string {
+	s.T.Helper()
+	id := s.Posted(job, header, payload)
+	s.Ran(id)
+	return id
+}
+
+func TestSearchAndResend(t *testing.T) {
+	t.Parallel()
+	s, address := keepingSite(t, `
+[admin.tokens.viewer]
+token = "viewer-token"
+roles = ["read"]
+[admin.tokens.support]
+token = "support-token"
+roles = ["inspect"]
+`)
+	id := ranWith(s, "echo", http.Header{"X-Shop": {"north"}, "Ce-Id": {"event-1"}}, `{"order":4711,"name":"M\u00fcller"}`)
+	card := ranWith(s, "echo", nil, `{"order":4712,"card":"41112222","key":"a-secret-key"}`)
+	long := ranWith(s, "echo", nil, strings.Repeat("x", 101))
+	hidden := ranWith(s, "private", nil, `{"order":"unseen"}`)
+	keyed := ranWith(s, "echo", http.Header{"X-Api-Key": {"k"}}, "\x1b[2Jclear")
+
+	s.Says("runs --search müller", 0, id, `payload: {"order":4711,"name":"Müller"}`)
+	s.Says("runs --search :4712", 0, card, `"card":"redacted","key":"[secret.KEY]"`)
+	for _, text := range []string{"41112222", "a-secret-key", "unseen"} {
+		if found := s.Runs("--search", text); len(found) > 0 {
+			t.Errorf("a search for %s found %+v, want nothing", text, found)
+		}
+	}
+	if out := s.Must("runs", "--search", "clear"); strings.Contains(out, "\x1b") || !strings.Contains(out, keyed) {
+		t.Errorf("a search printed %q, want the run without its control character", out)
+	}
+	s.Says("runs --search=", 2, "must not be empty")
+	for token, finds := range map[string]bool{"viewer-token": false, "support-token": true} {
+		out := s.Shell("guesthand runs --search müller --host http://"+address, "GUESTHAND_TOKEN="+token)
+		if strings.Contains(out, id) != finds || strings.Contains(out, "leaves out payloads") == finds {
+			t.Errorf("a search with %s printed %q; should it find the run: %v", token, out, finds)
+		}
+	}
+
+	s.Says("resend "+id+" --wait", 0, `{"order":4711,"name":"M\u00fcller"} for north`)
+	if runs := s.Runs("--id", id); len(runs) != 1 {
+		t.Errorf("the id from ce-id has %d runs, want 1, because the new message has its own id", len(runs))
+	}
+	s.Says("resend "+id+" --wait --payload other --header x-shop=south", 0, "other for south")
+	s.Says("resend "+id+" --wait --payload= --header X-Shop=", 0, " for none")
+	if out := s.Shell("guesthand resend "+id+" --wait --edit", "VISUAL=sed -i s/4711/4799/"); !strings.Contains(out, `{"order":4799,`) {
+		t.Errorf("a resend after an edit printed %q, want the order 4799", out)
+	}
+	if out := s.Shell("! guesthand resend "+id+" --edit", "VISUAL=true"); !strings.Contains(out, "nothing was sent") {
+		t.Errorf("a resend without a change in the editor printed %q, want that nothing was sent", out)
+	}
+	s.Says("resend "+card, 1, "only a part", "--payload")
+	s.Says("resend "+long+" --edit", 1, "101 bytes")
+	s.Says("resend "+long+" --payload whole --wait", 0, "whole for none")
+	s.Says("resend "+hidden, 1, "no payload", "hide_payload")
+	s.Says("resend "+keyed, 1, "X-Api-Key", "--header NAME=")
+	s.Says("resend "+keyed+" --header x-api-key=k --wait", 0, "clear for none")
+	s.Says("resend absent", 1, "no host has a run")
+	s.Posted("private", http.Header{"Ce-Id": {id}}, "")
+	s.Idle()
+	s.Says("resend "+id, 2, "q/echo, q/private")
+	s.Says("resend "+id+" --job echo --wait", 0, "for north")
+
+	s.Write("config.toml", strings.Replace(fmt.Sprintf(keepingConfig, address), `payloads = "100B"`, "", 1))
+	s.Says("reload", 0, "ledger.payloads")
+	s.Says("resend "+ranWith(s, "echo", nil, "later"), 1, "no payload")
+	s.Says("runs --search later", 0, "runs keep no payloads")
+}
+
+func TestPageSearchesAndResends(t *testing.T) {
+	awaitBrowser(t)
+	s, address := keepingSite(t, "")
+	id := ranWith(s, "echo", http.Header{"X-Shop": {"north"}, "Ce-Id": {"event-1"}}, `{"order":4711,"note":"<img src=x>"}`)
+	long := ranWith(s, "echo", nil, strings.Repeat("x", 101))
+	b := sitetest.Browse(t, "http://"+address+"/#/runs?text=:4711")
+	b.Sees(`payload: {"order":4711,"note":"<img src=x>"}`)
+	lists(b, "Runs", 1)
+
+	b.Open("#/send?queue=q&rerun=" + long)
+	b.Sees("only a part of the payload")
+	b.Click("Send")
+	b.Sees("Enter all of it")
+
+	b.Open("#/send?queue=q&rerun=" + id)
+	b.Sees("This sends " + id + " again")
+	b.Until(`(document.querySelector('[name=payload]').value = '{"order":4712}') !== ''`)
+	b.Click("Send")
+	b.Sees("Attempt 1: succeeded", "for north")
+	if runs := s.Runs("--search", ":4712}"); len(runs) != 1 || runs[0].ID == id {
+		t.Errorf("the edited message has the runs %+v, want one with a new id", runs)
+	}
+}

@@ -1,0 +1,197 @@
+// Package payloads gives the ledger's row of a run what it may keep of the message: the beginning of its payload, and the
+// headers of its producer. It takes out secrets and the fields that the handler redacts.
+package payloads
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/records"
+)
+
+const (
+	// secretMargin is how much is read beyond the cut, in bytes, so that a secret across the cut is found.
+	secretMargin = 4 << 10
+	// fieldMargin is the same for a handler that redacts fields. Nested fields are found best in a text that is not cut off.
+	fieldMargin = 256 << 10
+	// maxHeaderBytes bounds the headers that a run keeps, and maxWithheld the names of the others.
+	maxHeaderBytes = 8 << 10
+	maxWithheld    = 32
+)
+
+// Stage returns the stage that completes the ledger's rows.
+func Stage() stage.Stage {
+	k := new(keeper)
+	return stage.Stage{Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
+		k.describe(a, &row)
+		return row
+	}}
+}
+
+type keeper struct{ known atomic.Pointer[knownSecrets] }
+
+// knownSecrets finds the secrets of a configuration.
+type knownSecrets struct {
+	config *config.Config
+	scrub  *secrets.Scrubber
+}
+
+func (k *keeper) describe(a *stage.Attempt, row *ledger.Row) {
+	c := a.Queue.Host.Config()
+	h := a.Handler
+	if h == nil && c.Ledger.Payloads > 0 { // as after a cancellation
+		if p, _ := a.Queue.Host.Plugins.Acquire(a.Job); p != nil {
+			defer p.Release()
+			h = p.Handler()
+		}
+	}
+	if h == nil { // its sidecar may want to hide the payload
+		return
+	}
+	keeps := c.Ledger.Payloads > 0 && !h.HidePayload
+	names := h.Redacted()
+	if !keeps && (len(names) == 0 || row.Log == "") {
+		return
+	}
+	m := masker{fields: func(text []byte) []byte { return text }, reads: c.Ledger.Payloads + secretMargin}
+	if len(names) > 0 {
+		m.reads = c.Ledger.Payloads + fieldMargin
+		m.fields = records.Redactor(names, m.head(a.Payload), a.Headers)
+		row.Log = string(m.fields([]byte(row.Log)))
+	}
+	if !keeps {
+		return
+	}
+	m.scrubbers[0] = ownSecrets(a, h)
+	if h.Plan == "" { // a customer must not be able to test guesses at the operator's secrets
+		m.scrubbers[1] = k.secretsOf(c)
+	}
+	row.Message = m.payload(a.Payload, c.Ledger.Payloads)
+	m.addHeaders(row.Message, a.Headers, names, a.Queue.Config().Format)
+}
+
+func ownSecrets(a *stage.Attempt, h *config.Handler) *secrets.Scrubber {
+	if a.Plugin != nil && !a.Plugin.Idle() {
+		return a.Plugin.Module().Scrubber()
+	}
+	return secrets.NewScrubber(h.Secrets, h.Injected())
+}
+
+// secretsOf covers the tokens and all handlers of the configuration, because one handler can send its secret to another.
+func (k *keeper) secretsOf(c *config.Config) *secrets.Scrubber {
+	if known := k.known.Load(); known != nil && known.config == c {
+		return known.scrub
+	}
+	all := []map[string]string{{"admin.token": string(c.Admin.Token)}}
+	for name, t := range c.Admin.Tokens {
+		all = append(all, map[string]string{"admin.tokens." + name: string(t.Token)})
+	}
+	for _, h := range c.Handlers {
+		all = append(all, h.Secrets, h.Injected())
+	}
+	known := &knownSecrets{c, secrets.NewScrubber(all...)}
+	k.known.Store(known)
+	return known.scrub
+}
+
+// masker takes out of the texts of one message what must not be kept.
+type masker struct {
+	fields    func([]byte) []byte
+	scrubbers [2]*secrets.Scrubber
+	reads     int // the most bytes of a payload
+}
+
+func (m *masker) head(payload []byte) []byte { return payload[:min(len(payload), m.reads)] }
+
+// mask leaves the fragments of secrets, such as the server of a secret URL, because a payload with a mask cannot be sent again.
+func (m *masker) mask(text []byte) []byte {
+	return m.fields(m.scrubbers[1].Whole(m.scrubbers[0].Whole(text)))
+}
+
+func (m *masker) payload(payload []byte, limit int) *ledger.Message {
+	head := m.head(payload)
+	kept := m.mask(head)
+	if len(head) < len(payload) { // the end of head may be a part of a secret
+		kept = m.scrubbers[1].Bytes(m.scrubbers[0].Bytes(kept))
+	}
+	kept = cut(kept, limit)
+	// The copy does not keep the broker's buffer in memory.
+	return &ledger.Message{Payload: bytes.Clone(kept), Size: len(payload), Whole: bytes.Equal(kept, payload)}
+}
+
+// cut returns at most limit bytes. It does not split a character, because the rest would then count as binary.
+func cut(text []byte, limit int) []byte {
+	if len(text) <= limit {
+		return text
+	}
+	for end := limit; end >= max(0, limit-utf8.UTFMax+1); end-- {
+		if utf8.RuneStart(text[end]) {
+			return text[:end]
+		}
+	}
+	return text[:limit]
+}
+
+var (
+	// lasting are the headers of guesthand that a message has again if it is sent again.
+	lasting = []string{abi.HeaderPriority, abi.HeaderMaxAttempts, abi.HeaderMaxDelays}
+	// ofOneSend are further headers that describe one send of a message, by the format of its queue.
+	ofOneSend = map[string][]string{
+		"": {abi.HeaderTraceparent, "tracestate"},
+		"celery": {abi.HeaderTraceparent, "tracestate", "id", "eta", "expires", "retries", "root_id", "parent_id", "group", "group_index",
+			"argsrepr", "kwargsrepr", "redelivered", "Celery-Chord"},
+	}
+	// passwords are the headers that are never kept.
+	passwords = []string{"Authorization", "Proxy-Authorization", "Cookie", "Set-Cookie", "X-Api-Key"}
+)
+
+func hasName(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
+}
+
+func isKept(name, format string) bool {
+	if len(name) >= len(abi.HeaderPrefix) && strings.EqualFold(name[:len(abi.HeaderPrefix)], abi.HeaderPrefix) {
+		return hasName(lasting, name)
+	}
+	return !hasName(ofOneSend[format], name)
+}
+
+func (m *masker) addHeaders(to *ledger.Message, all drivers.Header, redacted []string, format string) {
+	var names []string
+	for name := range all {
+		if isKept(name, format) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	room := maxHeaderBytes
+	for _, name := range names {
+		values := all[name]
+		size := 0
+		for _, v := range values {
+			size += len(name) + len(v)
+		}
+		if size > room || hasName(passwords, name) || hasName(redacted, name) || slices.ContainsFunc(values, m.wouldMask) {
+			if len(to.Withheld) < maxWithheld {
+				to.Withheld = append(to.Withheld, drivers.Shorten(name))
+			}
+			continue
+		}
+		if to.Headers == nil {
+			to.Headers = map[string][]string{}
+		}
+		to.Headers[name] = slices.Clone(values)
+		room -= size
+	}
+}
+
+func (m *masker) wouldMask(value string) bool { return string(m.mask([]byte(value))) != value }

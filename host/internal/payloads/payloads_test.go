@@ -1,0 +1,112 @@
+package payloads_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/payloads"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+
+const configuration = `
+[ledger]
+payloads = 64
+[admin]
+token = "token-of-the-host"
+[handlers.job]
+secrets = { KEY = "own-secret-value", URL = "https://hooks.example.com/T0/secret-path" }
+[handlers.other]
+secrets = { THEIRS = "another-secret" }
+[handlers.hidden]
+hide_payload = true
+redact = ["card"]
+[handlers.shop]
+redact = ["card", "X-Pin"]
+record = { share = 1, redact = ["cvc"] }
+`
+
+func attempt(s *stagetest.Site, job, payload string, headers drivers.Header) *stage.Attempt {
+	return s.Attempt(drivers.Delivery{Job: job, Payload: []byte(payload), Headers: headers})
+}
+
+func describe(a *stage.Attempt, log string) ledger.Row {
+	return payloads.Stage().Describe(a, ledger.Row{Log: log})
+}
+
+func TestPayloads(t *testing.T) {
+	s := stagetest.New(t, configuration, "")
+	filler := strings.Repeat("x", 60)
+	for _, tt := range []struct{ job, payload, want string }{
+		{"job", "", ""},
+		{"job", `{"order":4711}`, `{"order":4711}`},
+		{"job", filler + "1234", filler + "1234"},
+		{"job", filler + "12345", filler + "1234"},
+		{"job", filler + "12€", filler + "12"},
+		{"job", strings.Repeat("\x80", 70), strings.Repeat("\x80", 64)},
+		{"job", "key=own-secret-value", "key=[secret.KEY]"},
+		{"job", "b3duLXNlY3JldC12YWx1ZQ==", "[secret.KEY]Q=="},
+		{"job", "https://hooks.example.com/public", "https://hooks.example.com/public"},
+		{"job", filler + "own-secret-value" + strings.Repeat("y", 9000), filler + "[sec"},
+		{"job", "another-secret token-of-the-host", "[secret.THEIRS] [secret.admin.token]"},
+		{"shop", `{"card":"41112222","cvc":123,"note":"was 41112222"}`, `{"card":"redacted","cvc":0,"note":"was redacted"}`},
+		{"shop", `{"note":"41112222","long":"` + strings.Repeat("z", 9000) + `","card":"41112222"}`, `{"note":"redacted","long":"` + strings.Repeat("z", 37)},
+		{"shop", `{"order":1}`, `{"order":1}`},
+	} {
+		want := &ledger.Message{Payload: []byte(tt.want), Size: len(tt.payload), Whole: tt.want == tt.payload}
+		stagetest.Equal(t, "what is kept of "+drivers.Abridge(tt.payload, 80), describe(attempt(s, tt.job, tt.payload, nil), "").Message, want)
+	}
+}
+
+func TestHeaders(t *testing.T) {
+	s := stagetest.New(t, configuration, "")
+	got := describe(attempt(s, "shop", `{"card":"41112222"}`, drivers.Header{
+		"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"},
+		"Guesthand-Id": {"m"}, "Guesthand-Cohort": {"c"}, "traceparent": {"00-1"},
+		"cookie": {"a=b"}, "x-pin": {"12"}, "X-Note": {"paid with 41112222"}, "X-Auth": {"another-secret"}, "X-Big": {strings.Repeat("b", 9000)},
+	}), "").Message
+	stagetest.Equal(t, "the headers", got.Headers, map[string][]string{"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"}})
+	stagetest.Equal(t, "the withheld headers", got.Withheld, []string{"X-Auth", "X-Big", "X-Note", "cookie", "x-pin"})
+
+	q := s.Config.Queues["q"]
+	q.Format = "celery"
+	s.Config.Queues["q"] = q
+	got = describe(attempt(s, "job", "[]", drivers.Header{"task": {"shop.pay"}, "id": {"7"}, "eta": {"2026-01-01"}, "retries": {"2"}}), "").Message
+	stagetest.Equal(t, "the headers of a task", got.Headers, map[string][]string{"task": {"shop.pay"}})
+}
+
+func TestWhoKeepsNothing(t *testing.T) {
+	s := stagetest.New(t, configuration, "")
+	const payload = `{"card":"41112222"}`
+	stagetest.Equal(t, "the row of a handler that hides its payloads", describe(attempt(s, "hidden", payload, nil), "INFO charged 41112222"),
+		ledger.Row{Log: "INFO charged redacted"})
+	for job, keeps := range map[string]bool{"job": true, "hidden": false, "absent": false} {
+		a := attempt(s, "job", payload, nil)
+		a.Job, a.Plugin, a.Handler = job, nil, nil // as when it was cancelled before its run
+		stagetest.Equal(t, "whether "+job+" keeps a payload without a run", describe(a, "").Message != nil, keeps)
+	}
+	s.Config.Ledger.Payloads = 0
+	stagetest.Equal(t, "the row without the key payloads", describe(attempt(s, "job", payload, nil), ""), ledger.Row{})
+}
+
+func TestPlansKnowOnlyTheirOwnSecrets(t *testing.T) {
+	s := stagetest.New(t, configuration, "")
+	a := attempt(s, "job", "own-secret-value another-secret", nil)
+	a.Handler.Plan = "basic"
+	stagetest.Equal(t, "the payload", string(describe(a, "").Message.Payload), "[secret.KEY] another-secret")
+}
+
+func TestSecretsFollowAReload(t *testing.T) {
+	s := stagetest.New(t, configuration, "")
+	kept := payloads.Stage().Describe
+	kept(attempt(s, "job", "", nil), ledger.Row{})
+	s.Config = new(*s.Config)
+	s.Config.Admin.Token = "the-next-token"
+	stagetest.Equal(t, "the payload", string(kept(attempt(s, "job", "the-next-token", nil), ledger.Row{}).Message.Payload), "[secret.admin.token]")
+}
