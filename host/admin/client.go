@@ -228,9 +228,8 @@ func filterQuery(f ledger.Filter) string {
 			q.Set(name, v)
 		}
 	}
-	if f.Deep && f.Text != "" {
-		q.Del("text")
-		q.Set("search", f.Text)
+	if f.Deep {
+		q.Set("deep", "true")
 	}
 	if !f.Since.IsZero() {
 		q.Set("since", f.Since.Format(time.RFC3339Nano))

@@ -241,14 +241,11 @@ func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	f := ledger.Filter{Queue: q.Get("queue"), Job: q.Get("job"), Outcome: q.Get("outcome"), ID: q.Get("id"), Text: q.Get("text"),
 		Customer: q.Get("customer")}
-	if search := q.Get("search"); search != "" {
-		if f.Text != "" {
-			s.fail(w, http.StatusBadRequest, errors.New("search: also looks wherever text does; leave out one of them"))
-			return
-		}
-		f.Text = search
-		f.Deep = true
+	if deep := q.Get("deep"); deep != "" && deep != "true" && deep != "false" {
+		s.fail(w, http.StatusBadRequest, fmt.Errorf("deep: %.100q is neither true nor false", deep))
+		return
 	}
+	f.Deep = q.Get("deep") == "true"
 	switch q.Get("end") {
 	case "failed":
 		f.Failed = true

@@ -70,7 +70,7 @@ async function runsView(show, params) {
   const still = filter.text || filter.end || filter.customer; // such a search may read whole ledgers, so it is not repeated by itself
   let rows = [], silent, more = false, older = false, at = 0;
   const load = async (before) => {
-    const answer = await api(address('/v1/runs', {...filter, ...(may('inspect') && {text: '', search: filter.text}), limit: page, ...(before && {before})}));
+    const answer = await api(address('/v1/runs', {...filter, deep: filter.text && may('inspect'), limit: page, ...(before && {before})}));
     [more, silent] = [answer.items.length === page, answer.silent];
     return answer.items;
   };

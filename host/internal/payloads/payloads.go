@@ -142,6 +142,8 @@ func cut(text []byte, limit int) []byte {
 }
 
 var (
+	// notOfProducers are the beginnings of the headers that guesthand and NATS set.
+	notOfProducers = []string{abi.HeaderPrefix, "Nats-"}
 	// lasting are the headers of guesthand that a message has again if it is sent again.
 	lasting = []string{abi.HeaderPriority, abi.HeaderMaxAttempts, abi.HeaderMaxDelays}
 	// ofOneSend are further headers that describe one send of a message, by the format of its queue.
@@ -159,7 +161,10 @@ func hasName(names []string, name string) bool {
 }
 
 func isKept(name, format string) bool {
-	if len(name) >= len(abi.HeaderPrefix) && strings.EqualFold(name[:len(abi.HeaderPrefix)], abi.HeaderPrefix) {
+	begins := func(prefix string) bool {
+		return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
+	}
+	if slices.ContainsFunc(notOfProducers, begins) {
 		return hasName(lasting, name)
 	}
 	return !hasName(ofOneSend[format], name)

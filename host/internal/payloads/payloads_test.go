@@ -19,11 +19,11 @@ const configuration = `
 [ledger]
 payloads = 64
 [admin]
-token = "token-of-the-host"
+token = "env:TOKEN"
 [handlers.job]
-secrets = { KEY = "own-secret-value", URL = "https://hooks.example.com/T0/secret-path" }
+secrets = { KEY = "env:KEY", URL = "env:URL" }
 [handlers.other]
-secrets = { THEIRS = "another-secret" }
+secrets = { THEIRS = "env:THEIRS" }
 [handlers.hidden]
 hide_payload = true
 redact = ["card"]
@@ -31,6 +31,14 @@ redact = ["card"]
 redact = ["card", "X-Pin"]
 record = { share = 1, redact = ["cvc"] }
 `
+
+func site(t *testing.T) *stagetest.Site {
+	t.Setenv("TOKEN", "token-of-the-host")
+	t.Setenv("KEY", "own-secret-value")
+	t.Setenv("URL", "https://hooks.example.com/T0/secret-path")
+	t.Setenv("THEIRS", "another-secret")
+	return stagetest.New(t, configuration, "")
+}
 
 func attempt(s *stagetest.Site, job, payload string, headers drivers.Header) *stage.Attempt {
 	return s.Attempt(drivers.Delivery{Job: job, Payload: []byte(payload), Headers: headers})
@@ -41,7 +49,7 @@ func describe(a *stage.Attempt, log string) ledger.Row {
 }
 
 func TestPayloads(t *testing.T) {
-	s := stagetest.New(t, configuration, "")
+	s := site(t)
 	filler := strings.Repeat("x", 60)
 	for _, tt := range []struct{ job, payload, want string }{
 		{"job", "", ""},
@@ -65,7 +73,7 @@ func TestPayloads(t *testing.T) {
 }
 
 func TestHeaders(t *testing.T) {
-	s := stagetest.New(t, configuration, "")
+	s := site(t)
 	got := describe(attempt(s, "shop", `{"card":"41112222"}`, drivers.Header{
 		"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"},
 		"Guesthand-Id": {"m"}, "Guesthand-Cohort": {"c"}, "traceparent": {"00-1"},
@@ -82,7 +90,7 @@ func TestHeaders(t *testing.T) {
 }
 
 func TestWhoKeepsNothing(t *testing.T) {
-	s := stagetest.New(t, configuration, "")
+	s := site(t)
 	const payload = `{"card":"41112222"}`
 	stagetest.Equal(t, "the row of a handler that hides its payloads", describe(attempt(s, "hidden", payload, nil), "INFO charged 41112222"),
 		ledger.Row{Log: "INFO charged redacted"})
@@ -96,14 +104,14 @@ func TestWhoKeepsNothing(t *testing.T) {
 }
 
 func TestPlansKnowOnlyTheirOwnSecrets(t *testing.T) {
-	s := stagetest.New(t, configuration, "")
+	s := site(t)
 	a := attempt(s, "job", "own-secret-value another-secret", nil)
 	a.Handler.Plan = "basic"
 	stagetest.Equal(t, "the payload", string(describe(a, "").Message.Payload), "[secret.KEY] another-secret")
 }
 
 func TestSecretsFollowAReload(t *testing.T) {
-	s := stagetest.New(t, configuration, "")
+	s := site(t)
 	kept := payloads.Stage().Describe
 	kept(attempt(s, "job", "", nil), ledger.Row{})
 	s.Config = new(*s.Config)

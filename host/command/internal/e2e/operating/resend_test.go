@@ -3,11 +3,14 @@ package operating_test
 import (
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 const keepingConfig = `
@@ -19,7 +22,7 @@ retry = {}
 [ledger]
 payloads = "100B"
 [handlers.echo]
-secrets = { KEY = "a-secret-key" }
+secrets = { KEY = "env:KEY" }
 [admin]
 listen = %q
 `
@@ -28,6 +31,7 @@ listen = %q
 func keepingSite(t *testing.T, more string) (s *sitetest.Site, address string) {
 	address = drivertest.FreeAddress(t)
 	s = sitetest.New(t, fmt.Sprintf(keepingConfig, address)+more)
+	s.Write(".env", "KEY=a-secret-key\nVIEWER=viewer-token\nSUPPORT=support-token")
 	s.Write("echo.js", `export default (m) => m.text + " for " + (m.header("X-Shop") ?? "none");`)
 	s.BuildFor("echo.js", "echo", "private")
 	s.Put("echo.toml", []byte(`redact = ["card"]`))
@@ -45,14 +49,15 @@ func ranWith(s *sitetest.Site, job string, header http.Header, payload string) s
 
 func TestSearchAndResend(t *testing.T) {
 	t.Parallel()
-	s, address := keepingSite(t, `
+	const tokens = `
 [admin.tokens.viewer]
-token = "viewer-token"
+token = "env:VIEWER"
 roles = ["read"]
 [admin.tokens.support]
-token = "support-token"
+token = "env:SUPPORT"
 roles = ["inspect"]
-`)
+`
+	s, address := keepingSite(t, tokens)
 	id := ranWith(s, "echo", http.Header{"X-Shop": {"north"}, "Ce-Id": {"event-1"}}, `{"order":4711,"name":"M\u00fcller"}`)
 	card := ranWith(s, "echo", nil, `{"order":4712,"card":"41112222","key":"a-secret-key"}`)
 	long := ranWith(s, "echo", nil, strings.Repeat("x", 101))
@@ -101,10 +106,32 @@ roles = ["inspect"]
 	s.Says("resend "+id, 2, "q/echo, q/private")
 	s.Says("resend "+id+" --job echo --wait", 0, "for north")
 
-	s.Write("config.toml", strings.Replace(fmt.Sprintf(keepingConfig, address), `payloads = "100B"`, "", 1))
+	s.Write("config.toml", strings.Replace(fmt.Sprintf(keepingConfig, address)+tokens, `payloads = "100B"`, "", 1))
 	s.Says("reload", 0, "ledger.payloads")
 	s.Says("resend "+ranWith(s, "echo", nil, "later"), 1, "no payload")
 	s.Says("runs --search later", 0, "runs keep no payloads")
+}
+
+// Brokers add headers of their own, above all to a message that comes again. The new message must not have those.
+func TestResendOnEveryBroker(t *testing.T) {
+	t.Parallel()
+	for name, broker := range sitetest.EveryBroker {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := sitetest.New(t, broker.Start(t)+"[queues.q]\nbroker = 'b'\nlease = '2m'\nretry = { backoff = 'fixed', delay = '1s' }\n"+
+				"[admin]\nlisten = 'none'\n[ledger]\npayloads = '1KiB'\n")
+			s.Puppet("puppet")
+			s.Start()
+			id := strings.TrimSpace(s.Must("send", "q", "puppet", "--payload", "1|headers", "--header", "X-Shop=north"))
+			s.Must("runs", "--id", id, "--wait")
+			want := &ledger.Message{Payload: []byte("1|headers"), Size: 9, Whole: true, Headers: map[string][]string{"X-Shop": {"north"}}}
+			hosttest.Eventually(t, sitetest.Patience, "both runs", func() bool { return len(s.Runs("--id", id)) == 2 })
+			if got := s.Runs("--id", id)[0].Message; !reflect.DeepEqual(got, want) {
+				t.Errorf("the second run has kept %+v, want %+v", got, want)
+			}
+			s.Says("resend "+id+" --wait", 0, "X-Shop=north", "Guesthand-Resent-From="+id)
+		})
+	}
 }
 
 func TestPageSearchesAndResends(t *testing.T) {
@@ -125,8 +152,8 @@ func TestPageSearchesAndResends(t *testing.T) {
 	b.Sees("This sends " + id + " again")
 	b.Until(`(document.querySelector('[name=payload]').value = '{"order":4712}') !== ''`)
 	b.Click("Send")
-	b.Sees("Attempt 1: succeeded", "for north")
-	if runs := s.Runs("--search", ":4712}"); len(runs) != 1 || runs[0].ID == id {
-		t.Errorf("the edited message has the runs %+v, want one with a new id", runs)
+	b.Sees("Attempt 1: succeeded")
+	if runs := s.Runs("--search", ":4712}"); len(runs) != 1 || runs[0].ID == id || string(runs[0].Result) != `{"order":4712} for north` {
+		t.Errorf("the edited message has the runs %+v, want one with a new id and the earlier header", runs)
 	}
 }
