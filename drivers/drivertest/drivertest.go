@@ -219,6 +219,14 @@ var cases = []testCase{
 	{name: "NarrowedFinder", run: narrowedFinder},
 	{name: "DropWaitingForeign", run: dropWaitingForeign},
 	{name: "DropWaitingRace", run: dropWaitingRace},
+	// list.go
+	{name: "ListWaiting", run: listWaiting},
+	{name: "ListSubqueues", run: listSubqueues},
+	{name: "ListWhileChanging", run: listWhileChanging},
+	{name: "ListSameDue", run: listSameDue},
+	{name: "ListEntries", run: listEntries},
+	{name: "ListLarge", heavy: true, run: listLarge},
+	{name: "ListForeign", run: listForeign},
 	// priorities.go
 	{name: "PriorityRefusals", run: priorityRefusals},
 	{name: "PriorityOrder", run: priorityOrder},

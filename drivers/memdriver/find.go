@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -37,27 +38,24 @@ func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
 
 // find acts on the waiting messages with an id, and returns them. match may be nil.
 func (q *queue) find(ctx context.Context, action finding.Action, id string,
+	match func(*drivers.Delivery) bool) ([]*drivers.Delivery, error) {
+	return q.findAt(ctx, action, id, "", match)
+}
+
+// findAt is find for only the message with an entry, unless entry is "".
+func (q *queue) findAt(ctx context.Context, action finding.Action, id, entry string,
 	match func(*drivers.Delivery) bool) (ds []*drivers.Delivery, err error) {
 	err = q.each(ctx, 1, func(_ int, now time.Time) error {
-		var heaps []*msgHeap
-		for l := range q.s.ready {
-			heaps = append(heaps, &q.s.deferred[l], &q.s.ready[l])
-		}
-		heaps = append(heaps, &q.s.delayed)
-		for _, h := range slices.AppendSeq(heaps, maps.Values(q.s.subqueues)) {
+		for _, h := range q.s.waitingHeaps() {
 			for _, m := range slices.Clone(h.ms) {
-				if m.id != id {
+				if m.id != id || (entry != "" && entry != strconv.FormatUint(m.entry(), 10)) {
 					continue
 				}
-				d := &drivers.Delivery{ID: m.id, Job: m.job, Headers: m.headers.Clone(), Payload: slices.Clone(m.payload),
-					EnqueuedAt: m.enqueued, Received: now, Carry: records.Clone(m.carry)}
-				d.Steer()
-				if h == &q.s.delayed {
-					d.NotBefore = m.due
-				}
+				d := q.s.describe(h, m, now)
 				if match != nil && !match(d) {
 					continue
 				}
+				d.Payload = slices.Clone(d.Payload)
 				q.act(action, h, m)
 				ds = append(ds, d)
 			}
@@ -68,6 +66,25 @@ func (q *queue) find(ctx context.Context, action finding.Action, id string,
 		return nil
 	})[0]
 	return ds, err
+}
+
+// waitingHeaps returns the heaps of all messages that no worker has.
+func (s *store) waitingHeaps() (heaps []*msgHeap) {
+	for l := range s.ready {
+		heaps = append(heaps, &s.deferred[l], &s.ready[l])
+	}
+	return slices.AppendSeq(append(heaps, &s.delayed), maps.Values(s.subqueues))
+}
+
+// describe returns a message of the heap h without a lease. The payload is still the store's own.
+func (s *store) describe(h *msgHeap, m *message, now time.Time) *drivers.Delivery {
+	d := &drivers.Delivery{ID: m.id, Job: m.job, Headers: m.headers.Clone(), Payload: m.payload,
+		EnqueuedAt: m.enqueued, Received: now, Carry: records.Clone(m.carry)}
+	d.Steer()
+	if h == &s.delayed {
+		d.NotBefore = m.due
+	}
+	return d
 }
 
 // act drops or promotes a message of the heap h.

@@ -30,6 +30,7 @@ type message struct {
 	sent     drivers.Order // zero after a replay
 	carry    drivers.Carry
 	replays  int
+	number   uint64 // 0 until entry has been called
 	subqueue string // the one that it waits in, or ""
 
 	deferred bool // its handler has asked for its delay

@@ -72,7 +72,7 @@ func (dc *decoder) fill(it *item, a *arrival) error {
 	d.Received = a.at
 	d.Redelivered = meta.delivered > 1
 	if m.Header == nil && brokenHeader(m) {
-		d.Broken = "the header block cannot be decoded"
+		d.Broken = brokenHeaderText
 	}
 	due := d.Steer()
 	if !due.IsZero() {
@@ -97,6 +97,8 @@ func (dc *decoder) fill(it *item, a *arrival) error {
 	t.job = d.Job
 	return nil
 }
+
+const brokenHeaderText = "the header block cannot be decoded"
 
 // brokenHeader reports whether the client left out a header block because it could not decode it.
 func brokenHeader(m *nats.Msg) bool {

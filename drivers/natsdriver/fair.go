@@ -78,6 +78,7 @@ var (
 	_ drivers.Finder        = fairQueue{}
 	_ drivers.TimedFinder   = fairQueue{}
 	_ drivers.Narrower      = fairQueue{}
+	_ drivers.Lister        = fairQueue{}
 	_ drivers.Replier       = fairQueue{}
 	_ drivers.Subqueues     = fairQueue{}
 	_ drivers.StartRecorder = journaledFairQueue{}

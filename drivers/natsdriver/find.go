@@ -40,10 +40,14 @@ type query struct {
 	id    string
 	sent  time.Time                    // when the message was sent; zero if that is not known
 	match func(*drivers.Delivery) bool // nil accepts every message with the id
+	entry string                       // the sequence of the only message to look at; "" to search
 }
 
 // errReady means that a message cannot be dropped or promoted, because it is ready to run or a worker has it.
 var errReady = fmt.Errorf("the message is not delayed: %w", drivers.ErrUnsupported)
+
+// errNewerTally means that a message's counts and due time are not known.
+var errNewerTally = fmt.Errorf("a newer version of guesthand wrote its tally: %w", drivers.ErrUnsupported)
 
 // found is a stored message that has the id which the search looks for.
 type found struct {
@@ -66,8 +70,12 @@ func (f *found) replayed() bool { return f.t.prior > 0 && !f.shared }
 // position is how far the consumer has read its stream.
 type position struct {
 	jetstream.SequenceInfo
-	name   string // the consumer's name
-	shared bool
+	name    string // the consumer's name
+	shared  bool
+	floor   uint64 // all messages up to this sequence are acknowledged
+	pending int    // how many messages are delivered and not acknowledged
+	// others has the positions of the stream's other consumers that were needed so far, by their names.
+	others map[string]position
 }
 
 // findWaiting returns the messages that no worker seems to have.
@@ -174,18 +182,18 @@ func (sr *searcher) eachDelayed(ctx context.Context, what string, w query, then 
 func (sr *searcher) search(ctx context.Context, w query) ([]*found, error) {
 	id := w.id
 	sent := w.sent
-	stream, err := sr.d.stream(ctx, sr.n.stream)
+	state, at, err := sr.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	at, err := sr.position(ctx, sr.n.consumer)
-	if err != nil {
-		return nil, err
+	if w.entry != "" {
+		seq, ok := digits(w.entry)
+		if !ok {
+			return nil, nil
+		}
+		fs, _, err := sr.scan(ctx, w, seq, seq, at)
+		return fs, err
 	}
-	c := stream.CachedInfo().Config
-	sr.priorities.noticeLevels(ctx, c)
-	at.shared = (c.Retention != jetstream.WorkQueuePolicy || c.DenyDelete) && !sr.n.subqueues()
-	state := stream.CachedInfo().State
 	if number, ok := strings.CutPrefix(id, sr.n.stream+":"); ok {
 		if seq, err := parseNumber(number); err == nil {
 			fs, _, err := sr.scan(ctx, w, seq, seq, at)
@@ -216,6 +224,39 @@ func (sr *searcher) search(ctx context.Context, w query) ([]*found, error) {
 	return fs, err
 }
 
+// begin returns the state of the stream and the position of its main consumer.
+func (sr *searcher) begin(ctx context.Context) (state jetstream.StreamState, at position, err error) {
+	stream, err := sr.d.stream(ctx, sr.n.stream)
+	if err != nil {
+		return state, at, err
+	}
+	if at, err = sr.position(ctx, sr.n.consumer); err != nil {
+		return state, at, err
+	}
+	c := stream.CachedInfo().Config
+	sr.priorities.noticeLevels(ctx, c)
+	at.shared = (c.Retention != jetstream.WorkQueuePolicy || c.DenyDelete) && !sr.n.subqueues()
+	at.others = map[string]position{}
+	return stream.CachedInfo().State, at, nil
+}
+
+// readerOf returns the position of the consumer that reads a subject. main is what begin has returned.
+func (sr *searcher) readerOf(ctx context.Context, lv *level, subject string, main position) (at position, err error) {
+	name := lv.n.consumer
+	switch {
+	case sr.n.subqueues():
+		name = subqueueConsumer(subqueueOf(subject))
+	case !lv.isLevel:
+		return main, nil
+	}
+	at, known := main.others[name]
+	if !known {
+		at, err = sr.position(ctx, name)
+		main.others[name] = at
+	}
+	return at, err
+}
+
 // searched returns the subjects in which to search for a message.
 func (sr *searcher) searched() string {
 	if sr.sharesStream() {
@@ -234,6 +275,8 @@ func (sr *searcher) position(ctx context.Context, consumer string) (position, er
 		return at, err
 	}
 	at.SequenceInfo = c.CachedInfo().Delivered
+	at.floor = c.CachedInfo().AckFloor.Stream
+	at.pending = c.CachedInfo().NumAckPending
 	return at, nil
 }
 
@@ -276,7 +319,7 @@ func (sr *searcher) scan(ctx context.Context, w query, from, to uint64, at posit
 		var f *found
 		lv := sr.priorities.levelOf(m.Subject)
 		if lv != nil {
-			f, err = sr.read(ctx, lv, w.id, m, at)
+			f, err = sr.read(ctx, lv, m, at, func(id string) bool { return id == w.id })
 		}
 		if err != nil {
 			return nil, false, err
@@ -294,8 +337,9 @@ func (sr *searcher) scan(ctx context.Context, w query, from, to uint64, at posit
 	return fs, false, nil
 }
 
-// read decodes a stored message as if it had been delivered. It returns nil if the message has another id.
-func (sr *searcher) read(ctx context.Context, lv *level, id string, m *storedMessage, at position) (*found, error) {
+// read decodes a stored message as if it had been delivered. It returns nil if the message's id is not wanted. With
+// errNewerTally, it also returns the message.
+func (sr *searcher) read(ctx context.Context, lv *level, m *storedMessage, at position, wanted func(id string) bool) (*found, error) {
 	f := &found{tally: lv.tally, shared: at.shared}
 	stamp := m.Time.UnixNano()
 	reply := func(deliveries uint64) string {
@@ -303,26 +347,21 @@ func (sr *searcher) read(ctx context.Context, lv *level, id string, m *storedMes
 			stamp)
 	}
 	msg := &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data, Reply: reply(0)}
-	if err := lv.decoder.fill(&f.item, &arrival{msg: msg, at: time.Now()}); err != nil || f.d.ID != id {
+	if err := lv.decoder.fill(&f.item, &arrival{msg: msg, at: time.Now()}); err != nil || !wanted(f.d.ID) {
 		return nil, err
+	}
+	if sr.n.subqueues() {
+		lv.decoder.restoreOriginal(&f.d)
 	}
 	rec, rev, err := lv.tally.get(ctx, lv.tally.key(m.Seq, stamp))
 	if err != nil && !isAPIError(err, codeStreamNotFound) {
 		return nil, err
 	}
 	if rec != nil && rec.V > recordVersion {
-		return nil, fmt.Errorf("a newer version of guesthand wrote its tally: %w", drivers.ErrUnsupported)
+		return f, errNewerTally
 	}
-	if sr.n.subqueues() {
-		lv.decoder.restoreOriginal(&f.d)
-		if at, err = sr.position(ctx, subqueueConsumer(subqueueOf(m.Subject))); err != nil {
-			return nil, err
-		}
-	}
-	if lv.isLevel {
-		if at, err = sr.position(ctx, lv.n.consumer); err != nil {
-			return nil, err
-		}
+	if at, err = sr.readerOf(ctx, lv, m.Subject, at); err != nil {
+		return nil, err
 	}
 	notBefore := f.notBefore
 	if m.Seq <= at.Stream {

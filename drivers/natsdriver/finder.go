@@ -12,6 +12,7 @@ import (
 type finder struct {
 	first, second *searcher // only a fair queue has a second stream
 	match         func(*drivers.Delivery) bool
+	entry         string // as in a query
 }
 
 // FindWaiting implements drivers.Finder.
@@ -37,6 +38,7 @@ func (f finder) PromoteEnqueued(ctx context.Context, id string, at time.Time) ([
 // searchStreams searches the second stream if the first does not have the message.
 func (f finder) searchStreams(ctx context.Context, w query,
 	find func(*searcher, context.Context, query) ([]*drivers.Delivery, error)) ([]*drivers.Delivery, error) {
+	w.entry = f.entry
 	ds, err := find(f.first, ctx, w)
 	if f.second != nil && errors.Is(err, drivers.ErrNotFound) {
 		return find(f.second, ctx, w)
@@ -44,7 +46,7 @@ func (f finder) searchStreams(ctx context.Context, w query,
 	return ds, err
 }
 
-// narrower is a queue's finder for all messages. It also implements drivers.Narrower.
+// narrower is a queue's finder for all messages. It also implements drivers.Narrower and drivers.Lister.
 type narrower struct{ finder }
 
 // Narrow implements drivers.Narrower.

@@ -170,6 +170,13 @@ func (s *tokenSet) markLost(by *token) {
 	}
 }
 
+// has reports whether a delivery of the message with this stream sequence is in the set.
+func (s *tokenSet) has(seq uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.latest[seq] != nil
+}
+
 // all returns the deliveries in no particular order.
 func (s *tokenSet) all() []*token {
 	s.mu.Lock()

@@ -59,6 +59,7 @@ var (
 	_ drivers.Finder        = (*queue)(nil)
 	_ drivers.TimedFinder   = (*queue)(nil)
 	_ drivers.Narrower      = (*queue)(nil)
+	_ drivers.Lister        = (*queue)(nil)
 	_ drivers.Replier       = (*queue)(nil)
 	_ drivers.StartRecorder = journaledQueue{}
 )

@@ -62,6 +62,11 @@ func (q *queue) find(ctx context.Context, action finding.Action, id string,
 		}
 		last = next
 	}
+	return q.acted(action, ds)
+}
+
+// acted turns what act has returned into the result of a drivers.Finder, and wakes the workers for promoted messages.
+func (q *queue) acted(action finding.Action, ds []*drivers.Delivery) ([]*drivers.Delivery, error) {
 	if len(ds) == 0 {
 		return nil, drivers.ErrNotFound
 	}

@@ -20,6 +20,7 @@ type statements struct {
 	reply, trimReplies                        string
 	nextReply, takeReply, dropReplies         string
 	named, found, cancel, promote             string
+	listAside, hasEntry                       string
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvPut, kvReplace                   string
 	kvClear, kvVacuum                         string
@@ -35,7 +36,7 @@ type statements struct {
 }
 
 // versioned has the statements that commands need, and that differ between versions of the schema.
-type versioned struct{ send, sendKeyed, counts string }
+type versioned struct{ send, sendKeyed, counts, listReady, listDelayed string }
 
 // at returns the statements for a version of the schema.
 func (s *statements) at(version int) *versioned {
@@ -47,11 +48,14 @@ func (s *statements) at(version int) *versioned {
 
 // returned is the columns of a delivery, in the order in which queue.delivery reads them. Producers can insert larger
 // payloads than Send takes. These stay at the server, because their transfer could take too long each time.
-const returned = `m.entry, m.claims, octet_length(m.payload) + coalesce(octet_length(m.body), 0),
-	CASE WHEN octet_length(m.payload) + coalesce(octet_length(m.body), 0) > {max} THEN ''
-		WHEN m.body IS NULL THEN m.payload ELSE convert_to(m.body, 'UTF8') END,
-	m.headers::text, m.job, m.id, m.enqueued_at, m.run_at, m.failures, m.delays, m.stalls, m.interruptions, m.unrouted,
+const returned = beforePayload + `CASE WHEN octet_length(m.payload) + coalesce(octet_length(m.body), 0) > {max} THEN ''
+		WHEN m.body IS NULL THEN m.payload ELSE convert_to(m.body, 'UTF8') END` + afterPayload
+
+const (
+	beforePayload = `m.entry, m.claims, octet_length(m.payload) + coalesce(octet_length(m.body), 0), `
+	afterPayload  = `, m.headers::text, m.job, m.id, m.enqueued_at, m.run_at, m.failures, m.delays, m.stalls, m.interruptions, m.unrouted,
 	m.prior, m.stalled, m.handler_state, m.errors::text`
+)
 
 // letter is the columns of a dead letter, in the order in which scanDead reads them.
 const letter = `d.entry, d.id, d.job, CASE WHEN octet_length(d.payload) > {max} THEN '' ELSE d.payload END,
@@ -128,13 +132,14 @@ FROM (
 	SELECT count(*) AS messages, min(enqueued_at) AS oldest FROM guesthand.messages WHERE queue = $1 AND subqueue IS NOT NULL
 ) AS aside`
 
-// noSubqueues rewrites send and counts for a schema without the column subqueue.
-var noSubqueues = strings.NewReplacer("subqueue IS NULL", "true", "subqueue IS NOT NULL", "false",
+// noSubqueues rewrites statements for a schema without the column subqueue.
+var noSubqueues = strings.NewReplacer("m.subqueue IS NULL", "true", "subqueue IS NULL", "true", "subqueue IS NOT NULL", "false",
 	"run_at, subqueue)", "run_at)", ", nullif(s.subqueue, '')", "")
 
 func newStatements(schema string) statements {
 	s := func(sql string) string {
-		sql = strings.NewReplacer("{returned}", returned, "{letter}", letter).Replace(sql)
+		sql = strings.NewReplacer("{returned}", returned, "{letter}", letter, "{listed}", listed).Replace(sql)
+		sql = strings.ReplaceAll(sql, "{cut}", strconv.Itoa(drivers.MaxListedPayload))
 		return inSchema(strings.ReplaceAll(sql, "{max}", strconv.Itoa(MaxPayload)), schema)
 	}
 	return statements{
@@ -240,14 +245,18 @@ SELECT queue, count(*) FROM back GROUP BY queue`),
 SELECT queue, count(*) FROM back GROUP BY queue`),
 
 		current: versioned{
-			send:      s(send + sendOrder),
-			sendKeyed: s(send + notFormerKey + sendOrder + sendStored),
-			counts:    s(counts),
+			send:        s(send + sendOrder),
+			sendKeyed:   s(send + notFormerKey + sendOrder + sendStored),
+			counts:      s(counts),
+			listReady:   s(listReady),
+			listDelayed: s(listDelayed),
 		},
 		beforeSubqueues: versioned{
-			send:      s(noSubqueues.Replace(send) + sendOrder),
-			sendKeyed: s(noSubqueues.Replace(send) + sendOrder + sendStored),
-			counts:    s(noSubqueues.Replace(counts)),
+			send:        s(noSubqueues.Replace(send) + sendOrder),
+			sendKeyed:   s(noSubqueues.Replace(send) + sendOrder + sendStored),
+			counts:      s(noSubqueues.Replace(counts)),
+			listReady:   s(noSubqueues.Replace(listReady)),
+			listDelayed: s(noSubqueues.Replace(listDelayed)),
 		},
 		firstOfKey: s(`SELECT k.job, k.key, k.id
 FROM guesthand.keys k JOIN unnest($2::text[], $3::text[]) AS s(job, key) USING (job, key) WHERE k.queue = $1`),
@@ -303,6 +312,9 @@ ORDER BY entry`),
 WHERE m.entry = ANY ($1::bigint[]) AND m.worker IS NULL RETURNING {returned}`),
 		cancel: s(`DELETE FROM guesthand.messages m
 WHERE m.entry = ANY ($1::bigint[]) AND m.worker IS NULL RETURNING {returned}`),
+
+		listAside: s(listAside),
+		hasEntry:  s(`SELECT coalesce((SELECT queue = $1 FROM guesthand.messages WHERE entry = $2), false)`),
 
 		// These name rows by their place, so that no plan reads more than one step, however wrong the statistics are.
 		expireKeys: s(`DELETE FROM guesthand.keys WHERE ctid = ANY (ARRAY(

@@ -51,13 +51,7 @@ func (q *queue) find(ctx context.Context, action finding.Action, id string,
 		}
 		keys, next, err := q.step(ctx, cursor)
 		if err == nil {
-			keys, err = q.withID(ctx, id, keys)
-		}
-		if err == nil && match != nil {
-			keys, err = q.matching(ctx, keys, match)
-		}
-		if err == nil {
-			ds, err = q.found(ctx, action, keys, ds)
+			ds, err = q.actOn(ctx, action, id, keys, match, ds)
 		}
 		if err != nil {
 			return ds, q.d.wrap(string(action)+" "+id, err)
@@ -71,6 +65,19 @@ func (q *queue) find(ctx context.Context, action finding.Action, id string,
 		return nil, drivers.ErrNotFound
 	}
 	return ds, nil
+}
+
+// actOn looks up, drops or promotes the messages among keys that have an id and that match accepts. It appends them to ds.
+func (q *queue) actOn(ctx context.Context, action finding.Action, id string, keys []string, match func(*drivers.Delivery) bool,
+	ds []*drivers.Delivery) ([]*drivers.Delivery, error) {
+	keys, err := q.withID(ctx, id, keys)
+	if err == nil && match != nil {
+		keys, err = q.matching(ctx, keys, match)
+	}
+	if err != nil {
+		return ds, err
+	}
+	return q.found(ctx, action, keys, ds)
 }
 
 // withID returns the keys of waiting messages that have this id.

@@ -17,10 +17,13 @@ if action == 'drop' then
   redis.call('UNLINK', key)
 elseif due == 0 and not subqueue and not redis.call('LPOS', ready, id) then
   return {}
-elseif action == 'promote' and due > now then
+elseif action == 'promote' then
+  -- A ready message can have a time in its headers too, if another producer has sent it.
   if ARGV[4] ~= '' then redis.call('HSET', key, 'headers', ARGV[4]) end
-  delayUntil(id, levelIn(f[4]), now)
-  wake()
+  if due > now then
+    delayUntil(id, levelIn(f[4]), now)
+    wake()
+  end
 end
 local m = {id, f[2] or 0, f[3], f[4], f[5], f[6], f[7] or now}
 if f[2] then m[8], m[9], m[10], m[11] = f[8], 0, f[9], f[10] end
