@@ -44,7 +44,7 @@ type Page struct {
 type Listed struct {
 	Delivery        // without a lease and without the handler's state
 	Size     int    // of the whole payload, in bytes
-	Entry    string // names the message for Lister.At; "" if the driver cannot change the message where it is
+	Entry    string // names the message for Lister.At
 	Cursor   string // continues the list after this message
 	// MaybeHeld is true if the broker does not say whether a worker in another process has the message.
 	MaybeHeld bool

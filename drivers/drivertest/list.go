@@ -281,7 +281,7 @@ func listForeign(s *suite) {
 		s.Skip("no Harness.Native")
 	}
 	s.h.Native(s.T, s.name, []byte("\xff"), drivers.Header{abi.HeaderID: {"broken"}, abi.HeaderNotBefore: {"soon"}})
-	s.h.Native(s.T, s.name, nil, drivers.Header{abi.HeaderID: {"later"}, abi.HeaderNotBefore: {"9999-01-01T00:00:00Z"}})
+	s.h.Native(s.T, s.name, []byte{}, drivers.Header{abi.HeaderID: {"later"}, abi.HeaderNotBefore: {"9999-01-01T00:00:00Z"}})
 	all := append(s.walk(l, drivers.ListOptions{}), s.walk(l, drivers.ListOptions{Delayed: true})...)
 	if len(all) != 2 || all[0].Broken == "" || string(all[0].Payload) != "\xff" || all[1].NotBefore.IsZero() {
 		s.Fatalf("listed %+v, want a broken message and one with a due time", all)

@@ -33,9 +33,10 @@ type place struct {
 	name   string // a list reads its places in the order of their names
 	script *script
 	args   []any // the script's arguments before those of a cursor
-	// start has the cursor's values for the first message. The first numbers of a cursor's values are numbers.
-	start   []any
-	numbers int
+	// start has the cursor's values for the first message. numbers is how many of a cursor's values, from the first on, are numbers.
+	start    []any
+	numbers  int
+	priority uint8 // only for one of Celery's lists
 }
 
 // position is where a list goes on: in the first place whose name is not before Place. Values count only for that very place.
@@ -68,7 +69,7 @@ func (q *queue) places(ctx context.Context, delayed bool) ([]place, error) {
 		all = append(all, place{name: "5", script: listIntakeScript, start: []any{0}, numbers: 1})
 		for priority, key := range q.celery.keys {
 			all = append(all, place{name: "6" + strconv.Itoa(priority), script: listTasksScript, args: []any{key},
-				start: []any{0, 0, ""}, numbers: 2})
+				start: []any{0, 0, "", ""}, numbers: 2, priority: uint8(priority)})
 		}
 	}
 	slices.SortFunc(all, func(a, b place) int { return strings.Compare(a.name, b.name) })
@@ -144,7 +145,7 @@ func (q *queue) listStep(ctx context.Context, page *listing.Page[position], p pl
 		if i == len(rows)-1 && number(answer[0]) == 0 {
 			at = end
 		}
-		if m := q.listed(row, delayed); m != nil {
+		if m := q.listed(p, row, delayed); m != nil {
 			page.Add(at, *m)
 		} else {
 			page.Skip(at, int(number(row[1])))
@@ -165,37 +166,47 @@ func positionIn(p place, values []any) position {
 }
 
 // listed decodes a row that lua/listed.lua describes. It returns nil if the row has no message.
-func (q *queue) listed(row []any, delayed bool) *drivers.Listed {
+func (q *queue) listed(p place, row []any, delayed bool) *drivers.Listed {
 	var m drivers.Listed
-	var due time.Time
 	switch read := row[0].(type) {
 	case []any:
 		m.Delivery = *q.delivery(read, "", time.Now())
 		m.Redelivered = number(read[1]) > 0
+		m.NotBefore = ifFuture(m.Token.(*token).notBefore)
 		m.Entry = text(read[0])
 		m.Size = int(number(row[1]))
-		due = m.Token.(*token).notBefore
 	case string:
-		task := q.unwrap(read)
-		m.Delivery = drivers.Delivery{ID: task.ID, Job: task.Job, Headers: task.Headers, Payload: task.Payload}
-		m.Broken, _ = task.Headers.Get(headerUnreadable)
-		due = m.Steer()
+		m.Delivery = *q.describeTask(read)
+		m.Entry = text(row[2]) // a task in the intake keeps its number as a message
+		if p.script == listTasksScript {
+			m.Entry = taskEntry{p.priority, uint64(number(row[2])), uint64(number(row[3])), text(row[4])}.String()
+		}
 	default:
 		return nil
 	}
 	if delayed {
 		score, _ := strconv.ParseFloat(text(row[2]), 64) // the server has written it
 		m.NotBefore = time.UnixMilli(int64(min(score, 1<<53)))
-	} else if due.After(time.Now()) {
-		m.NotBefore = due
 	}
 	return &m
 }
 
+// ifFuture returns t, or zero if t is over.
+func ifFuture(t time.Time) time.Time {
+	if t.After(time.Now()) {
+		return t
+	}
+	return time.Time{}
+}
+
 // At implements drivers.Lister.
 func (q *queue) At(entry string, match func(*drivers.Delivery) bool) drivers.Finder {
-	return finding.Func(func(ctx context.Context, action finding.Action, id string) ([]*drivers.Delivery, error) {
-		ds, err := q.actOn(ctx, action, id, []string{entry}, match, nil)
+	return finding.Func(func(ctx context.Context, action finding.Action, id string) (ds []*drivers.Delivery, err error) {
+		if task, ok := q.parseTaskEntry(entry); ok {
+			ds, err = q.actOnTask(ctx, action, task, func(d *drivers.Delivery) bool { return d.ID == id && match(d) })
+		} else {
+			ds, err = q.actOn(ctx, action, id, []string{entry}, match, nil)
+		}
 		if err == nil && len(ds) == 0 {
 			return nil, drivers.ErrNotFound
 		}

@@ -1,0 +1,45 @@
+package natsdriver_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/natsdriver"
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
+)
+
+// Many delayed messages at the start of the stream do not hide the ready ones, and a ready one among them is still listed.
+func TestListBehindManyDelayed(t *testing.T) {
+	t.Parallel()
+	q := opened(t, natstest.Start(t), natsdriver.Options{}, drivers.QueueOptions{Name: "q", Create: true, Lease: time.Hour})
+	ms := make([]drivers.Message, drivers.MaxListed+50)
+	for i := range ms {
+		ms[i] = drivers.Message{ID: fmt.Sprint(i), Job: "job"}
+	}
+	send(t, q, ms...)
+	var ss []drivers.Settlement
+	for _, d := range receive(t, q, len(ms)) {
+		ss = append(ss, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Delay: time.Hour})
+	}
+	ss[5].Delay = 0
+	settle(t, q, ss...)
+	send(t, q, drivers.Message{ID: "ready", Job: "job"})
+	var pages [][]string
+	for o := (drivers.ListOptions{}); pages == nil || o.After != ""; {
+		page, err := q.(drivers.Lister).ListWaiting(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var ids []string
+		for _, m := range page.Messages {
+			ids = append(ids, m.ID)
+		}
+		pages = append(pages, ids)
+		o.After = page.Next
+	}
+	if got, want := fmt.Sprint(pages), fmt.Sprintf("[[ready %s] []]", ss[5].Delivery.ID); got != want {
+		t.Errorf("the pages have %s, want %s", got, want)
+	}
+}
