@@ -31,7 +31,7 @@ func (o *Operations) CancelTarget(ctx context.Context, queue string, t Target) (
 	if err := o.brokers.known(queue); err != nil {
 		return "", err
 	}
-	state, err := o.cancel(ctx, queue, worker.Mark{Target: t, At: time.Now()})
+	state, err := o.cancelTarget(ctx, queue, t)
 	if err == nil {
 		o.freeKey(ctx, queue, t)
 	}
@@ -121,12 +121,17 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue string, m worker.
 	if err != nil {
 		return o.cancelLater(ctx, q, queue, m, err)
 	}
+	o.reportDropped(queue, removed)
+	return CancelledNow, nil
+}
+
+// reportDropped records the end of cancelled messages that the broker has removed.
+func (o *Operations) reportDropped(queue string, removed []*drivers.Delivery) {
 	if o.worker != nil {
 		o.worker.Cancelled(queue, removed)
 	} else {
 		o.keepCancelled(queue, removed)
 	}
-	return CancelledNow, nil
 }
 
 // cancellerOf returns what drops only the messages of a target, or nil if the broker cannot.

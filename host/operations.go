@@ -39,6 +39,8 @@ type Operations struct {
 	kept     keptResults
 	book     *meter.Book // nil if no host runs
 	ends     *peers.Ends // nil if no host runs
+	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
+	sharedStates sync.Map
 }
 
 var _ Service = (*Operations)(nil)
@@ -49,7 +51,10 @@ func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 		pauses: lazy.UntilSuccess(func() (*worker.Pauses, error) { return worker.OpenPauses(pausesFile(c)) })}
 	o.peers.Config = o.config
 	o.peers.Fleets = newFleets(c, b, fleet.Options{ID: rand.Text(), Name: b.options.Worker, Logger: b.options.Logger},
-		func(broker string, s peers.State) error { return o.sharePauses(broker, s.Pauses) })
+		func(broker string, s peers.State) error {
+			o.sharedStates.Store(broker, s)
+			return o.sharePauses(broker, s.Pauses)
+		})
 	o.openCohorts()
 	o.openKept(false)
 	return o

@@ -20,10 +20,13 @@ func (o *Operations) finderOf(q drivers.Queue, queue string, t Target) drivers.F
 		f, _ := q.(drivers.Finder)
 		return f
 	}
-	n, ok := q.(drivers.Narrower)
-	if !ok {
-		return nil
-	}
 	c := o.config().Queues[queue]
-	return n.Narrow(func(d *drivers.Delivery) bool { return t.Selects(&c, d) })
+	match := func(d *drivers.Delivery) bool { return t.Selects(&c, d) }
+	if l, ok := q.(drivers.Lister); ok && t.Entry != "" {
+		return l.At(t.Entry, match)
+	}
+	if n, ok := q.(drivers.Narrower); ok && t.Entry == "" {
+		return n.Narrow(match)
+	}
+	return nil
 }

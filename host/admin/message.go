@@ -40,6 +40,8 @@ type Fate struct {
 	Now  *worker.Waiting      `json:"now"`
 	Runs []ledger.Row         `json:"runs"` // newest first, including stalls and interruptions
 	Dead []drivers.DeadLetter `json:"dead"` // the current dead letters; empty if the broker cannot list them without consuming them
+	// Message has the payload and the headers of an unfinished message, if this host holds it or the broker can find it.
+	Message *ledger.Message `json:"message,omitempty"`
 	// MergedInto is the id of the message that runs in place of this one. After a wait, the other fields describe that message.
 	MergedInto string `json:"merged_into,omitempty"`
 	// ResultLost: the message has succeeded, but its result was too large to keep, or was dropped for newer ones.
@@ -104,6 +106,7 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusServiceUnavailable, err)
 		return
 	}
+	s.addContent(r, q, &f)
 	f.Redacted = !c.has(send | details)
 	respond(s, w, f, err)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -46,9 +47,9 @@ var operations = map[string]operation{
 	"POST /v1/queues/{queue}/messages": {id: "sendMany", summary: "Send 1 to 1000 messages; each can have its own error",
 		body: sendRequest{}, answer: sendResponse{}},
 	"POST /v1/queues/{queue}/messages/{id}/cancel": {id: "cancel", summary: "Cancel a message",
-		parameters: "job ticket", answer: cancelResponse{}},
+		parameters: "job ticket entry", answer: cancelResponse{}},
 	"POST /v1/queues/{queue}/messages/{id}/promote": {id: "promote", summary: "Start a delayed message now",
-		parameters: "job ticket", answer: started{}},
+		parameters: "job ticket entry", answer: started{}},
 	"POST /v1/queues/{queue}/signals/{name...}": {id: "signal", summary: "Send a signal to durable handlers",
 		body: anyBytes, answer: host.Signalled{}},
 	"GET /v1/messages/{id}": {id: "getMessage", summary: "The state, progress and result of a message",
@@ -89,6 +90,8 @@ var operations = map[string]operation{
 		parameters: "month since until by top queue job customer", answer: meter.Report{}},
 	"GET /v1/waiting": {id: "listWaiting", summary: "The unfinished messages",
 		parameters: "queue job id customer text here limit", answer: host.Gathered[worker.Waiting]{}},
+	"GET /v1/queues/{queue}/messages": {id: "listMessages", summary: "The waiting and delayed messages at the queue's broker",
+		parameters: "state job after limit", answer: peers.Backlog{}},
 	"GET /v1/problems": {id: "listProblems", summary: "The problems, the most urgent first",
 		parameters: "search after limit", answer: listPage[host.Problem]{}},
 	"GET /v1/causes": {id: "listCauses", summary: "The causes of dead letters",
@@ -153,6 +156,7 @@ var parameters = map[string]parameter{
 	"customer":         {"query", "string", "Only this customer; in a deploy, the customer that a new handler belongs to"},
 	"delay":            {"query", "string", "A duration such as 30s"},
 	"end":              {"query", "string", "failed or dead"},
+	"entry":            {"query", "string", "Only the message with this entry in the list of its queue"},
 	"failures":         {"query", "integer", "The canary is rolled back after so many failed messages: 3 by default, never with 0"},
 	"for":              {"query", "string", "A duration such as 10m; without it, there is no end"},
 	"from":             {"query", "integer", "The next of the previous page"},
@@ -167,7 +171,7 @@ var parameters = map[string]parameter{
 	"queue":            {"query", "string", "Only this queue"},
 	"search":           {"query", "string", "A part of the job, plan, customer or error, or a whole state"},
 	"since":            {"query", "string", "Only from this time on, in RFC 3339"},
-	"state":            {"query", "string", "waiting, succeeded, dead or cancelled"},
+	"state":            {"query", "string", "waiting, succeeded, dead or cancelled; for a queue, waiting or delayed"},
 	"step":             {"query", "string", "minute or hour"},
 	"strict":           {"query", "boolean", "Answer 404 if this host does not have the queue"},
 	"successes":        {"query", "integer", "The canary takes over after so many successful messages: 100 by default, never with 0"},

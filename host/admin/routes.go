@@ -61,6 +61,7 @@ func (s *Server) routes() []route {
 		{"GET /v1/causes", read, byJob, s.causes},
 		{"GET /v1/batches", read, byJob, s.batches},
 		{"GET /v1/schedules", read, byJob, s.schedules},
+		{"GET /v1/queues/{queue}/messages", read, byJob, s.backlog},
 		{"GET /v1/queues/{queue}/dead", read, byJob, s.deadList},
 		{"GET /v1/queues/{queue}/dead/{id}", read, byJob, s.deadGet},
 

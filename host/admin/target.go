@@ -15,7 +15,8 @@ import (
 // targetOf returns the messages that a request's path and query select.
 func targetOf(r *http.Request) host.Target {
 	query := r.URL.Query()
-	return host.Target{ID: pathName(r, "id"), Ticket: query.Get("ticket"), Jobs: keep(query["job"], func(job string) bool { return job != "" })}
+	return host.Target{ID: pathName(r, "id"), Ticket: query.Get("ticket"), Entry: query.Get("entry"),
+		Jobs: keep(query["job"], func(job string) bool { return job != "" })}
 }
 
 // targetPath is the path and query of a call that changes the messages of a target.
@@ -28,14 +29,17 @@ func targetPath(queue string, t host.Target, verb string) string {
 	if t.Ticket != "" {
 		query.Set("ticket", t.Ticket)
 	}
+	if t.Entry != "" {
+		query.Set("entry", t.Entry)
+	}
 	return path + "?" + query.Encode()
 }
 
 // ownTarget narrows a target to the caller's jobs. It refuses a target that names another job, whatever messages exist.
-func (v view) ownTarget(ctx context.Context, queue string, t host.Target) (host.Target, error) {
+func (v view) ownTarget(ctx context.Context, queue string, t host.Target) (_ host.Target, err error) {
 	c := callerIn(ctx)
-	if c.covers(queue, "") {
-		return t, nil
+	if t.Entry, err = c.unseal(sealedEntry, queue, t.Entry); err != nil || c.covers(queue, "") {
+		return t, err
 	}
 	for _, job := range t.Jobs {
 		if err := c.allow(queue, job); err != nil {

@@ -107,7 +107,7 @@ async function runsView(show, params) {
 
 // steer returns the buttons for a running or waiting message. They call done after the action.
 function steer(w, done) {
-  const ask = (what) => api(named(`/v1/queues/${q(w.queue)}/messages/{id}/${what}`, 'id', w.id), 'POST');
+  const ask = (what) => api(named(`/v1/queues/${q(w.queue)}/messages/{id}/${what}`, 'id', w.id, exactly(w)), 'POST');
   return [
     w.awaits && w.why !== 'cancelled' && signalButton(w, done),
     may('operate') && !w.awaits && known(w.until) && (w.why === 'delayed' || w.why === 'retry') && act('Run now', async () => {
@@ -137,7 +137,7 @@ const waitText = (w) => w.why === 'running' ? `It has been running on ${w.worker
   : reason(w) === 'signal' ? ['It waits for the signal ', el('code', {}, w.awaits), ' until ', when(w.until), '.'] : [`It is waiting. ${whys[w.why][2]}.`, hasTime(w) ? [' It will run at ', when(w.until), ' or soon after.'] : known(w.since) && [' It has waited since ', when(w.since), '.']];
 
 async function waitingView(show, _, params) {
-  const most = 1000, shown = 200, chosen = new Set(), keyOf = (w) => w.queue + ' ' + w.id;
+  const most = 1000, shown = 200, chosen = new Set(), keyOf = (w) => [w.queue, w.id, w.ticket].join(' ');
   const filter = Object.fromEntries(['queue', 'job', 'customer', 'text', 'why', 'nobody'].map((name) => [name, params.get(name)]));
   let items = [], silent, full = false, asked = 0;
   const timeouts = new Map((await api(address('/v1/setup', {limit: 1000, search: filter.job}))).handlers.map((h) => [h.job, h.timeout_ms]));
@@ -168,7 +168,7 @@ async function waitingView(show, _, params) {
       el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, customer, signal or error, then Enter', value: filter.text, autocomplete: 'off'})))),
     (limits.length > 0 || filter.job) && only(limits.join(', ') || 'of this job', '#/waiting'), unanswered(silent),
     items.length ? list() : empty(Object.values(filter).some(Boolean) ? 'No unfinished messages match.' : 'The hosts know no unfinished messages.'),
-    el('p', {class: 'muted'}, `The queues have ${many(sum(overview.queues.map((s) => s.depth)), 'unfinished message')}. This list has ${full ? `at most the first ${count(most)}` : 'those'} that a host has received. Brokers cannot list the others.`));
+    el('p', {class: 'muted'}, `The queues have ${many(sum(overview.queues.map((s) => s.depth)), 'unfinished message')}. This list has ${full ? `at most the first ${count(most)}` : 'those'} that a host has received, and delayed ones.`), backlogLinks(filter.queue));
   const refresh = async () => {
     asked = Date.now();
     ({items, silent} = await api(address('/v1/waiting', {...filter, why: '', nobody: '', limit: most})));

@@ -2,7 +2,7 @@
 
 /**
  * An item of /v1/waiting.
- * @typedef {{id: string, queue: string, job: string, why: string, since: string, customer?: string, awaits?: string}} Waiting
+ * @typedef {{id: string, queue: string, job: string, why: string, since: string, customer?: string, awaits?: string, ticket?: string, entry?: string}} Waiting
  * @typedef {Record<string, string | null | undefined>} Filter
  */
 
@@ -11,6 +11,12 @@
  * @param {Waiting} w
  */
 const reason = (w) => /** @type {keyof typeof whys} */ (w.awaits && w.why === 'delayed' ? 'signal' : w.why);
+
+/**
+ * exactly returns the parameters that tell a listed message from others with its id.
+ * @param {Waiting} w
+ */
+const exactly = (w) => ({ticket: w.ticket, entry: w.entry, job: (w.ticket || w.entry) && w.job});
 
 /**
  * progressOf shows how far a run says that it is.
@@ -141,7 +147,7 @@ async function cancelAll(all) {
   const work = async () => {
     for (let w = left.shift(); w; w = left.shift()) {
       try {
-        const {state} = await api(named(`/v1/queues/${q(w.queue)}/messages/{id}/cancel`, 'id', w.id), 'POST', undefined);
+        const {state} = await api(named(`/v1/queues/${q(w.queue)}/messages/{id}/cancel`, 'id', w.id, exactly(w)), 'POST', undefined);
         cancelled++;
         if (state !== 'cancelled') later++;
       } catch (err) {

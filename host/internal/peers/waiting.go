@@ -55,7 +55,7 @@ func (l Lookup) allKnown(ctx context.Context, f ledger.Filter) (ask.Gathered[wor
 	return all, err
 }
 
-// AllWaiting is like Waiting, but asks all hosts.
+// AllWaiting is like Waiting, but asks all hosts, and also lists the delayed messages that only their brokers know.
 func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (ask.Gathered[worker.Waiting], error) {
 	all, err := l.allKnown(ctx, f)
 	if err != nil {
@@ -70,8 +70,12 @@ func (l Lookup) AllWaiting(ctx context.Context, f ledger.Filter) (ask.Gathered[w
 		all.Items, err = l.find(ctx, f, last)
 		return all, err
 	}
+	f.Limit = cmp.Or(max(f.Limit, 0), defaultWaiting)
+	if f.ID == "" {
+		l.addDelayed(ctx, f, &all)
+	}
 	sortWaiting(all.Items)
-	all.Items = all.Items[:min(len(all.Items), cmp.Or(max(f.Limit, 0), defaultWaiting))]
+	all.Items = all.Items[:min(len(all.Items), f.Limit)]
 	return all, nil
 }
 

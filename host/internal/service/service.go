@@ -11,11 +11,13 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 var (
 	_ Awaiter       = (*host.Operations)(nil)
+	_ Backlogger    = (*host.Operations)(nil)
 	_ CohortDeleter = (*host.Operations)(nil)
 	_ Metered       = (*host.Operations)(nil)
 	_ Targeter      = (*host.Operations)(nil)
@@ -24,6 +26,11 @@ var (
 // Awaiter is a Service that keeps results for their senders.
 type Awaiter interface {
 	Await(ctx context.Context, r host.Ref) (*ledger.Row, error)
+}
+
+// Backlogger is a Service that lists the messages which wait at a queue's broker.
+type Backlogger interface {
+	Backlog(ctx context.Context, q peers.BacklogQuery) (peers.Backlog, error)
 }
 
 // CohortDeleter is a host.CohortService that can delete cohorts.
@@ -54,7 +61,7 @@ func TargeterOf(s host.Service) Targeter {
 // byID is the Targeter of a Service that knows only ids.
 type byID struct{ s host.Service }
 
-var errOnlyIDs = fmt.Errorf("this program finds messages only by their id, not by job or ticket: %w", drivers.ErrUnsupported)
+var errOnlyIDs = fmt.Errorf("this program finds messages only by their id, not by job, ticket or entry: %w", drivers.ErrUnsupported)
 
 func (b byID) CancelTarget(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
 	if t.Narrow() {

@@ -16,10 +16,12 @@ type Target struct {
 	Jobs []string
 	// Ticket, unless it is "", selects the message with this Guesthand-Ticket.
 	Ticket string
+	// Entry, unless it is "", selects the message at this place of the broker. A list of the queue's messages has the entries.
+	Entry string
 }
 
-// Narrow reports whether the target selects by job or by ticket too, and not only by id.
-func (t Target) Narrow() bool { return len(t.Jobs) > 0 || t.Ticket != "" }
+// Narrow reports whether the target selects by job, ticket or entry too, and not only by id.
+func (t Target) Narrow() bool { return len(t.Jobs) > 0 || t.Ticket != "" || t.Entry != "" }
 
 // Selects reports whether the target selects a message of the queue q.
 func (t Target) Selects(q *config.Queue, d *drivers.Delivery) bool {
@@ -117,8 +119,7 @@ func (q *queue) unmark(d *drivers.Delivery) {
 	}
 }
 
-// IsMarked reports whether a listed message was cancelled, and ends at its next delivery. It compares only the job and the time,
-// because a listed message may lack its ticket.
+// IsMarked reports whether a listed message was cancelled, and ends at its next delivery.
 func (w *Worker) IsMarked(listed Waiting) bool {
 	q := w.queues[listed.Queue]
 	if q == nil {
@@ -128,7 +129,11 @@ func (w *Worker) IsMarked(listed Waiting) bool {
 	if !ok {
 		return q.marks.Has(q.Name, listed.ID)
 	}
-	return slices.ContainsFunc(marks.Of(q.Name, listed.ID), func(m Mark) bool {
-		return m.HasHandler(q.Config(), listed.Job) && !listed.Since.After(m.At)
-	})
+	return slices.ContainsFunc(marks.Of(q.Name, listed.ID), func(m Mark) bool { return m.Covers(q.Config(), listed) })
+}
+
+// Covers reports whether the mark is meant for a listed message of the queue q. Such a message may lack its ticket.
+func (m Mark) Covers(q *config.Queue, listed Waiting) bool {
+	otherSend := m.Ticket != "" && listed.Ticket != "" && m.Ticket != listed.Ticket
+	return m.ID == listed.ID && !otherSend && m.HasHandler(q, listed.Job) && !listed.Since.After(m.At)
 }

@@ -14,7 +14,7 @@ import (
 
 // NewCancel returns the command `cancel`.
 func NewCancel(g *cli.Globals) *cobra.Command {
-	var jobs []string
+	var target host.Target
 	cmd := &cobra.Command{
 		Use: "cancel QUEUE ID...", Short: "Cancel messages that are running, waiting or delayed", Args: cobra.MinimumNArgs(2),
 		Long: "Cancel messages. A running message is stopped, a waiting one is dropped. It is recorded with the\n" +
@@ -33,7 +33,8 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 			var errs []error
 			n, later := 0, 0
 			for _, id := range args[1:] {
-				state, err := service.TargeterOf(s).CancelTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs})
+				target.ID = id
+				state, err := service.TargeterOf(s).CancelTarget(c.Context(), args[0], target)
 				if err != nil {
 					errs = append(errs, err)
 					continue
@@ -53,6 +54,6 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 			return errors.Join(errs...)
 		},
 	}
-	cmd.Flags().StringArrayVar(&jobs, "job", nil, "only the messages of this `JOB`, if several jobs have the same id")
+	addTargetFlags(cmd, &target)
 	return cmd
 }

@@ -14,7 +14,7 @@ import (
 
 // NewPromote returns the command `promote`.
 func NewPromote(g *cli.Globals) *cobra.Command {
-	var jobs []string
+	var target host.Target
 	cmd := &cobra.Command{
 		Use: "promote QUEUE ID...", Short: "Start delayed messages and retries now", Args: cobra.MinimumNArgs(2),
 		Long: "Start delayed messages now, whether their sender, their handler or a retry delayed them. They keep\n" +
@@ -28,7 +28,8 @@ func NewPromote(g *cli.Globals) *cobra.Command {
 			var errs []error
 			n := 0
 			for _, id := range args[1:] {
-				if err := service.TargeterOf(s).PromoteTarget(c.Context(), args[0], host.Target{ID: id, Jobs: jobs}); err != nil {
+				target.ID = id
+				if err := service.TargeterOf(s).PromoteTarget(c.Context(), args[0], target); err != nil {
 					errs = append(errs, err)
 					continue
 				}
@@ -40,6 +41,6 @@ func NewPromote(g *cli.Globals) *cobra.Command {
 			return errors.Join(errs...)
 		},
 	}
-	cmd.Flags().StringArrayVar(&jobs, "job", nil, "only the messages of this `JOB`, if several jobs have the same id")
+	addTargetFlags(cmd, &target)
 	return cmd
 }

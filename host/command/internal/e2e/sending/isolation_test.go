@@ -156,6 +156,7 @@ var isolationRequests = []string{
 	"GET /v1/messages/ID?wait=20ms", "GET /v1/messages/ID?queue=QUEUE&wait=20ms", "GET /v1/messages/ID?queue=QUEUE&job=OTHER",
 	"GET /v1/messages/ID/calls?queue=QUEUE&job=mine", "GET /v1/messages/ID/calls?queue=QUEUE&job=stores",
 	"GET /v1/messages/ID/calls?queue=QUEUE&job=OTHER", "GET /v1/messages/ID/calls?queue=OTHERs&job=stores",
+	"GET /v1/queues/QUEUE/messages", "GET /v1/queues/QUEUE/messages?job=OTHER", "GET /v1/queues/OTHERs/messages",
 	"GET /v1/queues/QUEUE/dead", "GET /v1/queues/QUEUE/dead/ID", "GET /v1/queues/shared/dead/ENTRY", "GET /v1/queues/OTHERs/dead",
 	"GET /v1/cohorts/COHORT", "GET /v1/cohorts/COHORT/members", "GET /v1/batches/BATCH/letters",
 

@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/worker"
+)
+
+// backlog handles GET /v1/queues/Q/messages.
+func (s *Server) backlog(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	limit, err := limitOf(query)
+	if err != nil {
+		s.fail(w, http.StatusBadRequest, err)
+		return
+	}
+	page, err := s.view.Backlog(r.Context(), peers.BacklogQuery{Queue: r.PathValue("queue"), State: query.Get("state"),
+		Job: query.Get("job"), After: query.Get("after"), Limit: limit})
+	respond(s, w, page, err)
+}
+
+func (v view) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Backlog, err error) {
+	lister, ok := v.host.(service.Backlogger)
+	if !ok {
+		return page, fmt.Errorf("this host cannot list the messages of a queue: %w", drivers.ErrUnsupported)
+	}
+	c := callerIn(ctx)
+	if !c.sees(q.Queue, q.Job) {
+		return page, c.allow(q.Queue, q.Job)
+	}
+	if c.limited() {
+		only := c.scope.OnlyCustomer() // a job's name may have belonged to another customer
+		q.Visible = func(w worker.Waiting) bool { return c.covers(q.Queue, w.Job) && (only == "" || only == w.Customer) }
+	}
+	if q.After, err = c.unseal(sealedCursor, q.Queue, q.After); err != nil {
+		return page, err
+	}
+	page, err = lister.Backlog(ctx, q)
+	page.Next = c.seal(sealedCursor, q.Queue, page.Next)
+	for i := range page.Items {
+		item := &page.Items[i]
+		item.Entry = c.seal(sealedEntry, q.Queue, item.Entry)
+		if c.has(details) {
+			continue
+		}
+		item.Message = nil
+		if item.Broken != "" { // the text can quote a header
+			item.Broken = redacted
+		}
+	}
+	return page, err
+}
+
+// addContent adds the payload and the headers of an unfinished message, if the caller may see them. Clients that ask for
+// their results get none, because the broker may have to search for the message.
+func (s *Server) addContent(r *http.Request, q question, f *Fate) {
+	h, ok := s.host.(keepingHost)
+	wanted := f.Now != nil && !q.waits && r.URL.Query().Get("strict") != "true"
+	if !ok || !wanted || !callerOf(r).has(details) {
+		return
+	}
+	var err error
+	if f.Message, err = h.Lookup().Content(r.Context(), *f.Now); err != nil {
+		f.Silent = append(f.Silent, fmt.Sprintf("the broker of queue %s (%v)", f.Now.Queue, err))
+	}
+}
+
+// Backlog is the client's side of the host's method of that name.
+func (c *Client) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Backlog, err error) {
+	query := url.Values{"state": {q.State}, "job": {q.Job}, "after": {q.After}}
+	if q.Limit > 0 {
+		query.Set("limit", strconv.Itoa(q.Limit))
+	}
+	err = c.do(ctx, http.MethodGet, "/v1/queues/"+segment(q.Queue)+"/messages?"+query.Encode(), nil, &page)
+	return page, err
+}

@@ -1,0 +1,280 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/ledger"
+)
+
+// A queue's backlog is the messages that wait at its broker. These are their states.
+const (
+	StateWaiting = "waiting" // for a worker
+	StateDelayed = "delayed" // for a time
+)
+
+const (
+	// maxListCalls is how many of the driver's pages are read for one page of a backlog.
+	maxListCalls = 4
+	// listedPayload is how many bytes of each payload a page has.
+	listedPayload = 4 << 10
+	// maxPageBytes is the size of payloads and headers after which a page ends.
+	maxPageBytes = 4 << 20
+)
+
+// BacklogQuery selects a page of a queue's backlog.
+type BacklogQuery struct {
+	Queue string
+	State string // "" for the waiting messages, and then the delayed ones
+	Job   string // a handler, or a job as messages name it
+	After string // the Next of the previous page
+	Limit int
+	// Visible, unless it is nil, selects the messages that exist for the caller.
+	Visible func(worker.Waiting) bool
+}
+
+// Backlog is a page of the messages that wait at a queue's broker.
+type Backlog struct {
+	Items []Queued `json:"items"`
+	// Next is the cursor of the next page, or "" on the last page. A page can be short or empty and still have a next one.
+	Next string `json:"next,omitempty"`
+	// Unlisted is set if the broker cannot list its messages.
+	Unlisted *Unlisted `json:"unlisted,omitempty"`
+	// Silent names the hosts that did not say which messages they hold. Messages that they may hold are left out.
+	Silent []string `json:"silent,omitempty"`
+}
+
+// Unlisted has the counts of a queue whose broker cannot list messages.
+type Unlisted struct {
+	Driver string `json:"driver"`
+	// Depth counts all unfinished messages. Not every broker can say how many of them are delayed.
+	Depth   int `json:"depth"`
+	Delayed int `json:"delayed"`
+}
+
+// Queued is a message of a backlog.
+type Queued struct {
+	worker.Waiting
+	State    string    `json:"state"`
+	Name     string    `json:"name,omitempty"` // the job that the message names, if its handler has another name
+	Priority string    `json:"priority"`
+	Enqueued time.Time `json:"enqueued,omitzero"`
+	// Due is when the message's own delay ends. Until can differ from that because of a pause or a missing handler.
+	Due     time.Time       `json:"due,omitzero"`
+	Entry   string          `json:"entry,omitempty"`  // for Target.Entry
+	Broken  string          `json:"broken,omitempty"` // why the message cannot run
+	Message *ledger.Message `json:"message,omitempty"`
+}
+
+// Backlog returns a page of the messages that wait at a queue's broker.
+func (l Lookup) Backlog(ctx context.Context, q BacklogQuery) (Backlog, error) {
+	page, err := l.listBacklog(ctx, q)
+	if err != nil || page.Unlisted == nil {
+		return page, err
+	}
+	queue, err := l.Queue(ctx, q.Queue)
+	if err != nil {
+		return page, err
+	}
+	n, err := queue.Counts(ctx)
+	page.Unlisted.Depth = n.Depth
+	page.Unlisted.Delayed = n.Delayed
+	return page, err
+}
+
+// listBacklog is Backlog without the counts of a broker that cannot list.
+func (l Lookup) listBacklog(ctx context.Context, q BacklogQuery) (Backlog, error) {
+	w, err := l.newWalk(ctx, q)
+	if err != nil {
+		return Backlog{}, err
+	}
+	if w.lister == nil {
+		w.page.Unlisted = &Unlisted{Driver: l.Config().Brokers[w.config.Broker].Driver}
+		return w.page, nil
+	}
+	pauses, err := l.Pauses()
+	if err == nil {
+		err = w.fill(ctx)
+	}
+	for i := range w.page.Items {
+		l.blockOne(pauses, &w.page.Items[i].Waiting)
+	}
+	return w.page, err
+}
+
+// walk fills one page of a backlog from the driver's pages.
+type walk struct {
+	BacklogQuery
+	lookup     Lookup
+	config     config.Queue
+	lister     drivers.Lister // nil if the broker cannot list
+	customerOf func(drivers.DeadLetter) string
+
+	state, cursor string            // how far the walk is; the cursor is the driver's
+	held          map[heldName]bool // the messages of other hosts; nil until they are needed
+	page          Backlog
+	bytes         int
+}
+
+type heldName struct{ id, ticket string }
+
+func (l Lookup) newWalk(ctx context.Context, q BacklogQuery) (*walk, error) {
+	if q.State != "" && q.State != StateWaiting && q.State != StateDelayed {
+		return nil, fmt.Errorf("state %.40q is not known; write waiting or delayed, or leave it out for both: %w", q.State, drivers.ErrInvalid)
+	}
+	q.Limit = min(cmp.Or(max(q.Limit, 0), defaultWaiting), worker.MaxWaiting)
+	c := l.Config()
+	w := &walk{BacklogQuery: q, lookup: l, config: c.Queues[q.Queue], state: cmp.Or(q.State, StateWaiting), page: Backlog{Items: []Queued{}}}
+	w.customerOf = causes.CustomerAt(cmp.Or(c.Customer, w.config.Fair))
+	if q.After != "" {
+		state, cursor, ok := strings.Cut(q.After, ".")
+		known := state == w.state || (q.State == "" && state == StateDelayed)
+		if !ok || !known {
+			return nil, fmt.Errorf("%.40q is not a cursor of this list; begin at the first page: %w", q.After, drivers.ErrInvalid)
+		}
+		w.state = state
+		w.cursor = cursor
+	}
+	queue, err := l.Queue(ctx, q.Queue)
+	w.lister, _ = queue.(drivers.Lister)
+	return w, err
+}
+
+// fill reads until the page is full, the backlog ends, or it has made maxListCalls.
+func (w *walk) fill(ctx context.Context) error {
+	for call := range maxListCalls {
+		// One more message than the page takes shows whether another page follows.
+		o := drivers.ListOptions{Delayed: w.state == StateDelayed, After: w.cursor, Limit: w.Limit - len(w.page.Items) + 1}
+		if call > 0 && (w.Job != "" || w.Visible != nil) {
+			o.Limit = drivers.MaxListed
+		}
+		part, err := w.lister.ListWaiting(ctx, o)
+		if err != nil {
+			return err
+		}
+		full, err := w.add(ctx, part.Messages)
+		if err != nil {
+			return err
+		}
+		if full {
+			break
+		}
+		w.cursor = part.Next
+		if part.Next != "" {
+			continue
+		}
+		if w.state == cmp.Or(w.State, StateDelayed) {
+			return nil
+		}
+		w.state = StateDelayed
+	}
+	w.page.Next = w.state + "." + w.cursor
+	return nil
+}
+
+// add puts the selected messages on the page. It reports whether one of them did not fit.
+func (w *walk) add(ctx context.Context, ms []drivers.Listed) (full bool, err error) {
+	for i := range ms {
+		m := &ms[i]
+		item := w.describe(m)
+		selected := (w.Job == "" || w.Job == item.Job || w.Job == m.Job) && (w.Visible == nil || w.Visible(item.Waiting))
+		if selected && m.MaybeHeld {
+			if err := w.learnHeld(ctx); err != nil {
+				return false, err
+			}
+			selected = !w.held[heldName{item.ID, item.Ticket}] && len(w.page.Silent) == 0
+		}
+		if selected {
+			if len(w.page.Items) == w.Limit || w.bytes >= maxPageBytes {
+				return true, nil
+			}
+			item.Message = contentOf(&m.Delivery, m.Size, listedPayload)
+			w.page.Items = append(w.page.Items, item)
+			w.bytes += len(item.Message.Payload) + headerBytes(m.Headers)
+		}
+		w.cursor = m.Cursor
+	}
+	return false, nil
+}
+
+// learnHeld asks the other hosts which messages they hold, once for a page.
+func (w *walk) learnHeld(ctx context.Context) error {
+	if w.held != nil {
+		return nil
+	}
+	all, err := ask.Gather[worker.Waiting](ctx, w.lookup.Peers, ask.Question{Waiting: &ledger.Filter{Queue: w.Queue, Limit: worker.MaxWaiting}})
+	w.page.Silent = all.Silent
+	w.held = map[heldName]bool{}
+	for _, m := range all.Items {
+		if m.Here {
+			w.held[heldName{m.ID, m.Ticket}] = true
+		}
+	}
+	return err
+}
+
+// ShowMarks gives the listed messages that were cancelled that reason. A running host does this with its own copy of the marks.
+func (s State) ShowMarks(c *config.Queue, items []Queued) {
+	for _, stored := range s.Cancelled {
+		queue, m := stored.read()
+		for i := range items {
+			if queue == c.Name && m.Covers(c, items[i].Waiting) {
+				items[i].Why = worker.WhyCancelled
+			}
+		}
+	}
+}
+
+func (w *walk) describe(m *drivers.Listed) Queued {
+	item := Queued{Waiting: worker.AtBroker(w.config, &m.Delivery), State: w.state, Priority: m.Headers.Level().String(),
+		Enqueued: m.EnqueuedAt.UTC(), Due: m.NotBefore.UTC(), Entry: m.Entry, Broken: m.Broken}
+	if m.Job != item.Job {
+		item.Name = m.Job
+	}
+	failures := m.Carry.Errors
+	lastRunFailed := len(failures) > 0 && failures[len(failures)-1].Attempt == item.Attempt
+	if item.Why == worker.WhyDelayed && lastRunFailed {
+		item.Why = worker.WhyRetry
+	}
+	if w.customerOf != nil {
+		item.Customer = w.customerOf(drivers.DeadLetter{Headers: m.Headers, Payload: m.Payload})
+	}
+	return item
+}
+
+// contentOf returns a message's headers, and at most limit bytes of its payload. size is that of the whole payload.
+func contentOf(d *drivers.Delivery, size, limit int) *ledger.Message {
+	payload := cutPayload(d.Payload, limit)
+	return &ledger.Message{Payload: payload, Size: size, Headers: d.Headers, Whole: len(payload) == size && d.Broken == ""}
+}
+
+// cutPayload does not cut within a character, because a text would then look like binary data.
+func cutPayload(payload []byte, limit int) []byte {
+	if len(payload) <= limit {
+		return payload
+	}
+	end := limit
+	for end > limit-utf8.UTFMax+1 && !utf8.RuneStart(payload[end]) {
+		end--
+	}
+	return slices.Clone(payload[:end])
+}
+
+func headerBytes(h drivers.Header) (n int) {
+	for name, values := range h {
+		for _, value := range values {
+			n += len(name) + len(value)
+		}
+	}
+	return n
+}
