@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/service"
@@ -190,6 +191,9 @@ func (s *Server) members(w http.ResponseWriter, r *http.Request) {
 	}
 	s.withCohort(w, r, func(cohorts host.CohortService, c host.Cohort) (any, error) {
 		list, err := cohorts.Members(r.Context(), c.ID, host.MemberFilter{State: query.Get("state"), From: from, Limit: limit})
+		for i, m := range list.Items {
+			list.Items[i].Summary = causes.Summary(m.Error)
+		}
 		if !callerOf(r).has(send | details) {
 			for i, m := range list.Items {
 				if m.Result != "" || m.Binary != nil {

@@ -393,6 +393,7 @@ func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
 			return c.covers(queue, l.Job) && chosen(l)
 		})
 		page.Items = c.visibleLetters(queue, page.Items)
+		page.Summaries = summariesOf(page.Items)
 		return page, err
 	})
 }
@@ -415,6 +416,18 @@ func (s *Server) chosen(q url.Values) func(drivers.DeadLetter) bool {
 type letterPage struct {
 	list[drivers.DeadLetter]
 	More bool `json:"more,omitempty"` // the page is full, so more may follow
+	// Summaries has each reason of several lines in one line, by the entry of its letter.
+	Summaries map[string]string `json:"summaries,omitempty"`
+}
+
+func summariesOf(letters []drivers.DeadLetter) map[string]string {
+	all := map[string]string{}
+	for _, l := range letters {
+		if summary := causes.Summary(l.Reason); summary != "" {
+			all[l.Entry] = summary
+		}
+	}
+	return all
 }
 
 // deadPage returns at most limit of the chosen dead letters, or fewer if they are large. Only an empty page means the

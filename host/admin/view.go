@@ -228,11 +228,21 @@ func (c caller) visibleRun(row ledger.Row) ledger.Row {
 
 func (v view) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
 	own, err := gather(ctx, f, ofThisHost(v.host.Waiting), jobOfWaiting, byNextRun)
-	return own.Items, err
+	return withSummaries(own.Items), err
 }
 
 func (v view) AllWaiting(ctx context.Context, f ledger.Filter) (host.Gathered[worker.Waiting], error) {
-	return gather(ctx, f, v.host.AllWaiting, jobOfWaiting, byNextRun)
+	all, err := gather(ctx, f, v.host.AllWaiting, jobOfWaiting, byNextRun)
+	all.Items = withSummaries(all.Items)
+	return all, err
+}
+
+func withSummaries(all []worker.Waiting) []worker.Waiting {
+	all = slices.Clone(all)
+	for i := range all {
+		all[i].Summary = causes.Summary(all[i].Error)
+	}
+	return all
 }
 
 func jobOfWaiting(w worker.Waiting) string { return w.Job }

@@ -61,7 +61,7 @@ func ID(queue, job, text string) string {
 
 // Of returns the id of a dead letter's cause.
 func Of(l drivers.DeadLetter) string {
-	return ID(l.Queue, l.Job, common(line(cmp.Or(l.Reason, l.Outcome))))
+	return ID(l.Queue, l.Job, read(cmp.Or(l.Reason, l.Outcome)).identity)
 }
 
 // Groups collects the dead letters of a queue by cause. The zero value is empty.
@@ -89,13 +89,13 @@ func (g *Groups) Len() int { return g.count }
 
 // Add adds a dead letter and returns the id of its cause.
 func (g *Groups) Add(l drivers.DeadLetter) string {
-	reason := line(cmp.Or(l.Reason, l.Outcome))
-	c := g.group(l.Queue, l.Job, common(reason))
+	reason := read(cmp.Or(l.Reason, l.Outcome))
+	c := g.group(l.Queue, l.Job, reason)
 	if c.Count == 0 {
-		c.reason, c.After = reason, g.last
+		c.reason, c.After = reason.line, g.last
 	}
 	g.last = l.Entry
-	c.varies = c.varies || c.reason != reason
+	c.varies = c.varies || c.reason != reason.line
 	g.count++
 	g.list = nil
 	c.Count++
@@ -119,8 +119,8 @@ func (c *group) count(customer string) {
 }
 
 // group returns a group, and creates it if it is missing.
-func (g *Groups) group(queue, job, text string) *group {
-	id := ID(queue, job, text)
+func (g *Groups) group(queue, job string, reason reading) *group {
+	id := ID(queue, job, reason.identity)
 	c := g.groups[id]
 	if c != nil {
 		return c
@@ -131,7 +131,7 @@ func (g *Groups) group(queue, job, text string) *group {
 	if g.groups == nil {
 		g.groups = map[string]*group{}
 	}
-	c = &group{Cause: Cause{ID: id, Queue: queue, Job: job, Text: text}, customers: map[string]int{}}
+	c = &group{Cause: Cause{ID: id, Queue: queue, Job: job, Text: reason.common}, customers: map[string]int{}}
 	g.groups[id] = c
 	return c
 }

@@ -127,7 +127,7 @@ func TestManyCauses(t *testing.T) {
 
 func TestFirst(t *testing.T) {
 	for reason, want := range map[string]string{
-		"max delays (2) exhausted: delay 1s: a\nb": "delay 1s: a ...; max delays (2) exhausted",
+		"max delays (2) exhausted: delay 1s: a\nb": "delay 1s: a; b; max delays (2) exhausted",
 		"permanent: no name":                       "permanent: no name",
 		"":                                         "",
 	} {

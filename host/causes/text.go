@@ -34,18 +34,45 @@ var (
 		`got|received|response)[ :=]*$`)
 )
 
-// First returns the first line of a reason with its cause first: what the host says about the attempts comes last.
+// First returns a reason in one line, with its cause first: what the host says about the attempts comes last.
 func First(reason string) string {
-	first, _, more := strings.Cut(strings.TrimSpace(reason), "\n")
-	spent := budget.FindStringSubmatch(first)[1]
-	cause := drivers.Abridge(first[len(spent):], maxLine)
-	if more {
-		cause += " ..."
+	reason = strings.TrimSpace(reason)
+	prefix := budget.FindStringSubmatch(reason)
+	spent := prefix[1]
+	cause := drivers.Abridge(reason[len(spent):], maxLine)
+	if summary := Summary(reason); summary != "" {
+		cause = prefix[0][len(spent):] + summary
 	}
 	if spent == "" {
 		return cause
 	}
 	return cause + "; " + strings.TrimSuffix(spent, ": ")
+}
+
+// Summary returns one line for an error of several lines or a validator's report: its first statements with their fields, and
+// the place in the code. For other errors it returns "".
+func Summary(reason string) string {
+	if !isReport(reason) {
+		return ""
+	}
+	return reportOf(reason).summary()
+}
+
+// reading is what a reason says about its cause.
+type reading struct {
+	line     string // the reason in one line
+	common   string // what that line has in common with other failures of the cause
+	identity string // common before it was shortened
+}
+
+func read(reason string) reading {
+	if !isReport(reason) {
+		first := line(reason)
+		text := common(first)
+		return reading{first, text, text}
+	}
+	r := reportOf(reason)
+	return reading{r.summary(), r.withPlace(r.pattern()), r.pattern() + r.place}
 }
 
 // line returns the first line of a reason, without what the host says about the message's attempts.
@@ -83,9 +110,11 @@ func isStatus(before, word, after string) bool {
 		strings.HasPrefix(strings.ToLower(after), " "+strings.ToLower(http.StatusText(n)))
 }
 
-func short(text string) string {
-	if utf8.RuneCountInString(text) <= maxText {
+func short(text string) string { return shortTo(text, maxText) }
+
+func shortTo(text string, characters int) string {
+	if utf8.RuneCountInString(text) <= characters {
 		return text
 	}
-	return string([]rune(text)[:maxText-1]) + gap
+	return string([]rune(text)[:characters-1]) + gap
 }

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/causes"
 )
 
 // plainSuccess reports whether the row is an ordinary success. There are many of them and they tell
@@ -42,6 +43,7 @@ type rowJSON struct {
 	Code         int     `json:"code"`
 	DelayMS      int64   `json:"delay_ms"`
 	Error        string  `json:"error"`
+	Summary      string  `json:"summary,omitempty"` // of an error of several lines
 	Log          string  `json:"log,omitempty"`
 	Started      *string `json:"started"`
 	Finished     *string `json:"finished"`
@@ -67,7 +69,7 @@ func (r Row) MarshalJSON() ([]byte, error) {
 		ID: r.ID, Key: r.Key, Queue: r.Queue, Job: r.Job, Name: r.Name,
 		Attempt: r.Attempt, Failures: r.Failures, Delays: r.Delays,
 		Outcome: r.Outcome, Cause: r.Cause, Code: r.Code, DelayMS: r.Delay.Milliseconds(), Error: r.Error,
-		Log:     r.Log,
+		Summary: causes.Summary(r.Error), Log: r.Log,
 		Started: timeText(r.Started), Finished: timeText(r.Finished), CPUMS: float64(r.CPU) / float64(time.Millisecond),
 		Settlement: r.Settlement, Digest: r.Digest, Worker: r.Worker, Customer: r.Customer, Awaits: r.Awaits,
 		Message: r.Message, Links: r.Links, Match: r.Match,

@@ -5,7 +5,8 @@
  * @typedef {{id: string, name: string, state: string, queue: string, queues: string[], then: string, hold: boolean, total: number,
  *   waiting: number, succeeded: number, dead: number, cancelled: number, opened: string, deadline: string, ended?: string,
  *   closing_id?: string}} Cohort
- * @typedef {{number: number, state: keyof typeof kinds, id?: string, queue?: string, job?: string, result?: string, error?: string}} CohortMember
+ * @typedef {{number: number, state: keyof typeof kinds, id?: string, queue?: string, job?: string, result?: string, error?: string,
+ *   summary?: string}} CohortMember
  */
 
 /** @param {Cohort} c */
@@ -24,7 +25,7 @@ const cohortRow = (c) => el('tr', {key: c.id}, cell(el('a', {href: '#/cohorts/' 
 
 /** @param {CohortMember} m */
 const memberRow = (m) => el('tr', {key: m.number}, num(m.number), cell(badge(m.state, kinds[m.state])), cell(clip(m.job || '')),
-  cell(m.id && messageLink(m.id, m.queue)), prose(m.error ? reasonOf(m.error) : firstLine(m.result || '')));
+  cell(m.id && messageLink(m.id, m.queue)), prose(m.error ? m.summary || reasonOf(m.error) : firstLine(m.result || '')));
 
 /** @param {Cohort} c */
 async function replayCohort(c) {

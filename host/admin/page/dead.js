@@ -54,7 +54,8 @@ async function deadView(show, queue, params) {
   let open = params.get('open'), rows = [], more = false, at = 0, asked = 0, counted = 0, problem = null;
 
   const causeNow = () => cause && overview.problems.find((p) => p.id === cause);
-  const load = (after = causeNow()?.after || '') => api(`${base}?` + new URLSearchParams({limit: page, after, cause, customer}));
+  const load = (after = causeNow()?.after || '') => api(`${base}?` + new URLSearchParams({limit: page, after, cause, customer}))
+    .then((a) => ({...a, items: a.items.map((d) => ({...d, summary: a.summaries?.[d.entry]}))}));
   const refresh = async () => {
     [at, asked, counted] = [stands(queue).dead, Date.now(), +new Date(overview.now)];
     [rows, more, problem] = await load().then((a) => [a.items, Boolean(a.more), null], (err) => [[], false, err]);
@@ -71,7 +72,7 @@ async function deadView(show, queue, params) {
   };
   const row = (d) => el('tr', {key: d.entry, class: open === d.entry ? 'open' : null},
     cell(may('operate', queue) && el('input', {type: 'checkbox', 'aria-label': 'choose ' + d.id, checked: chosen.has(d.entry), onchange: (e) => { if (e.target.checked) chosen.add(d.entry); else chosen.delete(d.entry); draw(); }})),
-    cell(when(d.died)), cell(clip(d.job)), prose(el('button', {type: 'button', class: 'unfold', 'aria-expanded': String(open === d.entry), onclick: () => unfold(open === d.entry ? null : d.entry)}, reasonOf(d.reason) || 'no reason')),
+    cell(when(d.died)), cell(clip(d.job)), prose(el('button', {type: 'button', class: 'unfold', 'aria-expanded': String(open === d.entry), onclick: () => unfold(open === d.entry ? null : d.entry)}, d.summary || reasonOf(d.reason) || 'no reason')),
     num(d.attempt), cell(messageLink(d.id, queue)));
   const detail = (d) => el('tr', {key: 'open ' + d.entry, class: 'detail'}, el('td', {colspan: 6}, letter(d, () => { unfold(null); return refresh(); })));
   const bar = () => {

@@ -33,7 +33,7 @@ function verdict(r) {
 function runRow(r, customers, filter) {
   const [word, kind] = verdict(r);
   return el('tr', {key: [r.id, r.attempt, r.finished].join()}, cell(when(r.finished)), el('td', {title: 'outcome: ' + r.outcome}, badge(word, kind)),
-    cell(clip(r.name || r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), r.match ? el('td', {class: 'mono match'}, r.match) : prose(reasonOf(r.error)));
+    cell(clip(r.name || r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), r.match ? el('td', {class: 'mono match'}, r.match) : prose(r.summary || reasonOf(r.error)));
 }
 
 let pointed = 0; // when the pointer last moved
@@ -150,7 +150,7 @@ async function waitingView(show, _, params) {
     const [word, kind, why] = whys[reason(w)];
     return el('tr', {key: keyOf(w)}, cell(box('choose ' + w.id, [w])), el('td', {title: why}, badge(word, kind), ' ', time(w), progressOf(w)), cell(clip(w.job)),
       customers && cell(customerLink(w.customer, '#/waiting', filter)), cell(w.queue), cell(w.worker),
-      num(w.attempt), cell(messageLink(w.id, w.queue)), prose(!w.awaits && firstLine(w.error)), el('td', {class: 'actions'}, steer(w, refresh)));
+      num(w.attempt), cell(messageLink(w.id, w.queue)), prose(!w.awaits && (w.summary || firstLine(w.error))), el('td', {class: 'actions'}, steer(w, refresh)));
   };
   const search = (e) => { e.preventDefault(); location.hash = address('#/waiting', {...filter, text: e.target.elements.text.value.trim()}); };
   const list = () => {

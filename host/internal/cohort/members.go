@@ -23,6 +23,7 @@ type Member struct {
 	Binary   []byte `json:"result_base64,omitempty"`
 	TooLarge bool   `json:"too_large,omitempty"` // the result is not kept: it was over MaxResult, or the store was full
 	Error    string `json:"error,omitempty"`
+	Summary  string `json:"summary,omitempty"` // an Error of several lines in one line; only the API sets it
 }
 
 // Filter selects members.

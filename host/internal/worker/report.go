@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -122,11 +123,12 @@ func (a *attempt) noteFailure() {
 	if !decision.Failure && f.Retried == 0 { // most runs change nothing, and need no lock
 		return
 	}
+	text := cmp.Or(causes.Summary(a.ErrorText()), a.ErrorText())
 	w.failing.Lock()
 	defer w.failing.Unlock()
 	f, _ = w.LastFailure(a.Job)
 	if decision.Failure {
-		f.Text = drivers.Abridge(a.ErrorText(), drivers.MaxErrorText)
+		f.Text = drivers.Abridge(text, drivers.MaxErrorText)
 		f.At = time.Now()
 	}
 	switch {

@@ -36,6 +36,8 @@ type Waiting struct {
 	// Until is zero if the time is not known, or if the message only waits for its turn.
 	Until time.Time `json:"until,omitzero"`
 	Error string    `json:"error"` // the error of the message's last run
+	// Summary is an Error of several lines in one line. Only the API sets it.
+	Summary string `json:"summary,omitempty"`
 	// WhySince is when the message began to wait for the reason in Why. It is zero if that time is not known.
 	WhySince time.Time `json:"why_since,omitzero"`
 	// Customer is read from the header or payload field that the setting `customer` names, or else the queue's setting `fair`.

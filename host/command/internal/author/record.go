@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/records"
 )
@@ -59,7 +60,7 @@ func listRecorded(g *cli.Globals, out io.Writer, job string, limit int) error {
 	}
 	return cli.Table(out, "RUN BEGAN OUTCOME CALLS ID ERROR", func(add func(...any)) {
 		for _, r := range runs {
-			add(r.Run, cli.Clock(r.At), r.Outcome, r.Calls, cli.Printable(r.ID), cli.OrDash(cli.FirstLine(r.Error)))
+			add(r.Run, cli.Clock(r.At), r.Outcome, r.Calls, cli.Printable(r.ID), cli.OrDash(cli.FirstLine(causes.First(r.Error))))
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/service"
 )
@@ -190,7 +191,7 @@ func printMembers(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSe
 	err := cli.Table(out, "NUMBER STATE JOB ID RESULT", func(add func(...any)) {
 		failed = each(func(part host.Members) error {
 			for _, m := range part.Items {
-				add(m.Number, m.State, cli.OrDash(m.Job), cli.OrDash(m.ID), cli.FirstLine(cmp.Or(m.Error, m.Result, "-")))
+				add(m.Number, m.State, cli.OrDash(m.Job), cli.OrDash(m.ID), cli.FirstLine(cmp.Or(causes.Summary(m.Error), m.Error, m.Result, "-")))
 			}
 			return nil
 		})
