@@ -4,6 +4,7 @@ const minute = 60000, hour = 60 * minute;
 
 // Each span has so many slots of one step, and a label at every so many slots.
 const spans = {
+  minutes: {name: '15 minutes', step: minute, slots: 15, every: 5},
   hours: {name: '2 hours', step: minute, slots: 120, every: 30},
   day: {name: 'Day', step: minute, slots: 1440, every: 360},
   month: {name: 'Month', step: hour, slots: 744, every: 168},
@@ -87,13 +88,23 @@ function axis(from, span) {
 
 // historyPart returns a function that draws the runs by result, and their times, for the job and span of the address.
 function historyPart(params, changed) {
-  const job = params.get('job'), name = Object.hasOwn(spans, params.get('span')) ? params.get('span') : 'hours', span = spans[name];
+  const job = params.get('job'), chosen = Object.hasOwn(spans, params.get('span')) ? params.get('span') : '';
+  let name = chosen || 'hours', span = spans[name];
   const latest = watchHistory(span, {job}, changed), unit = span.step === hour ? 'hour' : 'minute';
   const left = (slot) => `left:${100 * (slot + 0.4) / span.slots}%`;
   let at = -1; // the slot to read
   const read = (slot) => { if (slot !== at) { at = slot; changed(); } };
   const point = (e) => read(Math.max(0, Math.min(span.slots - 1, Math.floor(span.slots * e.offsetX / e.target.clientWidth))));
 
+  // fitted narrows the default span to its last minutes while a new host has nothing older to show.
+  const fitted = (h) => {
+    const from = h.from + (spans.hours.slots - spans.minutes.slots) * minute;
+    const isNew = now() - new Date(overview.started) < 2 * hour && h.items.every((p) => new Date(p.time) >= from);
+    if (isNew !== (name === 'minutes')) at = -1;
+    name = isNew ? 'minutes' : 'hours';
+    span = spans[name];
+    return isNew ? {...h, from, versions: h.versions.filter((v) => new Date(v.loaded) >= from)} : h;
+  };
   const figure = (h, title, slots, text, legend) => {
     const most = ceiling(slots), marks = new Set(h.versions.map((v) => slotOf(v.loaded, h.from, span)));
     return el('figure', {}, el('figcaption', {}, el('strong', {}, title), Object.entries(legend).map(([kind, word]) => el('span', {}, el('i', {class: kind}), word))),
@@ -118,8 +129,8 @@ function historyPart(params, changed) {
       versions.length > 3 && `and ${count(versions.length - 3)} more`), unanswered(h.silent)];
   };
   return () => {
-    const h = latest();
-    const onchange = (e) => { location.hash = address('#/overview', {span: name, job: e.target.value.trim()}); };
+    const h = chosen ? latest() : fitted(latest());
+    const onchange = (e) => { location.hash = address('#/overview', {span: chosen, job: e.target.value.trim()}); };
     return [heading('History',
       crowded() ? jobField(job, onchange) : el('select', {'aria-label': 'Job', onchange},
         el('option', {value: ''}, 'All jobs'), overview.handlers.map((x) => el('option', {selected: x.job === job}, x.job))),
