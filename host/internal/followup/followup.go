@@ -8,6 +8,7 @@
 package followup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -158,6 +160,8 @@ func sendTo(ctx context.Context, a *stage.Attempt, to *stage.Queue, messages []d
 	}
 	for i, sent := range to.Send(ctx, messages) {
 		if sent.Err == nil { // also if the broker knows the message from a run before a crash
+			m := &messages[i]
+			a.Sent(ledger.Link{Queue: to.Name, Job: m.Job, ID: cmp.Or(sent.ID, m.ID), Duplicate: sent.Duplicate && sent.ID != m.ID})
 			continue
 		}
 		a.FollowUps = append(a.FollowUps, stage.FollowUp{Queue: to.Name, Message: messages[i]})

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/followup"
 	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -128,9 +129,22 @@ func (c *Cohorts) carryOrders(ctx context.Context, a *stage.Attempt) error {
 		return stage.Refusal{Err: err}
 	}
 	if err == nil {
+		noteCarried(a, opened)
 		a.FollowUps = slices.DeleteFunc(a.FollowUps, forCohort)
 	}
 	return err
+}
+
+// noteCarried tells the ledger about a run's new cohorts and members. A closing message gets its id only when its cohort ends.
+func noteCarried(a *stage.Attempt, opened []string) {
+	for _, id := range opened {
+		a.Opened(id)
+	}
+	for _, m := range a.FollowUps {
+		if forCohort(m) && !cohort.Opens(m.Headers) {
+			a.Sent(ledger.Link{Queue: m.Queue, Job: m.Job, ID: m.ID})
+		}
+	}
 }
 
 // eachOrder calls f for each order of a run, and stops at the first error.
