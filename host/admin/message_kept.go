@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,15 +98,23 @@ func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m 
 	if end.Into != nil {
 		f.MergedInto = end.Into.ID
 	}
-	if last.Attempt > 1 || end.Repeated || (q.browses && !m.Unique()) { // otherwise no ledger has more to tell
+	last = callerIn(ctx).visibleRun(last)
+	wantsDetails := q.browses && callerIn(ctx).has(read)
+	if last.Attempt > 1 || end.Repeated || wantsDetails || (q.browses && !m.Unique()) { // otherwise no ledger has more to tell
 		if err := s.addRuns(ctx, l, q, m, f); err != nil {
 			return err
 		}
-		f.Runs = slices.DeleteFunc(f.Runs, func(r ledger.Row) bool {
+		isLast := func(r ledger.Row) bool {
 			return r.Final() && r.Worker == last.Worker && r.Attempt == last.Attempt && r.Started.Equal(last.Started) && r.Outcome == last.Outcome
-		})
+		}
+		if i := slices.IndexFunc(f.Runs, isLast); i >= 0 && wantsDetails { // a kept result lacks them
+			last.Log = cmp.Or(f.Runs[i].Log, last.Log)
+			last.Message = f.Runs[i].Message
+			last.Links = f.Runs[i].Links
+		}
+		f.Runs = slices.DeleteFunc(f.Runs, isLast)
 	}
-	f.Runs = slices.Insert(f.Runs, 0, callerIn(ctx).visibleRun(last))
+	f.Runs = slices.Insert(f.Runs, 0, last)
 	if last.Settlement == ledger.DeadLettered {
 		return s.addLetters(ctx, m, f)
 	}

@@ -190,30 +190,41 @@ func ofThisHost[T any](list func(context.Context, ledger.Filter) ([]T, error)) l
 }
 
 func (v view) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
-	own, err := visibleRuns(ctx, f, ofThisHost(v.host.Runs))
+	own, err := v.visibleRuns(ctx, f, ofThisHost(v.host.Runs))
 	return own.Items, err
 }
 
 func (v view) AllRuns(ctx context.Context, f ledger.Filter) (host.Gathered[ledger.Row], error) {
-	return visibleRuns(ctx, f, v.host.AllRuns)
+	return v.visibleRuns(ctx, f, v.host.AllRuns)
 }
 
-func visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) (host.Gathered[ledger.Row], error) {
-	if c := callerIn(ctx); f.Deep && !c.has(details) {
+func (v view) visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) (host.Gathered[ledger.Row], error) {
+	c := callerIn(ctx)
+	if f.Deep && !c.has(details) {
 		return host.Gathered[ledger.Row]{}, fmt.Errorf("%w: a search in payloads and logs needs the role inspect or operate, but token %s has only %s",
 			errForbidden, c.name, strings.Join(c.roles.names(), ", "))
 	}
-	all, err := gather(ctx, f, list, func(r ledger.Row) string { return r.Job },
-		func(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) })
+	all, err := gather(ctx, f, list, jobOfRun, newestFirst)
 	all.Items = slices.Clone(all.Items)
+	links := linkFilter{host: v.host, runs: list}
 	for i, row := range all.Items {
-		all.Items[i] = callerIn(ctx).visibleRun(row)
+		all.Items[i] = c.visibleRun(row)
+		if row.Links != nil && c.limited() && c.has(read) {
+			all.Items[i].Links = links.visible(ctx, row.Links)
+		}
 	}
 	return all, err
 }
 
+func jobOfRun(r ledger.Row) string { return r.Job }
+
+func newestFirst(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) }
+
 // visibleRun takes out what the caller's roles hide.
 func (c caller) visibleRun(row ledger.Row) ledger.Row {
+	if c.limited() || !c.has(read) { // a limited caller gets links only through a linkFilter
+		row.Links = nil
+	}
 	if c.has(details) {
 		return row
 	}

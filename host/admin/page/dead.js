@@ -1,16 +1,5 @@
 // --- Dead letters -------------------------------------------------------------------------
 
-// payloadText indents JSON, unless that would change it: JavaScript rounds long numbers.
-function payloadText(d) {
-  if (d.payload == null) return 'base64 ' + (d.payload_base64 || '');
-  try {
-    const value = JSON.parse(d.payload);
-    return JSON.stringify(value) === d.payload ? JSON.stringify(value, null, 2) : d.payload;
-  } catch {
-    return d.payload || '(empty)';
-  }
-}
-
 // letter shows a dead letter with its buttons. They call done after the action.
 function letter(d, done) {
   const path = (rest) => named(`/v1/queues/${q(d.queue)}/dead/{id}${rest}`, 'id', d.entry);
@@ -20,7 +9,7 @@ function letter(d, done) {
         .map(([word, n]) => n > 0 && `, ${many(n, word)}`))),
       fact('Ran on', d.worker, d.digest && [', version ', version(d.digest)])),
     el('h3', {}, 'Payload'), may('inspect') ? pre(payloadText(d)) : el('p', {}, muted('Only the roles inspect and operate see it.')),
-    may('inspect') && fold('Headers', pre(Object.entries(d.headers).flatMap(([k, all]) => all.map((v) => `${k}: ${v}`)).join('\n'))),
+    may('inspect') && fold('Headers', pre(headersText(d))),
     d.errors.at(-1)?.log && fold('Log of the last attempt', pre(d.errors.at(-1).log)),
     d.errors.length > 1 && fold(`All ${d.errors.length} errors`, d.errors.map((e) => pre(`attempt ${e.attempt}: ${e.text}`))),
     may('operate') && el('p', {class: 'actions'},

@@ -13,14 +13,14 @@ function callItem(c) {
 const callList = (t) => el('div', {class: 'calls'}, t.calls.map(callItem), t.more > 0 && small(`and ${count(t.more)} more`),
   small(t.run ? ['Recorded on ', t.worker, '. To repeat it there: ', el('code', {}, command('guesthand replay', t.run))] : 'From the message’s journal.'));
 
-// step shows a run, with its transcript if there is one.
-function step(r, transcript) {
+// step shows a run, with its transcript if there is one. The log of the last run is open.
+function step(r, transcript, isLast) {
   return el('li', {key: r.attempt + r.finished, class: verdict(r)[1]},
     el('div', {}, el('strong', {}, `Attempt ${r.attempt}: ${verdict(r)[0]}`), r.cause && r.cause !== 'returned' && ` (${r.cause})`,
       r.settlement === 'failed' && el('span', {class: 'bad'}, ', and the broker did not confirm the settlement'),
       r.settlement === 'fell-back' ? '. Its failure cost no attempt: the message went to the serving version.' : r.awaits ? [', asked for the signal ', el('code', {}, r.awaits), ` within ${length(r.delay_ms)}`] : r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
     el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), r.cpu_ms > 0 && ', computed for ' + length(r.cpu_ms), ', on ', r.worker, r.digest && [', version ', version(r.digest)]),
-    transcript && callList(transcript), r.error && !r.awaits && pre(r.error), r.log && fold('Log', pre(r.log)),
+    transcript && callList(transcript), r.error && !r.awaits && pre(r.error), r.log && el('details', {open: isLast}, el('summary', {}, 'Log'), pre(r.log)),
     (r.result || r.result_base64) && fold('Result', pre(r.result || 'base64 ' + r.result_base64)));
 }
 
@@ -37,7 +37,7 @@ function life(id, runs, transcripts) {
       items.push(el('li', {key: 'before ' + r.attempt + r.finished}, muted(died ? `Replayed after ${length(wait)} as a dead letter` : `Waited ${length(wait)}`)));
     }
     fellBack = r.settlement === 'fell-back'; // the next run has the same attempt, and its transcript
-    items.push(step(r, !fellBack && left.get(r.attempt)));
+    items.push(step(r, !fellBack && left.get(r.attempt), r === runs.at(-1)));
     if (!fellBack) left.delete(r.attempt);
     [last, died] = [+new Date(r.finished), r.settlement === 'dead'];
   }
@@ -46,7 +46,7 @@ function life(id, runs, transcripts) {
 }
 
 async function messageView(show, id, params) {
-  let f, at, calls = {items: []};
+  let f, at, calls = {items: []}, relatives = new Map();
   const trace = () => f.now || f.runs[0] || f.dead[0];
   const customer = () => f.now?.customer || f.runs.find((r) => r.customer)?.customer;
   const draw = () => show(heading(['Message ', el('span', {class: 'mono'}, clip(id))], copy('Copy id', id), copy('Copy link', location.href), f.now && steer(f.now, refresh)),
@@ -55,11 +55,14 @@ async function messageView(show, id, params) {
       customer() && [' Customer: ', customerLink(customer(), '#/runs')]),
     progressOf(f.now), unanswered(f.silent || calls.silent), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),
     el('div', {key: 'parts', class: 'figures'}, life(id, f.runs.toReversed(), calls.items),
-      f.dead.map((d) => el('section', {key: d.entry, class: 'panel'}, el('h2', {}, 'Dead letter'), letter(d, refresh)))));
+      payloadPanel(f), f.dead.map((d) => el('section', {key: d.entry, class: 'panel'}, el('h2', {}, 'Dead letter'), letter(d, refresh)))),
+    relativesPanel(f, relatives));
   const refresh = async () => {
     const runs = f?.runs.length;
     at = ended();
     f = await api(named('/v1/messages/{id}', 'id', id, {queue: params.get('queue')}));
+    draw();
+    relatives = await lookUpRelatives(f).catch((err) => { note('Cannot read the runs of related messages: ' + err.message, 'bad'); return relatives; });
     draw();
     if (!may('inspect') || !trace()?.job || runs === f.runs.length && f.state !== 'running') return;
     calls = await api(named('/v1/messages/{id}/calls', 'id', id, {queue: trace().queue, job: trace().job})).catch((err) => ({items: [], failed: err.message}));
@@ -67,5 +70,7 @@ async function messageView(show, id, params) {
   };
   await refresh();
   const live = paced(refresh, 5000), final = () => ['succeeded', 'merged', 'cancelled', 'rejected'].includes(f.state) || f.dead.length > 0;
-  return () => { if (f.now || ended() !== at && !final()) return live(); };
+  // The ledger gets a run's details a moment after its result is known, and follow-up messages end even later.
+  const pending = () => now() - new Date(f.runs[0]?.finished) < 10000 || [...relatives.values()].some((r) => !['acked', 'dead', 'rejected'].includes(r?.settlement));
+  return () => { if (f.now || ended() !== at && (!final() || pending())) return live(); };
 }

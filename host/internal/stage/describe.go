@@ -26,7 +26,9 @@ func (a *Attempt) Row() ledger.Row {
 
 // LedgerRow is Row with the details that only the ledger keeps.
 func (a *Attempt) LedgerRow() ledger.Row {
-	return a.Row()
+	row := a.Row()
+	row.Links = a.links()
+	return row
 }
 
 // maxName is how much of the name of a message's job a row has, in bytes.

@@ -118,14 +118,9 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	if g.JSON {
 		return cli.JSONLines(out, rows)
 	}
-	defer func() {
-		for _, r := range rows {
-			if r.Log != "" {
-				fmt.Fprintf(out, "\n%s: %s\n", attemptOf(r), cli.Marked(r.Error))
-				cli.PrintLog(out, r.Log)
-			}
-		}
-	}()
+	if f.ID != "" {
+		defer printStory(ctx, out, s, rows)
+	}
 	heading := "FINISHED QUEUE JOB ATTEMPT FAILURES DELAYS OUTCOME CAUSE SETTLEMENT MS CPU-MS ID ERROR"
 	several := slices.ContainsFunc(rows, func(r ledger.Row) bool { return r.Worker != rows[0].Worker })
 	if several {
