@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/policy"
+	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/tracing"
 )
@@ -74,6 +75,8 @@ type Attempt struct {
 
 	customer      string
 	knowsCustomer bool
+	// sent has what the run has sent and opened, or is nil. Only Stage.Publish writes it.
+	sent *ledger.Links
 
 	needless *Answer
 	end      End
@@ -110,6 +113,7 @@ func (a *Attempt) forgetRun() {
 	a.Input = engine.Input{}
 	a.Result = engine.Result{}
 	a.KeepState = false
+	a.sent = nil
 	a.Notes = a.Notes.emptied()
 	a.Fail(End{})
 }

@@ -17,7 +17,7 @@ const (
 
 // Sent notes for the ledger that a broker or a cohort has taken a follow-up message.
 func (a *Attempt) Sent(m ledger.Link) {
-	sent := Note[ledger.Links](&a.Notes)
+	sent := a.ownLinks()
 	if len(sent.FollowUps) == maxLinked {
 		sent.More++
 		return
@@ -27,7 +27,7 @@ func (a *Attempt) Sent(m ledger.Link) {
 
 // Opened notes for the ledger that the run has opened a cohort.
 func (a *Attempt) Opened(cohort string) {
-	sent := Note[ledger.Links](&a.Notes)
+	sent := a.ownLinks()
 	if len(sent.Opened) == maxLinked {
 		sent.More++
 		return
@@ -35,9 +35,16 @@ func (a *Attempt) Opened(cohort string) {
 	sent.Opened = append(sent.Opened, cohort)
 }
 
+func (a *Attempt) ownLinks() *ledger.Links {
+	if a.sent == nil {
+		a.sent = &ledger.Links{}
+	}
+	return a.sent
+}
+
 // links returns the links of the attempt's row, or nil. Most attempts have none, and allocate nothing here.
 func (a *Attempt) links() *ledger.Links {
-	sent := Find[ledger.Links](a.Notes)
+	sent := a.sent
 	if sent == nil && len(a.Headers) == 0 && a.end.MergedInto == "" {
 		return nil
 	}
