@@ -27,7 +27,7 @@ var (
 	placeAtEnd = regexp.MustCompile(`\S( at (?:\S+ \([^\s()]+:\d+\)|[^\s():]+\.(?:[cm]?[jt]sx?|py|go|rs)(?::\d+)+))$`)
 	// noise is a part of a stack, a link to a manual, or a database's copy of the statement and its values.
 	noise = regexp.MustCompile(`^(?:[ \t]+at .*|[ \t]*File ".*(?:\n    .*)*|Traceback \(.*|goroutine \d+(?s:.*)|` +
-		`[ \t]*For further information.*|\(Background on.*|(?:DETAIL|HINT|CONTEXT|LINE \d+):.*|\[(?:SQL|parameters): (?s:.*))`)
+		`[ \t]*For further information.*|\(Background on.*|(?:params|DETAIL|HINT|CONTEXT|LINE \d+):.*|\[(?:SQL|parameters): (?s:.*))`)
 	pageStart = regexp.MustCompile(`(?i)<(?:!doctype html|html|head|body)\b`)
 	pageTitle = regexp.MustCompile(`(?i)<(?:title|h1|pre)\b[^>]*>\s*([^<\s][^<]*)`)
 	// fieldAlone is a line that only names a field. The indented line below it has the rule.

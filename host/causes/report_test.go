@@ -102,6 +102,7 @@ var reports = [][]string{
 		"upstream: <!DOCTYPE html>\n<title>\n502 Bad Gateway</title>ray xyz"},
 	{"upstream: 503 Service Unavailable", "upstream: <html>\n<h1>503 Service Unavailable</h1>"},
 	{"duplicate key", "duplicate key\nDETAIL:  Key (name)=(bob) already exists.", "duplicate key\nDETAIL:  Key (name)=(eve) already exists."},
+	{"Failed query: select $1", "Failed query: select $1\nparams: bob", "Failed query: select $1\nparams: eve"},
 	{"TypeError: no price", "TypeError: no price\n    at total (a.js:1)\n    at run (b.js:2)", "TypeError: no price\n    at other (a.js:1)"},
 	{"KeyError: 'sku'", "Traceback (most recent call last):\n  File \"a.py\", line 1, in f\n    x[k]\nKeyError: 'sku'"},
 	{"17", "17\n18"},
