@@ -5,7 +5,8 @@
  * @typedef {{id: string, queue?: string, job?: string, duplicate?: boolean}} MessageLink
  * @typedef {{parent?: MessageLink, resent_from?: MessageLink, merged_into?: MessageLink, cohort?: string, closes?: string,
  *   follow_ups?: MessageLink[], opened?: string[], more?: number}} RunLinks
- * @typedef {{payload?: string, payload_base64?: string, size?: number, whole?: boolean, headers?: Record<string, string[]>}} KeptMessage
+ * @typedef {{payload?: string, payload_base64?: string, size?: number, whole?: boolean, headers?: Record<string, string[]>,
+ *   withheld?: string[]}} KeptMessage
  * @typedef {{queue: string, job: string, name?: string, outcome: string, settlement: string, links?: RunLinks, message?: KeptMessage}} StoryRun
  * @typedef {{id: string, state: string, merged_into?: string, now?: {queue: string}, runs: StoryRun[], dead: KeptMessage[], message?: KeptMessage}} Story
  * @typedef {MessageLink & {relation: string, isCohort?: boolean}} Relative
@@ -42,7 +43,7 @@ function sizeText(m) {
   const size = many(m.size || 0, 'byte');
   if (m.whole) return size + '.';
   const kept = m.payload_base64 ? atob(m.payload_base64).length : new TextEncoder().encode(m.payload).length;
-  return `${size}, of which ${count(kept)} are here. Parts of the message are cut off or masked.`;
+  return `${size}, of which ${count(kept)} are here. It is cut off, or secrets or redacted fields are masked.`;
 }
 
 /**
@@ -60,8 +61,9 @@ function payloadPanel(f) {
     return panel(el('p', {}, muted('It was not kept. Runs keep it with ', el('code', {}, 'payloads = "4KiB"'), ' under ', el('code', {}, '[ledger]'),
       ', unless their handler has ', el('code', {}, 'hide_payload'), '.')));
   }
-  const maySendAgain = run?.message?.whole && may('send', run.queue, run.name || run.job);
+  const maySendAgain = run && may('send', run.queue, run.name || run.job);
   return panel(m.size != null && el('p', {}, muted(sizeText(m))), pre(payloadText(m)), headersText(m) && fold('Headers', pre(headersText(m))),
+    m.withheld && el('p', {}, muted('Headers that were not kept: ', m.withheld.join(', '))),
     el('p', {class: 'actions'}, maySendAgain && link('Send again', address('#/send', {rerun: f.id, queue: run.queue})),
       m.payload && copy('Copy payload', m.payload)));
 }

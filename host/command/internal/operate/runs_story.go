@@ -57,7 +57,7 @@ func printMessage(out io.Writer, runs []ledger.Row) {
 	}
 	about := fmt.Sprintf("%d bytes", m.Size)
 	if !m.Whole {
-		about += fmt.Sprintf(", %d kept; parts of the message are cut off or masked", len(m.Payload))
+		about += fmt.Sprintf(", %d kept: it is cut off, or secrets or redacted fields are masked", len(m.Payload))
 	}
 	text := string(m.Payload)
 	if !utf8.Valid(m.Payload) {
@@ -72,6 +72,9 @@ func printMessage(out io.Writer, runs []ledger.Row) {
 		for _, value := range m.Headers[name] {
 			fmt.Fprintf(out, "    %s: %s\n", cli.Printable(name), cli.Printable(value))
 		}
+	}
+	if len(m.Withheld) > 0 {
+		fmt.Fprintf(out, "headers that were not kept: %s\n", cli.Printable(strings.Join(m.Withheld, ", ")))
 	}
 }
 
