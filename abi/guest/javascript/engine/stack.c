@@ -1,4 +1,4 @@
-/* The calls in progress, for `guesthand profile`. ABI.md has the format. runtime.c includes this file.
+/* The calls in progress, for `guesthand profile` and for timeouts. ABI.md has the format. runtime.c includes this file.
  *
  * The host asks in the middle of any function. So nothing here allocates, or writes to an object. */
 
@@ -43,22 +43,107 @@ static void stack_put_place(JSFunctionBytecode *code, const uint8_t *pc) {
 	stack_put_number(max_int(line, 0));
 }
 
-static no_inline void stack_put_frames(void) {
-	JSStackFrame *frame = rt ? rt->current_stack_frame : NULL;
-	for (int n = 0; frame && n < MAX_FRAMES; frame = frame->prev_frame, n++) {
-		if (!JS_IsObject(frame->cur_func)) continue;
-		stack_put_name(JS_VALUE_GET_OBJ(frame->cur_func));
-		JSFunctionBytecode *code = JS_GetFunctionBytecode(frame->cur_func);
-		if (code && code->has_debug) stack_put_place(code, frame->cur_pc);
-		stack_put('\n');
-	}
+static void stack_put_call(JSValueConst function, const uint8_t *pc) {
+	stack_put_name(JS_VALUE_GET_OBJ(function));
+	JSFunctionBytecode *code = JS_GetFunctionBytecode(function);
+	if (code && code->has_debug) stack_put_place(code, pc);
+	stack_put('\n');
 }
 
-__attribute__((export_name("guesthand_stack"))) const char *describe_stack(void) {
+/* Reports whether a function is the script's, and not the platform's. */
+static bool is_in_script(JSValueConst function) {
+	char buffer[sizeof SCRIPT + 16];
+	JSFunctionBytecode *code = JS_GetFunctionBytecode(function);
+	return code && code->has_debug && !strcmp(JS_AtomGetStr(ctx, buffer, sizeof buffer, code->debug.filename), SCRIPT);
+}
+
+/* Returns the outermost call of the script's own functions, or NULL. */
+static no_inline JSStackFrame *stack_put_frames(void) {
+	JSStackFrame *frame = rt ? rt->current_stack_frame : NULL, *outermost = NULL;
+	for (int n = 0; frame && n < MAX_FRAMES; frame = frame->prev_frame, n++) {
+		if (!JS_IsObject(frame->cur_func)) continue;
+		stack_put_call(frame->cur_func, frame->cur_pc);
+		if (is_in_script(frame->cur_func)) outermost = frame;
+	}
+	return outermost;
+}
+
+/* ---- Async functions that wait. They are on no stack, but their promises lead from each one to its caller. */
+
+enum { MAX_AWAITERS = 32, MAX_RELAYS = 16 };
+
+/* Returns the function with which a reaction passes its result on to another promise. */
+static JSValueConst relay_of(JSPromiseReactionData *reaction) {
+	if (JS_GetClassID(reaction->handler) == JS_CLASS_PROMISE_RESOLVE_FUNCTION) return reaction->handler;
+	JSCFunctionDataRecord *bound = JS_GetOpaque(reaction->handler, JS_CLASS_C_FUNCTION_DATA);
+	if (bound && bound->func == js_promise_all_resolve_element) return bound->data[3];
+	return reaction->resolving_funcs[0];
+}
+
+/* Returns the async function that waits for the result of another one, or NULL. */
+static JSAsyncFunctionState *awaiter_of(JSAsyncFunctionState *callee) {
+	JSValueConst resolve = callee->resolving_funcs[0];
+	for (int n = 0; n < MAX_RELAYS; n++) {
+		JSPromiseFunctionData *resolver = JS_GetOpaque(resolve, JS_CLASS_PROMISE_RESOLVE_FUNCTION);
+		JSPromiseData *promise = resolver ? JS_GetOpaque(resolver->promise, JS_CLASS_PROMISE) : NULL;
+		if (!promise || list_empty(&promise->promise_reactions[0])) break;
+		JSPromiseReactionData *reaction = list_entry(promise->promise_reactions[0].next, JSPromiseReactionData, link);
+		JSAsyncFunctionState *caller = JS_GetOpaque(reaction->handler, JS_CLASS_ASYNC_FUNCTION_RESOLVE);
+		if (caller) return caller->is_completed ? NULL : caller;
+		resolve = relay_of(reaction);
+	}
+	return NULL;
+}
+
+/* Says how likely it is that the message waits for an async function: long chains win, above all those of the handler. */
+static int rank_of(JSAsyncFunctionState *s) {
+	int rank = 0;
+	for (int n = 0; s && n < MAX_AWAITERS; s = awaiter_of(s), n++) {
+		bool is_handler = JS_VALUE_GET_PTR(s->frame.cur_func) == JS_VALUE_GET_PTR(handler);
+		rank += is_handler ? MAX_AWAITERS : is_in_script(s->frame.cur_func);
+	}
+	return rank;
+}
+
+/* Returns the waiting async function with the highest rank, or NULL. It looks at every object that is younger than the
+ * start. */
+static JSAsyncFunctionState *innermost_waiter(void) {
+	JSAsyncFunctionState *best = NULL;
+	int best_rank = 0;
+	struct list_head *el;
+	list_for_each(el, &rt->gc_obj_list) {
+		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
+		if (header->gc_obj_type != JS_GC_OBJ_TYPE_ASYNC_FUNCTION) continue;
+		JSAsyncFunctionState *s = (JSAsyncFunctionState *)header;
+		if (s->is_completed || JS_IsUndefined(s->resolving_funcs[0])) continue; /* the second is a generator */
+		int rank = rank_of(s);
+		if (rank > best_rank) {
+			best = s;
+			best_rank = rank;
+		}
+	}
+	return best;
+}
+
+/* Writes the async functions that wait for a running call. If that call is NULL, it writes what the message waits for. */
+static no_inline void stack_put_awaiters(JSStackFrame *running) {
+	JSAsyncFunctionState *s = NULL;
+	if (!running) s = innermost_waiter();
+	else if (running->js_mode & JS_MODE_ASYNC) s = awaiter_of(container_of(running, JSAsyncFunctionState, frame));
+	if (!running && !s && JS_IsObject(handler)) stack_put_call(handler, NULL); /* it has returned a plain promise */
+	for (int n = 0; s && n < MAX_AWAITERS; s = awaiter_of(s), n++) stack_put_call(s->frame.cur_func, s->frame.cur_pc);
+}
+
+static force_inline const char *stack_describe(bool with_awaits) {
 	char red_zone[256]; /* the interrupted function may keep its variables below the stack pointer */
 	__asm__ volatile("" : : "r"(red_zone) : "memory");
 	stack_used = 0;
-	stack_put_frames();
+	JSStackFrame *running = stack_put_frames();
+	if (with_awaits && rt) stack_put_awaiters(running);
 	stack_text[stack_used] = 0;
 	return stack_text;
 }
+
+__attribute__((export_name("guesthand_stack"))) const char *describe_stack(void) { return stack_describe(false); }
+
+__attribute__((export_name("guesthand_async_stack"))) const char *describe_async_stack(void) { return stack_describe(true); }
