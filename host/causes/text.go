@@ -27,6 +27,8 @@ var (
 	// detail is quoted text, a word with a digit or an @, or a very long word.
 	detail = regexp.MustCompile(`"[^"]*"|` + "`[^`]*`" + `|“[^”]*”|«[^»]*»|\B'[^']*'\B|` +
 		`[\pL\pN_.@+%~-]*[\pN@][\pL\pN_.@+%~-]*|[\pL_.-]{40,}`)
+	// timeoutPlace is the place after the text of a timeout. It depends on the moment, and so is no part of the cause.
+	timeoutPlace = regexp.MustCompile(`((?:deadline|processor time) of \S+ exceeded(?: \(cpu\))?) at .*? \([^()]*:\d+\)`)
 	// details are several gaps in a row, such as a list of ids.
 	details = regexp.MustCompile(gap + `(?:[\s,;:/]+` + gap + `)+`)
 	// beforeStatus is the end of a text after which a number is an HTTP status.
@@ -87,6 +89,7 @@ func line(reason string) string {
 // common returns what a line has in common with other failures of the same cause. HTTP statuses stay, because 404 and
 // 503 are different causes.
 func common(line string) string {
+	line = timeoutPlace.ReplaceAllString(line, "$1")
 	var b strings.Builder
 	last := 0
 	for _, at := range detail.FindAllStringIndex(line, -1) {

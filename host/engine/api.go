@@ -72,6 +72,8 @@ type Input struct {
 	Payload        []byte
 	State          []byte       // left by an earlier run
 	Logger         *slog.Logger // for the guest's log lines; nil: the engine's logger
+	// KeepLog is the size of Result.KeptLog in bytes. A run that does not succeed has at least 2 KiB.
+	KeepLog int
 	// Mark distinguishes the message from other messages with the same id and payload, so that each of them opens its own
 	// cohorts. It may be "".
 	Mark string
@@ -101,6 +103,9 @@ type Result struct {
 	// Log is the end of a failed run's log, at most 2 KiB, and the calls in which it crashed, innermost first. It is
 	// empty after a success.
 	Log string
+	// KeptLog is the log for the ledger, also after a success. Its lines have times, and it lacks the lines that a durable run
+	// has only repeated.
+	KeptLog string
 	// Output is what the run wrote with result_write, at most Config.Result bytes.
 	Output []byte
 	// State is what the run wrote with state_write. It is valid only if StateWritten is true.

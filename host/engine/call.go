@@ -23,9 +23,10 @@ import (
 type Call struct {
 	Input
 
-	// These three fields are also used outside the goroutine that runs the guest.
+	// These four fields are also used outside the goroutine that runs the guest.
 	stop     stop.Signal
 	reported atomic.Pointer[Progress]
+	live     atomic.Pointer[liveLog]
 	inputMu  sync.RWMutex // a worker instance replaces Input while goroutines of open calls read its observers
 
 	seeMemory func(api.Memory) // if set, it is called at the end of the run; for tests
@@ -39,6 +40,9 @@ type run struct {
 	scope scope
 
 	base *baseReads // nil unless the run is the shared part of a start
+
+	started    time.Time // Result.Started; zero until the run has its instance
+	inquiryEnd time.Time // zero unless the guest is describing its stack; see overtime.go
 
 	// These fields describe the guest's instance and its current activity.
 	instance  *instance    // nil until the instance has started
@@ -99,6 +103,9 @@ func (c *Call) Reset(in Input) {
 	c.stop.Reset()
 	if c.reported.Load() != nil { // a load is much cheaper than a store
 		c.reported.Store(nil)
+	}
+	if c.live.Load() != nil {
+		c.live.Store(nil)
 	}
 	log := c.run.log
 	c.run = run{}

@@ -51,7 +51,7 @@ func (r *capabilityRun) Debugs() bool {
 }
 
 func (r *capabilityRun) Log(level slog.Level, text string, attrs ...slog.Attr) {
-	r.run.log.Write(level, []byte(text), attrs...)
+	r.run.log.Remark(level, []byte(text), attrs...)
 	if level >= slog.LevelWarn {
 		r.run.refusals.noteWarning(attrs)
 	}

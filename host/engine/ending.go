@@ -42,7 +42,8 @@ type endState struct {
 	forced       bool // the host has ended the run, and forcedEnd says how
 	forcedEnd    abi.End
 	interruption interruption
-	trap         crash.Trap // the zero value unless the guest has trapped
+	overTime     bool       // the host has ended the run for its deadline or its processor time
+	trap         crash.Trap // the zero value unless the guest has trapped; after overTime it has only the stack
 }
 
 // force decides how the run ends, unless that is already decided.
@@ -62,8 +63,19 @@ func (e *ending) forceStop(cause abi.Cause) {
 
 // abort ends the run from within a host function, and does not return. If the run has already ended, the first end stands.
 func (e *ending) abort(end abi.End) {
+	if !e.forced && end.Cause == abi.Timeout {
+		e.overTime = true
+	}
 	e.force(end)
-	panic(errEnded)
+	panic(e.unwinder())
+}
+
+// abortOverCPU is abort for a run that has used up its processor time.
+func (e *ending) abortOverCPU(text string) {
+	if !e.forced {
+		e.overTime = true
+	}
+	e.abort(abi.End{Cause: abi.Limit, Text: text})
 }
 
 // stopped returns the end of a run that Call.Stop has stopped.
@@ -88,7 +100,7 @@ func (e *ending) starved(end *abi.End) bool {
 // wazero would catch the abort.
 func catchAbort(step func()) {
 	defer func() {
-		if p := recover(); p != nil && p != errEnded {
+		if p := recover(); p != nil && p != errEnded && p != errOverTime {
 			panic(p)
 		}
 	}()
@@ -165,6 +177,7 @@ func (e *ending) ofFailure(inst *instance, err error, stopCause abi.Cause) abi.E
 		}
 		end.Text = e.crashText(end)
 	case abi.Timeout, abi.Limit:
+		end.Text += e.locate(inst, err)
 		if inst.memory.overLimit {
 			end.Text += ", after its memory limit was reached"
 		}

@@ -20,7 +20,7 @@ func (m *Module) publishable(text []byte, limit int) string {
 // scrubTexts takes the secrets out of a failed run's texts. The host wrote parts of them, and may have quoted the guest.
 // Logs, dead letters, the ledger, traces, events and replies all get their texts from here.
 func (m *Module) scrubTexts(r *Result) {
-	for _, text := range []*string{&r.End.Text, &r.End.Outcome.Text, &r.Log} {
+	for _, text := range []*string{&r.End.Text, &r.End.Outcome.Text, &r.Log, &r.KeptLog} {
 		*text = m.scrub.String(*text)
 	}
 }
@@ -33,6 +33,7 @@ func (s *logSource) Describe() guestlog.Run {
 	c := (*Call)(s)
 	return guestlog.Run{
 		Logger: c.logger(), Job: c.job(), ID: c.ID, Attempt: c.Tally.Attempt(), Silent: c.run.recording.silent(),
+		Keep: c.KeepLog,
 	}
 }
 

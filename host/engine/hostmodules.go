@@ -67,6 +67,10 @@ func export(b wazero.HostModuleBuilder, funcs []hostFunc) {
 		b.NewFunctionBuilder().
 			WithGoModuleFunction(api.GoModuleFunc(func(ctx context.Context, mod api.Module, stack []uint64) {
 				c := callOf(ctx)
+				if !c.run.inquiryEnd.IsZero() {
+					c.run.answerInquiry(f.name)
+					return
+				}
 				if c.run.base != nil && !allowedInBase {
 					c.leaveBase("calls " + f.name)
 				}

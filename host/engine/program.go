@@ -53,8 +53,10 @@ func newProgram(l *check.Module, info *ModuleInfo, code *compile.Code, carried [
 func (p *program) runsOnce() bool { return p.entry == check.StartExport }
 
 // describeTrap describes a trap in the module's code. err is wazero's error.
-func (p *program) describeTrap(err error) crash.Trap {
-	return crash.Functions{Outline: &p.outline, Names: p.sections.names(), Shift: p.code.Shift}.Describe(err)
+func (p *program) describeTrap(err error) crash.Trap { return p.functions().Describe(err) }
+
+func (p *program) functions() crash.Functions {
+	return crash.Functions{Outline: &p.outline, Names: p.sections.names(), Shift: p.code.Shift}
 }
 
 // maxMemory returns the size to which an instance's memory may grow under the handler's limit, in bytes.

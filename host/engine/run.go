@@ -85,6 +85,10 @@ func startsFromScratch(c *Call) bool { return !c.run.recording.repeats() && len(
 // runMessage runs a message on an instance, and sets r.End and r.Memory. It reports whether the instance may serve another
 // message.
 func runMessage(c *Call, inst *instance, r *Result) (keep bool) {
+	c.run.started = r.Started // the wait for an instance may have moved it
+	if lines := c.run.log.Lines(); lines != nil {
+		(*logSource)(c).Publish(lines)
+	}
 	c.run.watchdog.beginMessage(r.Started.Add(r.Starting))
 	end := &c.run.end
 	*end = abi.End{}
@@ -120,10 +124,7 @@ func completeResult(c *Call, r *Result) {
 	r.Starved = run.ending.starved(&r.End)
 	r.KeepState = run.refusals.strict && r.StateWritten && !run.recording.hasJournal()
 	r.KeepSends = run.output.keepSends && !run.ending.forced && run.recording.isGuestsOutcome(&r.End) && !run.refusals.forbidSuccess()
-	if r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
-		r.Log = run.log.Tail(run.ending.trap.Stack)
-		run.m.scrubTexts(r)
-	}
+	completeLog(c, r, r.End.Cause == abi.Returned && r.End.Outcome.Kind == abi.Success)
 	// The caller keeps the Call for other messages, and the Call must not keep large objects alive until then.
 	run.calls = calls{c: c}
 	run.kernel = nil

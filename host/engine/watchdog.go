@@ -61,7 +61,7 @@ func (w *watchdog) check() {
 	now := w.checkTime()
 	w.checkMemory(now)
 	if r.processor.overLimit(now) {
-		w.c.abort(abi.Limit, fmt.Sprintf("processor time of %s exceeded (cpu)", r.m.cfg.CPU))
+		r.ending.abortOverCPU(fmt.Sprintf("processor time of %s exceeded (cpu)", r.m.cfg.CPU))
 	}
 	r.processor.share(now, r.scope)
 	r.scope.throttle()

@@ -55,6 +55,20 @@ func (f Functions) Describe(err error) Trap {
 	return t
 }
 
+// Calls returns the module's own functions in the stack trace of wazero's error, innermost first and counted without imports.
+func (f Functions) Calls(err error) (calls []int) {
+	_, frames, _ := strings.Cut(err.Error(), "\nwasm stack trace:\n")
+	for frame := range strings.Lines(frames) {
+		number, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(frame), ".$"), "(")
+		index, err := strconv.Atoi(number)
+		index -= f.Outline.ImportedFunctions + f.Shift
+		if err == nil && index >= 0 && index < f.Outline.Functions {
+			calls = append(calls, index)
+		}
+	}
+	return calls
+}
+
 const numbered = "function "
 
 // isNumber reports whether frameName found no name for a function.

@@ -15,6 +15,8 @@ func (s source) Describe() guestlog.Run {
 	return guestlog.Run{Logger: s.logger, Job: "job", ID: "m1", Attempt: 1}
 }
 
+func (source) Publish(*guestlog.Lines) {}
+
 func newLog(budget int) (*guestlog.Log, *strings.Builder) {
 	l, out := new(guestlog.Log), new(strings.Builder)
 	logger := slog.New(slog.NewJSONHandler(out, &slog.HandlerOptions{Level: slog.LevelDebug}))

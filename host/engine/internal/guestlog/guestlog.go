@@ -1,5 +1,5 @@
 // Package guestlog writes what a guest logs and prints to the host's log, within a budget. It keeps the last lines
-// for the case that the run fails.
+// for the ledger and for dead letters.
 package guestlog
 
 import (
@@ -39,7 +39,11 @@ func NewMeter(run int) *Meter {
 }
 
 // Source is the run that a log belongs to. It is asked only when there is a line, so other runs pay nothing.
-type Source interface{ Describe() Run }
+type Source interface {
+	Describe() Run
+	// Publish is called before the first line is added to lines.
+	Publish(lines *Lines)
+}
 
 // Run says where the lines of a run go, and what each says about the run.
 type Run struct {
@@ -47,6 +51,7 @@ type Run struct {
 	Job, ID string
 	Attempt int
 	Silent  bool // lines are kept, but not written
+	Keep    int  // how many bytes of its log the ledger keeps
 }
 
 // Log is the log of one run. Only the goroutine of that run uses it.
@@ -57,7 +62,8 @@ type Log struct {
 	left   int // of the run's budget, bytes
 
 	stdout, stderr lineWriter
-	recent         recentLines
+	recent         *Lines // nil until the first line
+	reusable       *Lines // of a run that has ended; may be nil
 }
 
 // Begin gives the log to a run, which may log so many bytes.
@@ -65,9 +71,9 @@ func (l *Log) Begin(source Source, meter *Meter, scrub *secrets.Scrubber, budget
 	l.source, l.meter, l.scrub, l.left = source, meter, scrub, budget
 }
 
-// Reuse gives an empty log the buffers of one that has ended. They are never handed out.
+// Reuse gives an empty log the buffers of one that has ended. No goroutine may still read the old lines.
 func (l *Log) Reuse(old *Log) {
-	l.recent.text = old.recent.text[:0]
+	l.reusable = cmp.Or(old.recent, old.reusable)
 	if old.stdout.line != nil || old.stderr.tail != nil {
 		l.stdout.line, l.stdout.tail = old.stdout.line[:0], old.stdout.tail[:0]
 		l.stderr.line, l.stderr.tail = old.stderr.line[:0], old.stderr.tail[:0]
@@ -77,13 +83,51 @@ func (l *Log) Reuse(old *Log) {
 // Left returns how many more bytes the run may log.
 func (l *Log) Left() int { return l.left }
 
-// Write writes a line, and keeps it for the case that the run fails.
+// Write writes a line, and keeps it.
 func (l *Log) Write(level slog.Level, text []byte, attrs ...slog.Attr) {
+	l.writeAndKeep(level, text, attrs, everyone)
+}
+
+// Remark is Write for a line of the host about the run. At debug level, it is kept only if the run fails.
+func (l *Log) Remark(level slog.Level, text []byte, attrs ...slog.Attr) {
+	if level < slog.LevelInfo {
+		l.writeAndKeep(level, text, attrs, ofFailures)
+	} else {
+		l.writeAndKeep(level, text, attrs, everyone)
+	}
+}
+
+func (l *Log) writeAndKeep(level slog.Level, text []byte, attrs []slog.Attr, a audience) {
 	text, attrs = l.scrubbed(text), l.scrubbedAttrs(attrs)
 	fields := l.objectOf(text)
 	level = fields.level(level)
-	l.recent.add(level, text, attrs)
+	l.keep(record{level: level, audience: a, text: text}, attrs)
 	l.write(level, text, fields, attrs...)
+}
+
+// keep adds a record to the run's last lines.
+func (l *Log) keep(r record, attrs []slog.Attr) {
+	if l.source.Describe().Silent {
+		r.audience = ofDeadLetters
+	}
+	l.ownLines().add(r, attrs)
+}
+
+// Lines returns the run's last lines, or nil if it has none yet.
+func (l *Log) Lines() *Lines { return l.recent }
+
+// ownLines returns the run's last lines, and prepares them if this is the first line.
+func (l *Log) ownLines() *Lines {
+	if l.recent != nil {
+		return l.recent
+	}
+	l.recent = l.reusable
+	if l.recent == nil {
+		l.recent = new(Lines)
+	}
+	l.recent.clear(max(l.source.Describe().Keep, recentSize))
+	l.source.Publish(l.recent)
+	return l.recent
 }
 
 // scrubbed returns a record without secrets. Of a long one it reads only what can be shown: its start and its end.
@@ -124,6 +168,10 @@ func (l *Log) Flush() {
 	}
 	if len(l.stdout.line) > 0 {
 		l.stdout.flush(l, "stdout")
+	}
+	if l.left <= 0 {
+		l.stdout.keepSkipped(l)
+		l.stderr.keepSkipped(l)
 	}
 }
 
@@ -176,9 +224,32 @@ func (l *Log) Summary() (text, place string, crashed bool) {
 	return text, crash.GoPlace(l.stderr.crash()), true
 }
 
-// Tail returns the text that is kept with a failed run: the end of its log, followed by the stack of a Go program's crash,
-// or else by trapStack.
+// Tail returns the text for a dead letter: the end of the log, followed by the stack of a Go program's crash, or else by
+// trapStack.
 func (l *Log) Tail(trapStack string) string {
-	stack := cmp.Or(crash.GoStack(l.stderr.crash()), trapStack)
-	return strings.TrimSuffix(l.recent.last()+stack, "\n")
+	return Join(l.recent.format(time.Time{}, recentSize, ofDeadLetters), l.stack(trapStack))
 }
+
+// Kept returns the ledger's text for a run that has begun at started, and has succeeded. It has about size bytes at most.
+func (l *Log) Kept(started time.Time, size int) string {
+	if size == 0 || l.recent == nil {
+		return ""
+	}
+	return Join(l.recent.Text(started, size, false), "")
+}
+
+// KeptWithStack is Kept for a run that has not succeeded. It adds the same stack as Tail.
+func (l *Log) KeptWithStack(started time.Time, size int, trapStack string) string {
+	return Join(l.recent.Text(started, max(size, recentSize), true), l.stack(trapStack))
+}
+
+// stack returns the calls of a crash. Each line is indented, even if the name of a function has a line end.
+func (l *Log) stack(trapStack string) (stack string) {
+	for line := range strings.Lines(cmp.Or(crash.GoStack(l.stderr.crash()), trapStack)) {
+		stack += "  " + strings.TrimPrefix(line, "  ")
+	}
+	return stack
+}
+
+// Join returns a log from its lines and its stack, without the last line end.
+func Join(lines, stack string) string { return strings.TrimSuffix(lines+stack, "\n") }

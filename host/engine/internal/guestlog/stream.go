@@ -30,6 +30,8 @@ type lineWriter struct {
 	// trace is the beginning of the stack traces after mark. tracing is true within one.
 	trace   []byte
 	tracing bool
+	// skipped is how many bytes came after the budget was used up, and skippedLines is how many line ends they had.
+	skipped, skippedLines int
 }
 
 // write handles what the guest wrote to the named stream.
@@ -38,6 +40,8 @@ func (w *lineWriter) write(l *Log, stream string, p []byte) {
 	w.past += len(p)
 	for len(p) > 0 {
 		if l.left <= 0 && !w.wantsTrace() { // the budget is used up, so do not search for lines
+			w.skipped += len(p)
+			w.skippedLines += bytes.Count(p, []byte("\n"))
 			return
 		}
 		longest := w.longest(p)
@@ -93,7 +97,7 @@ func (w *lineWriter) flush(l *Log, stream string) {
 	default:
 		fields := l.objectOf(line)
 		level := fields.level(labelled(line))
-		l.recent.add(level, line, nil)
+		l.keep(record{level: level, text: line}, nil)
 		l.write(level, line, fields, source)
 		switch {
 		case crash.Begins(string(line)):
@@ -104,6 +108,28 @@ func (w *lineWriter) flush(l *Log, stream string) {
 		}
 	}
 	w.line = w.line[:0]
+}
+
+// keepSkipped adds the end of the stream to the run's last lines, if that end came after the budget was used up.
+func (w *lineWriter) keepSkipped(l *Log) {
+	if w.skipped == 0 {
+		return
+	}
+	end := w.tail[max(0, len(w.tail)-w.skipped):]
+	if len(end) < w.skipped { // the first line has lost its start, which may be the start of a secret
+		_, end, _ = bytes.Cut(end, []byte("\n"))
+	}
+	if lost := w.skippedLines - bytes.Count(end, []byte("\n")); lost > 0 {
+		l.ownLines().skip(lost)
+	}
+	end, _, _ = bytes.Cut(end, []byte("\ngoroutine ")) // the stack of a crash is kept in another form
+	for line := range bytes.Lines(l.scrub.Bytes(end)) {
+		if line = bytes.TrimRight(line, "\r\n"); len(line) > 0 {
+			l.keep(record{level: labelled(line), text: line}, nil)
+		}
+	}
+	w.skipped = 0
+	w.skippedLines = 0
 }
 
 // keep keeps at least the last tailSize bytes.

@@ -15,11 +15,13 @@ const (
 	goTableMagic = "\xf1\xff\xff\xff\x00\x00\x01\x08" // since Go 1.20
 	goBuildInfo  = "\xd6\x18\xe6path\t"
 	// A pc is a function's number, counted from firstGoFunction, and a place in that function.
-	firstGoFunction = 0x1000
-	placeBits       = 16
-	lastPlace       = 1<<placeBits - 1
-	returnAddress   = 8 // its size
-	maxGoFrames     = 512
+	firstGoFunction  = 0x1000
+	placeBits        = 16
+	lastPlace        = 1<<placeBits - 1
+	returnAddress    = 8 // its size
+	maxGoFrames      = 512
+	maxInlinedPlaces = 8
+	maxValues        = 8 << 10 // bytes of one of a function's tables; a hostile table must not keep the host busy
 )
 
 // Offsets in runtime.pcHeader and runtime._func.
@@ -34,13 +36,13 @@ type goTable struct {
 	module                                 string // the path of the author's
 }
 
-// findGoTable returns nil unless the memory is that of a Go program.
+// findGoTable returns nil unless the memory is that of a Go program. The table points into the memory.
 func findGoTable(memory data) *goTable {
 	at := bytes.Index(memory, []byte(goTableMagic))
 	if at < 0 {
 		return nil
 	}
-	table := data(bytes.Clone(memory[at:])) // it outlives the instance
+	table := memory[at:]
 	part := func(field uint64) data { return table.from(table.u64(field)) }
 	t := &goTable{count: int(table.u32(headerCount)), names: part(headerNames), units: part(headerUnits),
 		files: part(headerFiles), values: part(headerValues), functions: part(headerFunctions)}
@@ -73,7 +75,8 @@ func (t *goTable) value(function data, field, place uint64) uint64 {
 	if function.u32(field) == 0 {
 		return 0
 	}
-	table := bytes.NewReader(t.values.from(function.u32(field)))
+	values := t.values.from(function.u32(field))
+	table := bytes.NewReader(values[:min(len(values), maxValues)])
 	value := int64(-1)
 	for end := uint64(0); end <= place; {
 		change, err := binary.ReadVarint(table)
@@ -134,8 +137,11 @@ func (t *goTable) frame(function data, place uint64) Frame {
 		First:    int(function.u32(funcFirstLine)),
 	}
 	f.Line = f.First
-	if place > 0 && t.value(function, funcFiles, place-1) == file {
-		f.Line = int(t.value(function, funcLines, place-1))
+	for back := uint64(1); back <= min(place, maxInlinedPlaces); back++ { // the line of an inlined call comes before its code
+		if t.value(function, funcFiles, place-back) == file {
+			f.Line = int(t.value(function, funcLines, place-back))
+			break
+		}
 	}
 	path := goPackage(f.Function)
 	within := func(root string) bool { return strings.HasPrefix(path+"/", root+"/") }

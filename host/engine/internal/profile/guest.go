@@ -1,6 +1,7 @@
 package profile
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 
@@ -56,7 +57,7 @@ func (g *Guest) stack(ctx context.Context) []Frame {
 	}
 	if !g.searched {
 		g.searched = true
-		g.goTable = findGoTable(g.memory())
+		g.goTable = findGoTable(bytes.Clone(g.memory())) // the table outlives the instance
 	}
 	if globals, ok := g.mod.(experimental.InternalModule); ok && g.goTable != nil && globals.NumGlobal() > 0 {
 		return g.goTable.stack(g.memory(), globals.Global(0).Get(), g.calls)

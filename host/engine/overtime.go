@@ -1,0 +1,56 @@
+package engine
+
+import (
+	"errors"
+	"time"
+
+	"github.com/guesthand/guesthand/host/engine/internal/profile"
+	"github.com/guesthand/guesthand/host/engine/rewrite"
+)
+
+// errOverTime is errEnded for a run that has used up its time. wazero adds the guest's calls to an error of this kind.
+var errOverTime = errors.New("the run's time is over")
+
+// inquiryTime bounds the search for the place of a timeout. The search usually takes less than a millisecond in a script,
+// and some milliseconds in Go.
+const inquiryTime = 250 * time.Millisecond
+
+// unwinder returns the value with which abort unwinds the guest. Inner modules pass only errEnded on.
+func (e *ending) unwinder() error {
+	if e.overTime && len(e.c.run.m.program.inner) == 0 {
+		return errOverTime
+	}
+	return errEnded
+}
+
+// locate finds out where the guest was when its time was over. It notes the stack, and returns the place for the error text,
+// or "". err is the error from calling the guest's entry. The guest is already unwound, but its memory still has its calls.
+func (e *ending) locate(inst *instance, err error) (place string) {
+	r := &e.c.run
+	p := r.m.program
+	if !e.overTime || err == nil || r.starting || p.code.Machine.ClosesOnDone {
+		return ""
+	}
+	// The description of a stack may ask for memory, and a refusal must not change the run's end.
+	overLimit := inst.memory.overLimit
+	hostFull := inst.memory.hostFull
+	r.inquiryEnd = time.Now().Add(inquiryTime)
+	frames := profile.StackAfterEnd(e.c, inst.mod, inst.guest, p.functions().Calls(err), r.inquiryEnd)
+	r.inquiryEnd = time.Time{}
+	inst.memory.overLimit = overLimit
+	inst.memory.hostFull = hostFull
+
+	place, e.trap.Stack = profile.Describe(frames)
+	if len(frames) == 0 {
+		e.trap.Stack = p.describeTrap(err).Stack
+	}
+	return place
+}
+
+// answerInquiry takes the place of every host function while the guest describes its stack. The run is over, so the guest
+// may only compute, and only for a moment.
+func (r *run) answerInquiry(function string) {
+	if function != rewrite.YieldName || time.Now().After(r.inquiryEnd) {
+		panic(errEnded)
+	}
+}
