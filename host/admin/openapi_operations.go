@@ -8,6 +8,7 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/runlog"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -84,6 +85,8 @@ var operations = map[string]operation{
 		answer: list[host.QueueStatus]{}},
 	"GET /v1/runs": {id: "listRuns", summary: "The runs, newest first",
 		parameters: "queue job outcome id since before customer text deep end here limit", answer: host.Gathered[ledger.Row]{}},
+	"GET /v1/logs": {id: "listLogs", summary: "The newest lines that handlers have logged on all hosts, oldest first",
+		parameters: "queue job id customer level since active lines", answer: runlog.Page{}},
 	"GET /v1/history": {id: "getHistory", summary: "How runs ended over time",
 		parameters: "step queue job since by", answer: host.History{}},
 	"GET /v1/usage": {id: "getUsage", summary: "The processor time of jobs and customers, on all hosts",
@@ -146,6 +149,7 @@ var parameters = map[string]parameter{
 	"Guesthand-Id":     {"header", "string", "The id of the message"},
 	"Idempotency-Key":  {"header", "string", "The broker drops a second message with the same key and job"},
 	"traceparent":      {"header", "string", "The W3C trace context"},
+	"active":           {"query", "string", "Only the runs that had not ended at this time, in RFC 3339"},
 	"after":            {"query", "string", "The last entry of the previous page, or its next"},
 	"before":           {"query", "string", "Only before this time, in RFC 3339"},
 	"Guesthand-Result": {"header", "string", "none, if no client will ask for the result"},
@@ -164,6 +168,8 @@ var parameters = map[string]parameter{
 	"id":               {"query", "string", "Only this message"},
 	"job":              {"query", "string", "Only this job"},
 	"label":            {"query", "string", "A name for the version, of at most 200 bytes"},
+	"level":            {"query", "string", "The lowest level: debug, info, warn or error"},
+	"lines":            {"query", "integer", "The most lines: 100 by default, at most 100000"},
 	"limit":            {"query", "integer", "The most items: at most 1000; by default 100, or all in a list with search"},
 	"month":            {"query", "string", "A calendar month in UTC, such as 2026-01, or this or last"},
 	"outcome":          {"query", "string", "Only this outcome"},

@@ -18,7 +18,7 @@ var pageFiles embed.FS
 // pageScripts are the parts of the dashboard's script, in their order.
 var pageScripts = []string{"base.js", "rights.js", "chart.js", "problems.js", "overview.js", "setup.js", "versions.js",
 	"runs.js", "unfinished.js", "backlog.js",
-	"cohorts.js", "schedules.js", "usage.js", "story.js", "message.js", "dead.js", "send.js", "start.js"}
+	"cohorts.js", "schedules.js", "usage.js", "story.js", "message.js", "dead.js", "send.js", "logs.js", "start.js"}
 
 // commentLines are the comments that have their lines to themselves. Browsers do not need them. No string of the scripts
 // spans lines, so none can match.

@@ -67,6 +67,7 @@ func (s *Server) routes() []route {
 
 		{"POST /v1/reload", operate, wholeHost, s.reload},
 		{"GET /v1/messages/{id}/calls", details, byJob, s.calls},
+		{"GET /v1/logs", details, byJob, s.logs},
 		{"POST /v1/batches", operate, byJob, s.startBatch},
 		{"GET /v1/batches/{id}/letters", operate, byJob, s.batchLetters},
 		{"DELETE /v1/batches/{id}", operate, byJob, s.stopBatch},

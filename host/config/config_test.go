@@ -65,7 +65,7 @@ func TestMinimal(t *testing.T) {
 	got := rest{c.Plugins, c.Data, c.Drain, c.Admin, c.Ledger, c.Log, c.Limits.Memory}
 	wantRest := rest{filepath.Join(dir, "plugins"), filepath.Join(dir, "data"), 25 * time.Second,
 		config.Admin{Listen: "127.0.0.1:7070"},
-		config.Ledger{Driver: "sqlite", Path: filepath.Join(dir, "data", "ledger.db"), Keep: 7 * 24 * time.Hour, Max: 1 << 30},
+		config.Ledger{Driver: "sqlite", Path: filepath.Join(dir, "data", "ledger.db"), Keep: 7 * 24 * time.Hour, Max: 1 << 30, Logs: 4 << 10},
 		config.Log{Level: "info"}, 256 << 20}
 	if !reflect.DeepEqual(got, wantRest) {
 		t.Errorf("got %+v, want %+v", got, wantRest)

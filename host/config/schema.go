@@ -38,7 +38,7 @@ func defaults(file string) *Config {
 		Schedules: map[string]schedule.Schedule{},
 		Limits:    Limits{Default: defaultHandler(), AutoInstances: true, Attempts: 100, Stalls: policy.Default().MaxStalls},
 		Admin:     Admin{Listen: "127.0.0.1:7070"},
-		Ledger:    Ledger{Driver: "sqlite", Keep: 7 * day, Max: 1 << 30},
+		Ledger:    Ledger{Driver: "sqlite", Keep: 7 * day, Max: 1 << 30, Logs: 4 << 10},
 		Results:   Results{Keep: day, Max: 256 << 20},
 		Log:       Log{Level: "info"},
 		Trace:     Trace{Sample: 1},
@@ -233,7 +233,12 @@ func readLedger(n node, l *Ledger) keys {
 		"path":   path(&l.Path, "data/ledger.db"),
 		"keep":   optional(&l.Keep, duration(&l.Keep)),
 		"max":    optional(&l.Max, size(&l.Max, 1<<20, 1<<50)),
-
+		"logs": func(n node) {
+			l.Logs = 0
+			if n.v != "off" && n.v != none {
+				size(&l.Logs, 1<<10, 64<<10)(n)
+			}
+		},
 		"payloads": optional(&l.Payloads, size(&l.Payloads, 1, 1<<20)),
 	})
 }

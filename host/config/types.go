@@ -182,6 +182,7 @@ type Ledger struct {
 	Path   string
 	Keep   time.Duration // 0: for ever
 	Max    int64         // bytes; 0: no limit
+	Logs   int           // bytes of its log that a run keeps; 0: successes keep none
 	// Payloads is how much of its payload a run keeps, in bytes; 0: nothing.
 	Payloads int
 }

@@ -97,6 +97,12 @@ type Filter struct {
 	Limit                   int       // of the newest rows; 0: DefaultLimit
 	MaxResult               int       // larger results are left out of their rows, in bytes; 0: no limit
 
+	// Level is "", or the name of a level such as "WARN". With it, Logged selects the rows that may have a line of this level or
+	// a higher one, and all failures and dead letters.
+	Level string
+	// Running makes a host add its runs in progress that have a log. The ledger itself ignores it.
+	Running bool
+
 	again bool // select only rows after which the message was to run again
 }
 
@@ -145,7 +151,7 @@ func (f Filter) matches(r *Row) bool {
 	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) && strings.HasPrefix(r.Job, f.JobPrefix) &&
 		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
-		(!f.Logged || r.Log != "") && (!f.Dead || r.Settlement == DeadLettered) &&
+		(!f.Logged || f.matchesLog(r)) && (!f.Dead || r.Settlement == DeadLettered) &&
 		(f.Customer == "" || f.Customer == r.Customer) &&
 		(f.Text == "" || contains(f.Text, r.listedTexts()...)) &&
 		!r.Finished.Before(f.Since) && (f.Before.IsZero() || r.Finished.Before(f.Before))

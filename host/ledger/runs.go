@@ -203,7 +203,7 @@ func conditions(f Filter) (where string, args []any) {
 		parts = append(parts, again)
 	}
 	if f.Logged {
-		parts = append(parts, "log != ''")
+		parts = append(parts, f.logCondition())
 	}
 	if f.Failed {
 		parts = append(parts, "+outcome IN ('"+strings.Join(failures, "', '")+"')")

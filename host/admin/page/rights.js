@@ -38,5 +38,6 @@ async function learnRights() {
   const before = rights;
   rights = await api('/v1/token', 'GET', undefined);
   document.querySelector('nav [href="#/send"]')?.toggleAttribute('hidden', !may('send'));
+  document.querySelector('nav [href="#/logs"]')?.toggleAttribute('hidden', !may('inspect'));
   if (before.name && JSON.stringify(before) !== JSON.stringify(rights)) route();
 }

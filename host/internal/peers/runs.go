@@ -26,7 +26,15 @@ func (l Lookup) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error)
 	if f.ID == "" {
 		f.MaxResult = maxListedResult
 	}
-	return l.Ledger.Runs(ctx, f)
+	var running []ledger.Row
+	if f.Running && l.Worker != nil { // before the ledger, or a run that ends meanwhile would be in neither list
+		running = l.Worker.RunningLogs(f)
+	}
+	rows, err := l.Ledger.Runs(ctx, f)
+	if running != nil {
+		rows = append(running, rows...)
+	}
+	return rows, err
 }
 
 // AllRuns is like Runs, but reads the ledgers of all hosts.

@@ -28,6 +28,7 @@ func (a *Attempt) Row() ledger.Row {
 func (a *Attempt) LedgerRow() ledger.Row {
 	row := a.Row()
 	row.Links = a.links()
+	row.Log = a.Result.KeptLog
 	return row
 }
 

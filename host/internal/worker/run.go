@@ -19,10 +19,14 @@ import (
 func (a *attempt) fillInput() {
 	w := a.q.worker
 	budget, _ := a.Policy.Budget(a.Facts)
+	keepLog := 0
+	if w.Ledger != nil {
+		keepLog = a.Queue.Host.Config().Ledger.Logs
+	}
 	a.Input = engine.Input{
 		ID: a.ID, Job: a.Job, Queue: a.q.Name, Tally: a.Carry.Tally, MaxAttempts: budget, EnqueuedAt: a.EnqueuedAt,
 		Headers: a.Headers, Payload: a.Payload, State: a.Carry.State, Logger: w.Logger,
-		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a,
+		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a, KeepLog: keepLog,
 	}
 }
 
@@ -57,7 +61,7 @@ func (a *attempt) prepareRun(ctx context.Context) *stage.Answer {
 
 // Discard implements stage.Steps.
 func (a *attempt) Discard() {
-	row := a.Row()
+	row := a.LedgerRow()
 	row.Failures = a.Facts.Tally.Failures
 	row.Delays = a.Facts.Tally.Delays
 	row.Error = cmp.Or(a.End().Text, a.Decision().Reason)

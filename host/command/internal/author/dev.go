@@ -12,15 +12,18 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/operate"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/runlog"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/saved"
 )
@@ -35,7 +38,7 @@ func NewDev(g *cli.Globals) *cobra.Command {
 		Use: "dev [DIR]", Short: "Build and test a handler whenever its files change", Args: cobra.MaximumNArgs(1),
 		Long: "Run build.sh of a project, then its sample messages like `guesthand test`, and again whenever a file\n" +
 			"changes. With --deploy, each version that passes goes to the running host, and the command also prints the\n" +
-			"job's runs there, with the logs of failed runs. Secrets can be in .env, as NAME=VALUE lines." +
+			"job's runs there, with the lines that they log. Secrets can be in .env, as NAME=VALUE lines." +
 			rollBackHelp + " The host that gets a version with --deploy always commits.",
 		Example: "  guesthand dev hello\n  guesthand dev hello --deploy",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -153,7 +156,7 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 	if !d.follows.CompareAndSwap(false, true) {
 		return nil
 	}
-	host, done, err := g.Connect(ctx)
+	service, done, err := g.Connect(ctx)
 	if err != nil {
 		d.follows.Store(false)
 		return err
@@ -161,11 +164,26 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 	go func() {
 		defer d.follows.Store(false) // the host may have stopped; the next deployment connects again
 		defer done()
-		if err := operate.Follow(ctx, g, d.out, host, runs, !g.JSON); err != nil {
+		ctx, stop := context.WithCancel(ctx)
+		var lines sync.WaitGroup
+		defer lines.Wait()
+		defer stop()
+		if !g.JSON {
+			lines.Go(func() { d.followLogs(ctx, service, runs) })
+		}
+		if err := operate.Follow(ctx, g, d.out, service, runs); err != nil {
 			fmt.Fprintf(os.Stderr, "guesthand: the runs of %s are no longer shown: %s\n", job, cli.Printable(err.Error()))
 		}
 	}()
 	return nil
+}
+
+// followLogs prints the lines of the runs. A token may have the right to see runs, but not their lines.
+func (d *devLoop) followLogs(ctx context.Context, s host.Service, runs ledger.Filter) {
+	q := runlog.Query{Job: runs.Job, Since: runs.Since, Lines: runlog.MaxLines}
+	if err := operate.FollowLogs(ctx, d.g, d.out, s, q); err != nil {
+		fmt.Fprintf(os.Stderr, "guesthand: the lines of %s are not shown: %s\n", runs.Job, cli.Printable(err.Error()))
+	}
 }
 
 // newestModule returns the module that the build has written.

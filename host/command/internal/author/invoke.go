@@ -242,11 +242,26 @@ func printInvocation(g *cli.Globals, out io.Writer, info engine.ModuleInfo, r en
 		err = cli.JSONLine(out, v)
 	} else {
 		err = printInvocationText(out, v)
+		printTimeoutStack(out, r)
 	}
 	if err == nil && v.Outcome != abi.Success.String() {
 		return cli.ErrNotFine
 	}
 	return err
+}
+
+// printTimeoutStack prints where a run was when the host ended it. The handler has had no chance to log that.
+func printTimeoutStack(w io.Writer, r engine.Result) {
+	if r.End.Cause != abi.Timeout && r.End.Cause != abi.Limit {
+		return
+	}
+	label := "stack"
+	for line := range strings.Lines(r.Log) {
+		if strings.HasPrefix(line, "  ") {
+			fmt.Fprintf(w, "%-9s %s\n", label, cli.Printable(strings.TrimSpace(line)))
+			label = ""
+		}
+	}
 }
 
 func runError(e abi.End) string {

@@ -377,6 +377,7 @@ func printTested(g *cli.Globals, out io.Writer, t tested, r engine.Result) error
 	}
 	fmt.Fprintln(out, line)
 	for call := range strings.Lines(r.Log) { // show the stack trace of a crash
+		call = strings.TrimPrefix(call, "\t") // a script logs its stack as one record
 		if strings.HasPrefix(call, "  at ") {
 			fmt.Fprintf(out, "    %s\n", cli.Printable(strings.TrimSuffix(call, "\n")))
 		}

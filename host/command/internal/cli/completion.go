@@ -28,6 +28,19 @@ func (g *Globals) names(cmd *cobra.Command, args []string, _ string) ([]string, 
 	if !queues && (len(args) > 1 || !strings.HasSuffix(cmd.Use, " JOB")) {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
+	return g.namesOf(cmd, queues)
+}
+
+// CompleteJob lets the shell complete the only argument of a command as a job.
+func (g *Globals) CompleteJob(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return g.namesOf(cmd, false)
+}
+
+// namesOf returns the names of the queues, or else those of the jobs.
+func (g *Globals) namesOf(cmd *cobra.Command, queues bool) ([]string, cobra.ShellCompDirective) {
 	c, err := g.Load()
 	switch {
 	case err != nil:

@@ -96,7 +96,7 @@ func Marked(s string) string {
 	return strings.ReplaceAll(PrintableLines(strings.TrimRight(s, "\n")), "\n", "\n    | ")
 }
 
-// PrintLog prints the log that is kept with a failed run, indented. It prints nothing if there is none.
+// PrintLog prints the log that is kept with a run, indented. It prints nothing if there is none.
 func PrintLog(w io.Writer, log string) {
 	for line := range strings.Lines(PrintableLines(log)) {
 		fmt.Fprintf(w, "    %s\n", strings.TrimSuffix(line, "\n"))

@@ -55,7 +55,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 			case f.wait:
 				return await(c.Context(), g, out, s, f.filter.Queue, f.filter.ID, f.longest)
 			case f.follow:
-				return Follow(c.Context(), g, out, s, f.filter, false)
+				return Follow(c.Context(), g, out, s, f.filter)
 			default:
 				return printRuns(c.Context(), g, out, s, f.filter)
 			}
@@ -161,8 +161,7 @@ type shownRun struct {
 func shown(r ledger.Row) shownRun { return shownRun{r.ID, r.Attempt, r.Finished} }
 
 // Follow prints runs in the order in which they end, until ctx ends.
-// With logs, each failed run is followed by the end of its log.
-func Follow(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, f ledger.Filter, logs bool) error {
+func Follow(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, f ledger.Filter) error {
 	seen := map[shownRun]bool{} // printed runs that the next answer may repeat
 	var silent []string
 	runs := func(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
@@ -191,11 +190,6 @@ func Follow(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, 
 			if err := printRun(g, out, r); err != nil {
 				return err
 			}
-			if logs && r.Error != "" {
-				if err := printLogOf(ctx, out, s, r); err != nil {
-					return err
-				}
-			}
 			// Ask from a little earlier on, because hosts write runs in batches and not quite in order. The clock of
 			// the run's host may be ahead.
 			later := r.Finished.Add(-2 * followTick)
@@ -212,17 +206,6 @@ func Follow(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, 
 		}
 		rows, err = since(ctx, runs, f)
 	}
-}
-
-// printLogOf prints the log that is kept with a run. Only the runs of a single message come with their logs.
-func printLogOf(ctx context.Context, out io.Writer, s host.Service, r ledger.Row) error {
-	all, err := s.AllRuns(ctx, ledger.Filter{ID: r.ID})
-	for _, row := range all.Items {
-		if shown(row) == shown(r) {
-			cli.PrintLog(out, row.Log)
-		}
-	}
-	return err
 }
 
 // since returns all runs from f.Since on, newest first. It asks for one page after another.

@@ -85,9 +85,21 @@ func TestDevDeploys(t *testing.T) {
 	s := sitetest.New(t, "[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\n[admin]\nlisten = \"none\"\n")
 	handlerProject(s)
 	s.Start()
-	dev := s.Launch(s.Command("dev", "hello", "--deploy"))
+	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	c := s.Command("dev", "hello", "--deploy")
+	c.Stdout = out
+	dev := s.Launch(c)
 	dev.WaitFor("waiting for changes")
 	s.Ran(s.SendTo("q", "hello", "0"))
+	hanging := s.SendTo("q", "hello", "hang")
+	hosttest.Eventually(t, sitetest.Patience, "dev to print the line of a run", func() bool {
+		printed, err := os.ReadFile(out.Name())
+		return err == nil && strings.Contains(string(printed), hanging+"  puppet hangs")
+	})
 	s.Write("hello/payloads/expected.json", `{"good.txt": {"outcome": "retry"}}`)
 	dev.WaitForCount("waiting for changes", 2)
 	if n := dev.Count("hello serves "); n != 1 {

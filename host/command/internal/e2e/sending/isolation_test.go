@@ -151,6 +151,7 @@ var isolationRequests = []string{
 	"GET /v1/usage", "GET /v1/usage?by=queue,job,customer", "GET /v1/usage?job=OTHER", "GET /v1/usage?queue=OTHERs",
 	"GET /v1/runs", "GET /v1/runs?here=true", "GET /v1/runs?id=ID", "GET /v1/runs?job=mine", "GET /v1/runs?job=OTHER",
 	"GET /v1/runs?queue=OTHERs", "GET /v1/runs?text=OTHER", "GET /v1/runs?end=dead",
+	"GET /v1/logs", "GET /v1/logs?id=ID", "GET /v1/logs?job=OTHER", "GET /v1/logs?queue=OTHERs", "GET /v1/logs?lines=1&level=error",
 	"GET /v1/waiting", "GET /v1/waiting?here=true", "GET /v1/waiting?id=ID", "GET /v1/waiting?job=OTHER",
 	"GET /v1/messages/ID", "GET /v1/messages/ID?queue=QUEUE", "GET /v1/messages/ID?queue=OTHERs", "GET /v1/messages/ID?strict=true",
 	"GET /v1/messages/ID?wait=20ms", "GET /v1/messages/ID?queue=QUEUE&wait=20ms", "GET /v1/messages/ID?queue=QUEUE&job=OTHER",
