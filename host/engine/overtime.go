@@ -34,15 +34,16 @@ func (e *ending) locate(inst *instance, err error) (place string) {
 	// The description of a stack may ask for memory, and a refusal must not change the run's end.
 	overLimit := inst.memory.overLimit
 	hostFull := inst.memory.hostFull
+	calls := p.functions().Calls(err)
 	r.inquiryEnd = time.Now().Add(inquiryTime)
-	frames := profile.StackAfterEnd(e.c, inst.mod, inst.guest, p.functions().Calls(err), r.inquiryEnd)
+	frames := profile.StackAfterEnd(e.c, inst.mod, inst.guest, calls, r.inquiryEnd)
 	r.inquiryEnd = time.Time{}
 	inst.memory.overLimit = overLimit
 	inst.memory.hostFull = hostFull
 
 	place, e.trap.Stack = profile.Describe(frames)
 	if len(frames) == 0 {
-		e.trap.Stack = p.describeTrap(err).Stack
+		e.trap.Stack = p.functions().Stack(calls)
 	}
 	return place
 }

@@ -69,6 +69,16 @@ func (f Functions) Calls(err error) (calls []int) {
 	return calls
 }
 
+// Stack returns Trap.Stack for the result of Calls. It leaves out the functions that have no name.
+func (f Functions) Stack(calls []int) (stack string) {
+	for _, n := range calls[:min(len(calls), maxFrames)] {
+		if name := rewrite.FunctionName(f.Names, uint32(n+f.Outline.ImportedFunctions)); name != "" {
+			stack += "  at " + name + "\n"
+		}
+	}
+	return stack
+}
+
 const numbered = "function "
 
 // isNumber reports whether frameName found no name for a function.
