@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -151,6 +154,38 @@ func TestWorkerInstancesStayLoaded(t *testing.T) {
 		drain(t, s, "fair", map[string]string{"a": "version A", "b": "version A"})
 		hosttest.Eventually(t, sitetest.Patience, "the others to be dropped", func() bool { return s.Handler("a").Idle && s.Handler("b").Idle })
 	}
+}
+
+// A durable message waits for its signal while its handler is dropped. It then goes on without repeating its request.
+func TestDurableRunsAndRecordsOfADroppedHandler(t *testing.T) {
+	t.Parallel()
+	var charges atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { charges.Add(1) }))
+	defer server.Close()
+	s := sitetest.New(t, strings.Replace(crowdConfig, "loaded = 3", "loaded = 1", 1)+
+		"[handlers.recorded0]\nrecord = { share = 1 }\n[handlers.order0]\ndurable = true\n"+sitetest.Allowing(server))
+	s.Write("key", "sixteen or more random characters")
+	addScripts(s, "job.js", `export default () => "NAME";`, "recorded", 1)
+	addScripts(s, "job.js", fmt.Sprintf(`export default async () => {
+		await fetch(%q, {method: "POST"});
+		await guesthand.awaitSignal("paid", 3600000);
+	};`, server.URL), "order", 1)
+	s.Put("other.wasm", sitetest.Lettered(t, 'A'))
+	s.Start()
+	awaitReady(s, 3)
+	id := s.SendTo("q", "order0", "x")
+	hosttest.Eventually(t, sitetest.Patience, "the order to wait", func() bool { return len(s.Runs("--id", id, "--outcome", "delay")) > 0 })
+	drain(t, s, "fair", map[string]string{"recorded0": "recorded0"})
+	hosttest.Eventually(t, sitetest.Patience, "both handlers to be dropped", func() bool {
+		drain(t, s, "fair", map[string]string{"other": "version A"})
+		return s.Handler("order0").Idle && s.Handler("recorded0").Idle
+	})
+	s.Must("signal", "q", "paid")
+	s.Must("runs", "--id", id, "--wait")
+	if n := charges.Load(); n != 1 {
+		t.Errorf("the durable message has made its request %d times, want once", n)
+	}
+	s.ReplaysAlike("recorded0", 3)
 }
 
 func TestViewsOfManyHandlers(t *testing.T) {
