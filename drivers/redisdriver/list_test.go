@@ -72,8 +72,8 @@ func TestListOfCeleryTasks(t *testing.T) {
 	}
 }
 
-// Entries of the list that are not messages neither fail a page nor keep the list from ending.
-func TestListSkipsWhatIsNoMessage(t *testing.T) {
+// Entries of the list that are not messages are skipped, and the list still ends.
+func TestListSkipsEntriesWithoutAMessage(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	c := client(t, s)

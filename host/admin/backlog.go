@@ -36,8 +36,7 @@ func (v view) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Bac
 		return page, c.allow(q.Queue, q.Job)
 	}
 	if c.limited() {
-		only := c.scope.OnlyCustomer() // a job's name may have belonged to another customer
-		q.Visible = func(w worker.Waiting) bool { return c.covers(q.Queue, w.Job) && (only == "" || only == w.Customer) }
+		q.Visible = c.seesQueued
 	}
 	if q.After, err = c.unseal(sealedCursor, q.Queue, q.After); err != nil {
 		return page, err
@@ -58,6 +57,13 @@ func (v view) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Bac
 	return page, err
 }
 
+// seesQueued reports whether a message at a broker is within the caller's limit. A job's name may have belonged to another
+// customer. A message that names no customer counts for the owner of its handler.
+func (c caller) seesQueued(w worker.Waiting) bool {
+	only := c.scope.OnlyCustomer()
+	return c.covers(w.Queue, w.Job) && (only == "" || w.Customer == "" || w.Customer == only)
+}
+
 // addContent adds the payload and the headers of an unfinished message, if the caller may see them. Clients that ask for
 // their results get none, because the broker may have to search for the message.
 func (s *Server) addContent(r *http.Request, q question, f *Fate) {
@@ -67,7 +73,7 @@ func (s *Server) addContent(r *http.Request, q question, f *Fate) {
 		return
 	}
 	var err error
-	if f.Message, err = h.Lookup().Content(r.Context(), *f.Now); err != nil {
+	if f.Message, err = h.Lookup().Content(r.Context(), *f.Now, callerOf(r).seesQueued); err != nil {
 		f.Silent = append(f.Silent, fmt.Sprintf("the broker of queue %s (%v)", f.Now.Queue, err))
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -115,10 +114,9 @@ func (l Lookup) listBacklog(ctx context.Context, q BacklogQuery) (Backlog, error
 // walk fills one page of a backlog from the driver's pages.
 type walk struct {
 	BacklogQuery
-	lookup     Lookup
-	config     config.Queue
-	lister     drivers.Lister // nil if the broker cannot list
-	customerOf func(drivers.DeadLetter) string
+	lookup Lookup
+	config config.Queue
+	lister drivers.Lister // nil if the broker cannot list
 
 	state, cursor string            // how far the walk is; the cursor is the driver's
 	held          map[heldName]bool // the messages of other hosts; nil until they are needed
@@ -133,9 +131,8 @@ func (l Lookup) newWalk(ctx context.Context, q BacklogQuery) (*walk, error) {
 		return nil, fmt.Errorf("state %.40q is not known; write waiting or delayed, or leave it out for both: %w", q.State, drivers.ErrInvalid)
 	}
 	q.Limit = min(cmp.Or(max(q.Limit, 0), defaultWaiting), worker.MaxWaiting)
-	c := l.Config()
-	w := &walk{BacklogQuery: q, lookup: l, config: c.Queues[q.Queue], state: cmp.Or(q.State, StateWaiting), page: Backlog{Items: []Queued{}}}
-	w.customerOf = causes.CustomerAt(cmp.Or(c.Customer, w.config.Fair))
+	w := &walk{BacklogQuery: q, lookup: l, config: l.Config().Queues[q.Queue], state: cmp.Or(q.State, StateWaiting),
+		page: Backlog{Items: []Queued{}}}
 	if q.After != "" {
 		state, cursor, ok := strings.Cut(q.After, ".")
 		known := state == w.state || (q.State == "" && state == StateDelayed)
@@ -236,7 +233,7 @@ func (s State) ShowMarks(c *config.Queue, items []Queued) {
 }
 
 func (w *walk) describe(m *drivers.Listed) Queued {
-	item := Queued{Waiting: worker.AtBroker(w.config, &m.Delivery), State: w.state, Priority: m.Headers.Level().String(),
+	item := Queued{Waiting: w.lookup.atBroker(w.config, &m.Delivery), State: w.state, Priority: m.Headers.Level().String(),
 		Enqueued: m.EnqueuedAt.UTC(), Due: m.NotBefore.UTC(), Entry: m.Entry, Broken: m.Broken}
 	if m.Job != item.Job {
 		item.Name = m.Job
@@ -245,9 +242,6 @@ func (w *walk) describe(m *drivers.Listed) Queued {
 	lastRunFailed := len(failures) > 0 && failures[len(failures)-1].Attempt == item.Attempt
 	if item.Why == worker.WhyDelayed && lastRunFailed {
 		item.Why = worker.WhyRetry
-	}
-	if w.customerOf != nil {
-		item.Customer = w.customerOf(drivers.DeadLetter{Headers: m.Headers, Payload: m.Payload})
 	}
 	return item
 }

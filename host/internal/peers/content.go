@@ -13,12 +13,12 @@ import (
 const shownPayload = 1 << 20
 
 // Content returns the payload and the headers of an unfinished message. It returns nil if another host holds the message, or
-// if the broker cannot find the message in time.
-func (l Lookup) Content(ctx context.Context, w worker.Waiting) (content *ledger.Message, err error) {
+// if the broker cannot find the message in time. visible is as in a BacklogQuery.
+func (l Lookup) Content(ctx context.Context, w worker.Waiting, visible func(worker.Waiting) bool) (content *ledger.Message, err error) {
 	c := l.Config().Queues[w.Queue]
 	take := func(d *drivers.Delivery) {
 		meant := d.ID == w.ID && c.Route(d.Job) == w.Job && (worker.Target{ID: w.ID, Ticket: w.Ticket}).Selects(&c, d)
-		if content == nil && meant {
+		if content == nil && meant && visible(l.atBroker(c, d)) {
 			content = contentOf(d, len(d.Payload), shownPayload)
 		}
 	}

@@ -216,15 +216,19 @@ func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []wo
 	case errors.Is(err, drivers.ErrNotFound), errors.Is(err, drivers.ErrUnsupported), errors.Is(err, context.DeadlineExceeded):
 		return nil, nil // the message is not there, or there are too many messages to search
 	}
-	customerOf := causes.CustomerAt(cmp.Or(l.Config().Customer, c.Fair))
 	for _, d := range ds {
-		w := worker.AtBroker(c, d)
-		if customerOf != nil {
-			w.Customer = customerOf(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
-		}
-		all = append(all, w)
+		all = append(all, l.atBroker(c, d))
 	}
 	return all, err
+}
+
+// atBroker describes a message that waits at the broker of a queue, with the customer that it names.
+func (l Lookup) atBroker(c config.Queue, d *drivers.Delivery) worker.Waiting {
+	w := worker.AtBroker(c, d)
+	if customerOf := causes.CustomerAt(cmp.Or(l.Config().Customer, c.Fair)); customerOf != nil {
+		w.Customer = customerOf(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
+	}
+	return w
 }
 
 // block overrides the reason for waiting of the messages that could not run even if they were due, because they are
