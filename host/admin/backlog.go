@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -45,6 +46,7 @@ func (v view) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Bac
 	page.Next = c.seal(sealedCursor, q.Queue, page.Next)
 	for i := range page.Items {
 		item := &page.Items[i]
+		item.Summary = causes.Summary(item.Error)
 		item.Entry = c.seal(sealedEntry, q.Queue, item.Entry)
 		if c.has(details) {
 			continue

@@ -3,7 +3,7 @@
 /**
  * An item of /v1/queues/QUEUE/messages.
  * @typedef {Waiting & {state: string, name?: string, priority: string, attempt: number, error: string, due?: string, enqueued?: string,
- *   entry?: string, ticket?: string, broken?: string, message?: {payload: string, payload_base64?: string, size: number, whole: boolean,
+ *   entry?: string, ticket?: string, summary?: string, broken?: string, message?: {payload: string, payload_base64?: string, size: number, whole: boolean,
  *   headers?: Record<string, string[]>}}} Queued
  */
 
@@ -39,7 +39,7 @@ function queuedRow(m, i, done) {
   const steered = {...m, until: m.due, why: m.due && m.why !== 'cancelled' ? 'delayed' : m.why};
   return el('tr', {key: [m.id, m.ticket || i].join()}, el('td', {title: why}, badge(word, kind)), cell(m.due && [when(m.due), ' ', muted(inTime(m.due))]),
     cell(clip(m.name || m.job)), cell(m.priority), num(m.attempt), cell(when(m.enqueued)), cell(m.id && messageLink(m.id, m.queue)),
-    prose(queuedContent(m), m.error && muted(firstLine(m.error))), el('td', {class: 'actions'}, m.id && steer(steered, done)));
+    prose(queuedContent(m), m.error && muted(m.summary || firstLine(m.error))), el('td', {class: 'actions'}, m.id && steer(steered, done)));
 }
 
 const queuedHeads = [['State'], ['Due'], ['Job'], ['Priority', 'minor'], ['Attempts', 'number minor', 'Runs that have begun'], ['Sent', 'minor'], ['Message'], ['Payload'], ['']];
