@@ -67,6 +67,13 @@
     }
   }
 
+  // Returns the texts of the first errors in an AggregateError, or in the report of a validator, whose own message only counts them.
+  function listed(e) {
+    if (!(e instanceof Error) || !Array.isArray(e.errors)) return [];
+    return e.errors.slice(0, 10).filter((inner) => inner != null)
+      .map((inner) => (typeof inner.instancePath === "string" ? `${inner.instancePath} ${thrown(inner)}`.trim() : thrown(inner)));
+  }
+
   // Returns the error text: the messages of the error and its causes.
   function said(e) {
     const all = chain(e);
@@ -90,7 +97,8 @@
       told[i] = first;
       details.push(...rest);
     }
-    return [told.join(": "), ...details].join("\n") || "Error";
+    const text = [told.join(": "), ...details].join("\n") || "Error";
+    return [text, ...all.flatMap(listed).filter((line) => !text.includes(line))].join("\n");
   }
 
   // Returns the place where an error was created, like "fail (handler.js:12)", or "". If that is in a package, it is
