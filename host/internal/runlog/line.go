@@ -47,15 +47,12 @@ func (l *Line) runKey() runKey { return runKey{l.Worker, l.Queue, l.ID, l.Run.Un
 // lineOf returns what all lines of a run have in common.
 func lineOf(r *ledger.Row) Line {
 	l := Line{Queue: r.Queue, Job: r.Job, ID: r.ID, Attempt: r.Attempt, Worker: r.Worker, Customer: r.Customer,
-		Run: r.Started.UTC(), Running: r.Outcome == Running}
+		Run: r.Started.UTC(), Running: r.Outcome == logtext.Running}
 	if r.Started.IsZero() {
 		l.Run = r.Finished.UTC()
 	}
 	return l
 }
-
-// Running is the outcome in the row of a run that has not ended.
-const Running = "running"
 
 // maxError is how much of a run's error a line has, in bytes.
 const maxError = 4 << 10

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/logtext"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/runlog"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -74,7 +75,7 @@ func TestFollower(t *testing.T) {
 	now := time.Now()
 	runs := runlog.Runs(func(_ context.Context, f ledger.Filter) (ask.Gathered[ledger.Row], error) {
 		visible := slices.DeleteFunc(slices.Clone(rows), func(r ledger.Row) bool {
-			ended := r.Outcome != runlog.Running
+			ended := r.Outcome != logtext.Running
 			return (ended && r.Finished.Before(f.Since)) || slices.Contains(silent, r.Worker)
 		})
 		return ask.Gathered[ledger.Row]{Items: visible, Silent: silent}, nil
@@ -100,7 +101,7 @@ func TestFollower(t *testing.T) {
 	rows = append(rows, success("behind", now.Add(-2*time.Second), "+0.000s INFO behind"), success("ahead", now.Add(time.Hour), "+0.000s INFO ahead"))
 	step("with other clocks", "behind, ahead", false)
 
-	rows = append(rows, ledger.Row{ID: "long", Outcome: runlog.Running, Started: now, Finished: now, Log: "+0.000s INFO same"})
+	rows = append(rows, ledger.Row{ID: "long", Outcome: logtext.Running, Started: now, Finished: now, Log: "+0.000s INFO same"})
 	long := &rows[len(rows)-1]
 	step("a run begins", "same", false)
 	long.Log += "\n+0.000s INFO same"

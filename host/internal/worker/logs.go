@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/runlog"
+	"github.com/guesthand/guesthand/host/internal/base/logtext"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -32,7 +32,7 @@ func (q *queue) runningLogs(f ledger.Filter) (rows []ledger.Row, deliveries []*d
 			continue
 		}
 		if log, started := d.logSoFar(); log != "" {
-			rows = append(rows, ledger.Row{ID: w.ID, Queue: w.Queue, Job: w.Job, Attempt: w.Attempt, Outcome: runlog.Running,
+			rows = append(rows, ledger.Row{ID: w.ID, Queue: w.Queue, Job: w.Job, Attempt: w.Attempt, Outcome: logtext.Running,
 				Log: log, Started: started, Finished: time.Now(), Worker: w.Worker})
 			deliveries = append(deliveries, d.Delivery)
 		}

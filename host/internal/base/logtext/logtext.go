@@ -26,6 +26,9 @@ type Record struct {
 	Text  string
 }
 
+// Running is the outcome in the row that has the log of a run in progress.
+const Running = "running"
+
 // Levels are the levels of records, the lowest first.
 var Levels = []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError}
 
