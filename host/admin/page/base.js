@@ -74,7 +74,7 @@ function morph(old, fresh) {
     if (!fresh.hasAttribute(name) && name !== 'open' && name !== 'data-busy') old.removeAttribute(name);
   }
   for (const {name, value} of fresh.attributes) {
-    if (old.getAttribute(name) === value) continue;
+    if (name === 'open' || old.getAttribute(name) === value) continue;
     if (name === 'style') old.style.cssText = value;
     else old.setAttribute(name, value);
   }

@@ -71,6 +71,7 @@ async function messageView(show, id, params) {
   await refresh();
   const live = paced(refresh, 5000), final = () => ['succeeded', 'merged', 'cancelled', 'rejected'].includes(f.state) || f.dead.length > 0;
   // The ledger gets a run's details a moment after its result is known, and follow-up messages end even later.
-  const pending = () => now() - new Date(f.runs[0]?.finished) < 10000 || [...relatives.values()].some((r) => !['acked', 'dead', 'rejected'].includes(r?.settlement));
-  return () => { if (f.now || ended() !== at && (!final() || pending())) return live(); };
+  const justEnded = () => now() - new Date(f.runs[0]?.finished) < 5000;
+  const relativesRun = () => [...relatives.values()].some((r) => !['acked', 'dead', 'rejected'].includes(r?.settlement));
+  return () => { if (f.now || justEnded() || ended() !== at && (!final() || relativesRun())) return live(); };
 }
