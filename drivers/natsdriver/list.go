@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/listing"
@@ -14,6 +15,10 @@ import (
 
 // secondEntry begins the entry of a message in the stream of the subqueues. The rest of an entry is the message's sequence.
 const secondEntry = "s"
+
+// listMargin is how long before the caller's deadline a page ends. Each message takes a request, so a busy server may be too
+// slow for a whole page, and a short page is better than an error.
+const listMargin = time.Second
 
 // listPosition is a place in the streams of a queue. The stream of the subqueues follows the main stream.
 type listPosition struct {
@@ -91,6 +96,9 @@ func (sr *searcher) list(ctx context.Context, page *listing.Page[listPosition], 
 			page.Skip(next, len(m.Data))
 		default:
 			page.Add(next, *listed)
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < listMargin {
+			page.End()
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package natsdriver_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -26,6 +27,12 @@ func TestListBehindManyDelayed(t *testing.T) {
 	ss[5].Delay = 0
 	settle(t, q, ss...)
 	send(t, q, drivers.Message{ID: "ready", Job: "job"})
+	soon, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	page, err := q.(drivers.Lister).ListWaiting(soon, drivers.ListOptions{Delayed: true})
+	if soon.Err() == nil && (err != nil || len(page.Messages) > 1 || page.Next == "") {
+		t.Errorf("ListWaiting near its deadline = %d messages, next %q, %v; want a short page with a cursor", len(page.Messages), page.Next, err)
+	}
 	var pages [][]string
 	for o := (drivers.ListOptions{}); pages == nil || o.After != ""; {
 		page, err := q.(drivers.Lister).ListWaiting(t.Context(), o)

@@ -28,6 +28,7 @@ type Page[P any] struct {
 	o           drivers.ListOptions
 	messages    []drivers.Listed
 	read, bytes int
+	ended       bool
 }
 
 type cursor[P any] struct {
@@ -55,11 +56,14 @@ func Begin[P any](o drivers.ListOptions) (*Page[P], error) {
 
 // Room returns how many more messages the driver may read for the page.
 func (p *Page[P]) Room() int {
-	if p.bytes >= maxBytes {
+	if p.ended || p.bytes >= maxBytes {
 		return 0
 	}
 	return min(p.o.Limit-len(p.messages), drivers.MaxListed-p.read)
 }
+
+// End leaves the page without room, although the list goes on.
+func (p *Page[P]) End() { p.ended = true }
 
 // Skip moves on to a position without listing a message. size is how many bytes the driver has read for that.
 func (p *Page[P]) Skip(at P, size int) {

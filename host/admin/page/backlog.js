@@ -11,7 +11,7 @@
  * backlogLinks leads to the messages of each queue that has some.
  * @param {string | null} queue only this one
  */
-const backlogLinks = (queue) => el('p', {key: 'backlogs', class: 'words'}, overview.queues
+const backlogLinks = (queue) => el('p', {key: 'backlogs', class: 'words'}, queueCounts()
   .filter((/** @type {{queue: string, depth: number}} */ s) => s.depth > 0 && (!queue || s.queue === queue))
   .map((/** @type {{queue: string}} */ s) => link(`Messages in ${s.queue}`, '#/waiting/' + q(s.queue))));
 
@@ -63,7 +63,7 @@ async function backlogView(show, queue, params) {
     return empty(next ? 'This part of the queue has no such messages. The next page may have some.' : 'No such messages wait at the broker.');
   };
   const draw = () => {
-    const counts = overview.queues.find((/** @type {{queue: string}} */ s) => s.queue === queue);
+    const counts = queueCounts().find((/** @type {{queue: string}} */ s) => s.queue === queue);
     const states = [['', 'all'], ['waiting', 'ready to run'], ['delayed', 'delayed']];
     show(heading(`Messages in ${queue}`, act('Refresh', refresh, '')),
       el('div', {key: 'filters', class: 'filters'},

@@ -297,6 +297,8 @@ function hear(o) {
   if (tick) tick();
 }
 
+const queueCounts = () => overview.queues;
+
 const sum = (counts) => Object.values(counts).reduce((a, b) => a + b, 0);
 
 // crowded says whether the overview lacks some handlers. It then has the ones with errors, canaries and the latest failures.

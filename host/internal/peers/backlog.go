@@ -25,6 +25,8 @@ const (
 const (
 	// maxListCalls is how many of the driver's pages are read for one page of a backlog.
 	maxListCalls = 4
+	// lastListCall is how long before a deadline no further page of the driver is begun.
+	lastListCall = time.Second
 	// listedPayload is how many bytes of each payload a page has.
 	listedPayload = 4 << 10
 	// maxPageBytes is the size of payloads and headers after which a page ends.
@@ -147,9 +149,12 @@ func (l Lookup) newWalk(ctx context.Context, q BacklogQuery) (*walk, error) {
 	return w, err
 }
 
-// fill reads until the page is full, the backlog ends, or it has made maxListCalls.
+// fill reads until the page is full, the backlog ends, its time is over, or it has made maxListCalls.
 func (w *walk) fill(ctx context.Context) error {
 	for call := range maxListCalls {
+		if deadline, ok := ctx.Deadline(); ok && call > 0 && time.Until(deadline) < lastListCall {
+			break
+		}
 		// One more message than the page takes shows whether another page follows.
 		o := drivers.ListOptions{Delayed: w.state == StateDelayed, After: w.cursor, Limit: w.Limit - len(w.page.Items) + 1}
 		if call > 0 && (w.Job != "" || w.Visible != nil) {
@@ -225,7 +230,7 @@ func (s State) ShowMarks(c *config.Queue, items []Queued) {
 	for _, stored := range s.Cancelled {
 		queue, m := stored.read()
 		for i := range items {
-			if queue == c.Name && m.Covers(c, items[i].Waiting) {
+			if queue == c.Name && m.ID == items[i].ID && m.Covers(c, items[i].Waiting) {
 				items[i].Why = worker.WhyCancelled
 			}
 		}

@@ -132,8 +132,8 @@ func (w *Worker) IsMarked(listed Waiting) bool {
 	return slices.ContainsFunc(marks.Of(q.Name, listed.ID), func(m Mark) bool { return m.Covers(q.Config(), listed) })
 }
 
-// Covers reports whether the mark is meant for a listed message of the queue q. Such a message may lack its ticket.
+// Covers reports whether the mark is meant for a listed message with its id in the queue q. Such a message may lack its ticket.
 func (m Mark) Covers(q *config.Queue, listed Waiting) bool {
 	otherSend := m.Ticket != "" && listed.Ticket != "" && m.Ticket != listed.Ticket
-	return m.ID == listed.ID && !otherSend && m.HasHandler(q, listed.Job) && !listed.Since.After(m.At)
+	return !otherSend && m.HasHandler(q, listed.Job) && !listed.Since.After(m.At)
 }
