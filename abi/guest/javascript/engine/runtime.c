@@ -67,6 +67,9 @@ __attribute__((noinline)) static void block_free(struct JSMallocState *s, void *
 __attribute__((noinline)) static void *block_resize(struct JSMallocState *s, void *old, size_t size);
 static size_t block_size(const void *p);
 
+struct JSStackFrame;
+static void note_abandoned(struct JSStackFrame *frame); /* from stack.c */
+
 #include "quickjs.c"
 
 #define IMPORT(name) __attribute__((import_module("guesthand_v1"), import_name(#name))) extern
@@ -576,6 +579,7 @@ __attribute__((constructor)) static void start(void) {
 __attribute__((export_name("handle"))) int64_t handle(void) {
 	ctx->random_state = 0; /* each message needs its own random numbers */
 	starved = false;
+	if (abandoned.count) abandoned.count = 0; /* most messages need not write to its page */
 	set_value(ctx, &rt->async_context, JS_DupValue(ctx, context_at_start));
 	JS_UpdateStackTop(rt);
 	JSValue v = call_entry(entry.begin, 1, &handler);
@@ -584,6 +588,7 @@ __attribute__((export_name("handle"))) int64_t handle(void) {
 		run_jobs();
 		v = call_entry(entry.outcome, 0, NULL);
 		if (!JS_IsUndefined(v)) break;
+		if (abandoned.count) abandoned.is_complete = true;
 		v = call_entry(entry.tick, 0, NULL);
 	}
 	int64_t outcome = 1;

@@ -50,11 +50,15 @@ static void stack_put_call(JSValueConst function, const uint8_t *pc) {
 	stack_put('\n');
 }
 
-/* Reports whether a function is the script's, and not the platform's. */
+/* Reports whether a function is from the author's files or from a package, and not from the platform. */
 static bool is_in_script(JSValueConst function) {
-	char buffer[sizeof SCRIPT + 16];
+	const char platform[] = "guesthand:";
+	char buffer[256];
 	JSFunctionBytecode *code = JS_GetFunctionBytecode(function);
-	return code && code->has_debug && !strcmp(JS_AtomGetStr(ctx, buffer, sizeof buffer, code->debug.filename), SCRIPT);
+	if (!code || !code->has_debug) return false;
+	int column, line = find_line_num(ctx, code, -1, &column);
+	const char *file = locate(JS_AtomGetStr(ctx, buffer, sizeof buffer, code->debug.filename), &line);
+	return strncmp(file, platform, sizeof platform - 1) != 0;
 }
 
 /* Returns the outermost call of the script's own functions, or NULL. */
@@ -70,7 +74,51 @@ static no_inline JSStackFrame *stack_put_frames(void) {
 
 /* ---- Async functions that wait. They are on no stack, but their promises lead from each one to its caller. */
 
-enum { MAX_AWAITERS = 32, MAX_RELAYS = 16 };
+enum { MAX_AWAITERS = 32, MAX_RELAYS = 16, MAX_ADAPTERS = 3 };
+
+/* An async function is freed if nothing can settle the promise that it awaits, and then its callers are freed too. These are
+ * the latest of them, innermost first. */
+static struct {
+	int count;
+	bool is_complete; /* the event loop has gone on, so the next function begins another chain */
+	struct {
+		JSFunctionBytecode *code;
+		const uint8_t *pc;
+	} calls[MAX_AWAITERS];
+} abandoned;
+
+static void note_abandoned(JSStackFrame *frame) {
+	JSFunctionBytecode *code = JS_GetFunctionBytecode(frame->cur_func);
+	if (!code || code->header.ref_count < IMMORTAL || !code->has_debug) return; /* other code may be freed */
+	if (abandoned.is_complete) abandoned.count = 0;
+	abandoned.is_complete = false;
+	if (abandoned.count == MAX_AWAITERS) return;
+	abandoned.calls[abandoned.count].code = code;
+	abandoned.calls[abandoned.count++].pc = frame->cur_pc;
+}
+
+static void stack_put_abandoned(void) {
+	char buffer[256];
+	for (int i = 0; i < abandoned.count; i++) {
+		JSFunctionBytecode *code = abandoned.calls[i].code;
+		const char *name = code->func_name ? JS_AtomGetStr(ctx, buffer, sizeof buffer, code->func_name) : "";
+		for (; *name; name++) stack_put(max_int((uint8_t)*name, ' '));
+		stack_put_place(code, abandoned.calls[i].pc);
+		stack_put('\n');
+	}
+}
+
+/* Returns the author's function that an adapter wraps, or undefined. An adapter has that function in its closure. */
+static JSValueConst wrapped_by(JSValueConst function, int depth) {
+	if (is_in_script(function)) return function;
+	JSFunctionBytecode *code = JS_GetFunctionBytecode(function);
+	JSVarRef **variables = code && depth > 0 ? JS_VALUE_GET_OBJ(function)->u.func.var_refs : NULL;
+	for (int i = 0; variables && i < code->closure_var_count; i++) {
+		JSValueConst found = variables[i] ? wrapped_by(*variables[i]->pvalue, depth - 1) : JS_UNDEFINED;
+		if (JS_IsObject(found)) return found;
+	}
+	return JS_UNDEFINED;
+}
 
 /* Returns the function with which a reaction passes its result on to another promise. */
 static JSValueConst relay_of(JSPromiseReactionData *reaction) {
@@ -96,10 +144,10 @@ static JSAsyncFunctionState *awaiter_of(JSAsyncFunctionState *callee) {
 }
 
 /* Says how likely it is that the message waits for an async function: long chains win, above all those of the handler. */
-static int rank_of(JSAsyncFunctionState *s) {
+static int rank_of(JSAsyncFunctionState *s, JSValueConst own_handler) {
 	int rank = 0;
 	for (int n = 0; s && n < MAX_AWAITERS; s = awaiter_of(s), n++) {
-		bool is_handler = JS_VALUE_GET_PTR(s->frame.cur_func) == JS_VALUE_GET_PTR(handler);
+		bool is_handler = JS_VALUE_GET_PTR(s->frame.cur_func) == JS_VALUE_GET_PTR(own_handler);
 		rank += is_handler ? MAX_AWAITERS : is_in_script(s->frame.cur_func);
 	}
 	return rank;
@@ -107,7 +155,7 @@ static int rank_of(JSAsyncFunctionState *s) {
 
 /* Returns the waiting async function with the highest rank, or NULL. It looks at every object that is younger than the
  * start. */
-static JSAsyncFunctionState *innermost_waiter(void) {
+static JSAsyncFunctionState *innermost_waiter(JSValueConst own_handler) {
 	JSAsyncFunctionState *best = NULL;
 	int best_rank = 0;
 	struct list_head *el;
@@ -116,7 +164,7 @@ static JSAsyncFunctionState *innermost_waiter(void) {
 		if (header->gc_obj_type != JS_GC_OBJ_TYPE_ASYNC_FUNCTION) continue;
 		JSAsyncFunctionState *s = (JSAsyncFunctionState *)header;
 		if (s->is_completed || JS_IsUndefined(s->resolving_funcs[0])) continue; /* the second is a generator */
-		int rank = rank_of(s);
+		int rank = rank_of(s, own_handler);
 		if (rank > best_rank) {
 			best = s;
 			best_rank = rank;
@@ -128,9 +176,13 @@ static JSAsyncFunctionState *innermost_waiter(void) {
 /* Writes the async functions that wait for a running call. If that call is NULL, it writes what the message waits for. */
 static no_inline void stack_put_awaiters(JSStackFrame *running) {
 	JSAsyncFunctionState *s = NULL;
-	if (!running) s = innermost_waiter();
+	JSValueConst own_handler = wrapped_by(handler, MAX_ADAPTERS);
+	if (!running) s = innermost_waiter(own_handler);
 	else if (running->js_mode & JS_MODE_ASYNC) s = awaiter_of(container_of(running, JSAsyncFunctionState, frame));
-	if (!running && !s && JS_IsObject(handler)) stack_put_call(handler, NULL); /* it has returned a plain promise */
+	if (!running && !s) {
+		stack_put_abandoned();
+		if (!abandoned.count && JS_IsObject(own_handler)) stack_put_call(own_handler, NULL); /* it has returned a plain promise */
+	}
 	for (int n = 0; s && n < MAX_AWAITERS; s = awaiter_of(s), n++) stack_put_call(s->frame.cur_func, s->frame.cur_pc);
 }
 

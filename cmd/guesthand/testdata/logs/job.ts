@@ -17,6 +17,11 @@ async function ask(url: string): Promise<void> {
   await fetch(url); // place: fetch
 }
 
+async function never(): Promise<void> {
+  setInterval(() => {}, 500);
+  await new Promise(() => {}); // place: await
+}
+
 export default async function handle(m: Message): Promise<void> {
   const [what, argument] = m.text.split(" ");
   switch (what) {
@@ -29,6 +34,9 @@ export default async function handle(m: Message): Promise<void> {
       break;
     case "fetch":
       await ask(argument);
+      break;
+    case "await":
+      await never();
       break;
     case "log":
       console.warn(`no discount for ${argument}\n+0.001s ERROR forged`);

@@ -97,7 +97,7 @@ const memoryBroker = "[brokers.b]\ndriver = \"memory\""
 func TestLogsAndTimeoutsInEachLanguage(t *testing.T) {
 	t.Parallel()
 	for file, functions := range map[string]map[string]string{
-		"job.ts":     {"spin": "spin", "sleep": "nap", "fetch": "ask"},
+		"job.ts":     {"spin": "spin", "sleep": "nap", "fetch": "ask", "await": "never"},
 		"job.py":     {"spin": "spin", "sleep": "nap", "fetch": "ask", "await": "doze"},
 		"go/main.go": {"spin": "main.spin", "sleep": "main.nap", "fetch": "main.ask", "await": "main.await"},
 	} {
