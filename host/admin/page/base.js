@@ -222,6 +222,7 @@ function askToken(refused, why = 'This token is wrong.') {
 
 // --- The stream ---------------------------------------------------------------------------
 
+/** @type {any} */
 let overview = null; // the latest one
 let heard = 0; // when it arrived, by this clock
 let tick = null; // called for each overview, set by the open view

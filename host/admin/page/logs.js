@@ -57,5 +57,5 @@ async function logsView(show, _, params) {
   };
   await refresh();
   const live = paced(refresh, 3000);
-  return () => (mayMove(view.querySelector('.wide') || $('footer')) ? live() : draw(false));
+  return () => (mayMove(document.querySelector('main .wide') || $('footer')) ? live() : draw(false));
 }

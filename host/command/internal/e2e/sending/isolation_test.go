@@ -238,10 +238,14 @@ func (g guarded) expectNothingOfOthers(api *document, token, row string) {
 	}
 	// Only others have these ids, except that of a message for stores.
 	unused, answerOfUnused := g.ask(token, strings.NewReplacer("OTHER", "nobody", "only-", "none-").Replace(row))
+	answer = timeOfAnswer.ReplaceAllString(answer, "")
+	answerOfUnused = timeOfAnswer.ReplaceAllString(answerOfUnused, "")
 	if !strings.Contains(row, "only-calls") && (unused != status || strings.ReplaceAll(answerOfUnused, "none-", "only-") != answer) {
 		t.Errorf("%s with token %s = %d %s, but for an unused id %d %s", request, token, status, answer, unused, answerOfUnused)
 	}
 }
+
+var timeOfAnswer = regexp.MustCompile(`"now":"[^"]*"`)
 
 func TestLimitedTokensKeepTheirOwn(t *testing.T) {
 	t.Parallel()
