@@ -61,6 +61,12 @@ func (a *Attempt) ErrorText() string {
 	return a.end.Text
 }
 
+// ErrorLine returns ErrorText, or its summary if it has several lines.
+func (a *Attempt) ErrorLine() string {
+	text := a.ErrorText()
+	return cmp.Or(causes.Summary(text), text)
+}
+
 // settlement returns the ledger's word for the verdict.
 func (a *Attempt) settlement() string {
 	switch a.Decision().Verdict {

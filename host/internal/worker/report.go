@@ -9,7 +9,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -123,7 +122,7 @@ func (a *attempt) noteFailure() {
 	if !decision.Failure && f.Retried == 0 { // most runs change nothing, and need no lock
 		return
 	}
-	text := cmp.Or(causes.Summary(a.ErrorText()), a.ErrorText())
+	text := a.ErrorLine()
 	w.failing.Lock()
 	defer w.failing.Unlock()
 	f, _ = w.LastFailure(a.Job)

@@ -91,7 +91,7 @@ func printAttempt(out io.Writer, r ledger.Row) {
 	cli.PrintLog(out, r.Log)
 }
 
-// relative is another message or a cohort, with what it is to this message.
+// relative is another message or a cohort, with its relation to this message.
 type relative struct {
 	relation string
 	ledger.Link
