@@ -1,16 +1,17 @@
 package host
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // Backlog returns a page of the messages that wait at a queue's broker, for the commands and the API. Its types are internal,
@@ -50,7 +51,7 @@ func (o *Operations) cancelEntry(ctx context.Context, queue string, t Target) (d
 		o.reportDropped(queue, removed)
 		return true, rest, nil
 	case errors.Is(err, drivers.ErrUnsupported): // the message is ready, and only a mark can end it
-		rest.Ticket, err = ticketAt(ctx, o.finderOf(q, queue, t), t)
+		rest.Ticket, err = o.ticketAt(ctx, q, queue, t)
 		return false, rest, err
 	case errors.Is(err, drivers.ErrNotFound) && t.Ticket != "": // without a ticket, another message with the id could be hit
 		return false, rest, nil
@@ -58,17 +59,47 @@ func (o *Operations) cancelEntry(ctx context.Context, queue string, t Target) (d
 	return false, rest, fmt.Errorf("message %s does not wait at that entry of queue %s: %w", t.ID, queue, err)
 }
 
-// ticketAt returns the ticket of the message that f finds, or else that of the target.
-func ticketAt(ctx context.Context, f drivers.Finder, t Target) (string, error) {
-	ds, err := f.FindWaiting(ctx, t.ID)
-	if errors.Is(err, drivers.ErrNotFound) { // a worker may have the message
+// ticketAt returns the ticket for a mark that is meant for the message at a target's entry. A mark without a ticket ends any
+// message with the id, so ticketAt returns "" only if it finds no other.
+func (o *Operations) ticketAt(ctx context.Context, q drivers.Queue, queue string, t Target) (string, error) {
+	if t.Ticket != "" {
 		return t.Ticket, nil
 	}
-	if err != nil {
+	own, err := o.finderOf(q, queue, t).FindWaiting(ctx, t.ID)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) { // if it is not found, a worker may have the message
 		return "", err
 	}
-	ticket, _ := ds[0].Headers.Get(abi.HeaderTicket)
-	return cmp.Or(ticket, t.Ticket), nil
+	if len(own) > 0 {
+		if ticket, _ := own[0].Headers.Get(abi.HeaderTicket); ticket != "" {
+			return ticket, nil
+		}
+	}
+	twin, err := o.hasTwin(ctx, q, queue, Target{ID: t.ID, Jobs: t.Jobs}, own)
+	if twin {
+		err = fmt.Errorf("message %s is not delayed, so the broker of queue %s cannot cancel it by its entry, and another message "+
+			"has the same id; name its ticket if it has one, or cancel without the entry: %w", t.ID, queue, drivers.ErrUnsupported)
+	}
+	return "", err
+}
+
+// hasTwin reports whether the broker's search or a host knows a second message of a target. own has the first message, or is
+// empty if that one was delivered.
+func (o *Operations) hasTwin(ctx context.Context, q drivers.Queue, queue string, t Target, own []*drivers.Delivery) (bool, error) {
+	waiting, err := o.finderOf(q, queue, t).FindWaiting(ctx, t.ID)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrUnsupported) {
+		return false, err
+	}
+	isOther := func(d *drivers.Delivery) bool { return len(own) == 0 || !d.EnqueuedAt.Equal(own[0].EnqueuedAt) }
+	if len(waiting) > 1 || slices.ContainsFunc(waiting, isOther) {
+		return true, nil
+	}
+	known, err := o.AllWaiting(ctx, ledger.Filter{Queue: queue, ID: t.ID})
+	if err != nil && !errors.Is(err, ErrNoLedger) {
+		return false, err
+	}
+	c := o.config().Queues[queue]
+	held := slices.DeleteFunc(known.Items, func(w worker.Waiting) bool { return w.Worker == "" || !t.HasHandler(&c, w.Job) })
+	return len(own)+len(held) > 1, nil
 }
 
 // cancelTarget cancels the message at a target's entry, or else the messages that the rest of the target selects.
