@@ -74,6 +74,7 @@ type position struct {
 	shared  bool
 	floor   uint64 // all messages up to this sequence are acknowledged
 	pending int    // how many messages are delivered and not acknowledged
+	listing bool   // the messages are only listed, so a request for a tally may be saved
 	// others has the positions of the stream's other consumers that were needed so far, by their names.
 	others map[string]position
 }
@@ -353,6 +354,14 @@ func (sr *searcher) read(ctx context.Context, lv *level, m *storedMessage, at po
 	if sr.n.subqueues() {
 		lv.decoder.restoreOriginal(&f.d)
 	}
+	reader, err := sr.readerOf(ctx, lv, m.Subject, at)
+	if err != nil {
+		return nil, err
+	}
+	// Only a delivery or a promotion writes a tally. A subqueue's consumer is often made again, so its position says too little.
+	if at.listing && m.Seq > reader.Stream && f.notBefore == 0 && !sr.n.subqueues() {
+		return f, nil
+	}
 	rec, rev, err := lv.tally.get(ctx, lv.tally.key(m.Seq, stamp))
 	if err != nil && !isAPIError(err, codeStreamNotFound) {
 		return nil, err
@@ -360,9 +369,7 @@ func (sr *searcher) read(ctx context.Context, lv *level, m *storedMessage, at po
 	if rec != nil && rec.V > recordVersion {
 		return f, errNewerTally
 	}
-	if at, err = sr.readerOf(ctx, lv, m.Subject, at); err != nil {
-		return nil, err
-	}
+	at = reader
 	notBefore := f.notBefore
 	if m.Seq <= at.Stream {
 		f.t.deliveries = 1

@@ -67,6 +67,7 @@ func (sr *searcher) list(ctx context.Context, page *listing.Page[listPosition], 
 	if err != nil {
 		return err
 	}
+	at.listing = true
 	atStart := page.At == listPosition{}
 	if atStart && !delayed && at.pending > drivers.MaxListed {
 		page.At = listPosition{Seq: at.Stream, Split: at.Stream}
