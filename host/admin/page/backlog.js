@@ -4,7 +4,7 @@
  * An item of /v1/queues/QUEUE/messages.
  * @typedef {Waiting & {state: string, name?: string, priority: string, attempt: number, error: string, due?: string, enqueued?: string,
  *   entry?: string, ticket?: string, summary?: string, broken?: string, message?: {payload: string, payload_base64?: string, size: number, whole: boolean,
- *   headers?: Record<string, string[]>}}} Queued
+ *   headers?: Record<string, string[]>, withheld?: string[]}}} Queued
  */
 
 /**
@@ -21,11 +21,12 @@ const backlogLinks = (queue) => el('p', {key: 'backlogs', class: 'words'}, queue
  */
 function queuedContent({message, broken}) {
   const problem = broken && el('p', {class: 'bad'}, `Unreadable: ${broken}`);
-  if (!message) return problem;
+  if (!message) return [problem, may('inspect') && muted('Hidden for this handler. ')];
   const text = message.payload_base64 || message.payload;
   const headers = Object.entries(message.headers || {}).map(([name, values]) => `${name}: ${values.join(', ')}`).join('\n');
   const title = message.payload_base64 ? 'Binary data, in Base64' : firstLine(text) || 'No payload';
-  return [problem, fold(title, text && pre(text), !message.whole && muted(`The whole payload has ${many(message.size, 'byte')}.`), headers && pre(headers))];
+  return [problem, fold(title, text && pre(text), !message.whole && muted(`Cut off or masked. The whole payload has ${many(message.size, 'byte')}.`),
+    headers && pre(headers), message.withheld && muted(` Headers that are not shown: ${message.withheld.join(', ')}`))];
 }
 
 /**

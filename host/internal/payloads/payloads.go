@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/records"
 )
 
@@ -62,26 +63,31 @@ func (k *keeper) describe(a *stage.Attempt, row *ledger.Row) {
 	if !keeps && (len(names) == 0 || row.Log == "") {
 		return
 	}
-	m := masker{fields: func(text []byte) []byte { return text }, reads: c.Ledger.Payloads + secretMargin}
+	m := newMasker(c.Ledger.Payloads, names)
 	if len(names) > 0 {
-		m.reads = c.Ledger.Payloads + fieldMargin
 		m.fields = records.Redactor(names, m.head(a.Payload), a.Headers)
 		row.Log = string(m.fields([]byte(row.Log)))
 	}
 	if !keeps {
 		return
 	}
-	m.scrubbers[0] = ownSecrets(a, h)
-	if h.Plan == "" { // a customer must not be able to test guesses at the operator's secrets
-		m.scrubbers[1] = k.secretsOf(c)
-	}
+	m.scrubbers = k.scrubbersOf(c, a.Plugin, h)
 	row.Message = m.payload(a.Payload, c.Ledger.Payloads)
 	m.addHeaders(row.Message, a.Headers, names, a.Queue.Config().Format)
 }
 
-func ownSecrets(a *stage.Attempt, h *config.Handler) *secrets.Scrubber {
-	if a.Plugin != nil && !a.Plugin.Idle() {
-		return a.Plugin.Module().Scrubber()
+// scrubbersOf returns what finds the secrets in the messages of a handler. p may be nil.
+func (k *keeper) scrubbersOf(c *config.Config, p *plugindir.Plugin, h *config.Handler) (all [2]*secrets.Scrubber) {
+	all[0] = ownSecrets(p, h)
+	if h.Plan == "" { // a customer must not be able to test guesses at the operator's secrets
+		all[1] = k.secretsOf(c)
+	}
+	return all
+}
+
+func ownSecrets(p *plugindir.Plugin, h *config.Handler) *secrets.Scrubber {
+	if p != nil && !p.Idle() {
+		return p.Module().Scrubber()
 	}
 	return secrets.NewScrubber(h.Secrets, h.Injected())
 }
@@ -108,6 +114,15 @@ type masker struct {
 	fields    func([]byte) []byte
 	scrubbers [2]*secrets.Scrubber
 	reads     int // the most bytes of a payload
+}
+
+// newMasker returns a masker that reads enough for limit bytes of a payload. It masks nothing yet.
+func newMasker(limit int, redacted []string) masker {
+	m := masker{fields: func(text []byte) []byte { return text }, reads: limit + secretMargin}
+	if len(redacted) > 0 {
+		m.reads = limit + fieldMargin
+	}
+	return m
 }
 
 func (m *masker) head(payload []byte) []byte { return payload[:min(len(payload), m.reads)] }

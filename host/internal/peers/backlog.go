@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/payloads"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -72,14 +71,14 @@ type Queued struct {
 	Enqueued time.Time `json:"enqueued,omitzero"`
 	// Due is when the message's own delay ends. Until can differ from that because of a pause or a missing handler.
 	Due     time.Time       `json:"due,omitzero"`
-	Entry   string          `json:"entry,omitempty"`  // for Target.Entry
-	Broken  string          `json:"broken,omitempty"` // why the message cannot run
-	Message *ledger.Message `json:"message,omitempty"`
+	Entry   string          `json:"entry,omitempty"`   // for Target.Entry
+	Broken  string          `json:"broken,omitempty"`  // why the message cannot run
+	Message *ledger.Message `json:"message,omitempty"` // nil if the handler hides it
 }
 
 // Backlog returns a page of the messages that wait at a queue's broker.
 func (l Lookup) Backlog(ctx context.Context, q BacklogQuery) (Backlog, error) {
-	page, err := l.listBacklog(ctx, q)
+	page, err := l.listBacklog(ctx, q, l.viewer(q.Queue, listedPayload))
 	if err != nil || page.Unlisted == nil {
 		return page, err
 	}
@@ -93,12 +92,13 @@ func (l Lookup) Backlog(ctx context.Context, q BacklogQuery) (Backlog, error) {
 	return page, err
 }
 
-// listBacklog is Backlog without the counts of a broker that cannot list.
-func (l Lookup) listBacklog(ctx context.Context, q BacklogQuery) (Backlog, error) {
+// listBacklog is Backlog without the counts of a broker that cannot list. If viewer is nil, the items have no Message.
+func (l Lookup) listBacklog(ctx context.Context, q BacklogQuery, viewer *payloads.Viewer) (Backlog, error) {
 	w, err := l.newWalk(ctx, q)
 	if err != nil {
 		return Backlog{}, err
 	}
+	w.viewer = viewer
 	if w.lister == nil {
 		w.page.Unlisted = &Unlisted{Driver: l.Config().Brokers[w.config.Broker].Driver}
 		return w.page, nil
@@ -119,6 +119,7 @@ type walk struct {
 	lookup Lookup
 	config config.Queue
 	lister drivers.Lister // nil if the broker cannot list
+	viewer *payloads.Viewer
 
 	state, cursor string            // how far the walk is; the cursor is the driver's
 	held          map[heldName]bool // the messages of other hosts; nil until they are needed
@@ -200,9 +201,13 @@ func (w *walk) add(ctx context.Context, ms []drivers.Listed) (full bool, err err
 			if len(w.page.Items) == w.Limit || w.bytes >= maxPageBytes {
 				return true, nil
 			}
-			item.Message = contentOf(&m.Delivery, m.Size, listedPayload)
+			if w.viewer != nil {
+				item.Message = w.viewer.Message(&m.Delivery, m.Size)
+			}
+			if item.Message != nil {
+				w.bytes += len(item.Message.Payload) + headerBytes(item.Message.Headers)
+			}
 			w.page.Items = append(w.page.Items, item)
-			w.bytes += len(item.Message.Payload) + headerBytes(m.Headers)
 		}
 		w.cursor = m.Cursor
 	}
@@ -249,24 +254,6 @@ func (w *walk) describe(m *drivers.Listed) Queued {
 		item.Why = worker.WhyRetry
 	}
 	return item
-}
-
-// contentOf returns a message's headers, and at most limit bytes of its payload. size is that of the whole payload.
-func contentOf(d *drivers.Delivery, size, limit int) *ledger.Message {
-	payload := cutPayload(d.Payload, limit)
-	return &ledger.Message{Payload: payload, Size: size, Headers: d.Headers, Whole: len(payload) == size && d.Broken == ""}
-}
-
-// cutPayload does not cut within a character, because a text would then look like binary data.
-func cutPayload(payload []byte, limit int) []byte {
-	if len(payload) <= limit {
-		return payload
-	}
-	end := limit
-	for end > limit-utf8.UTFMax+1 && !utf8.RuneStart(payload[end]) {
-		end--
-	}
-	return slices.Clone(payload[:end])
 }
 
 func headerBytes(h drivers.Header) (n int) {

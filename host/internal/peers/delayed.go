@@ -48,7 +48,7 @@ func (l Lookup) addDelayed(ctx context.Context, f ledger.Filter, all *ask.Gather
 
 func (l Lookup) delayedIn(ctx context.Context, queue string, f ledger.Filter) (Backlog, error) {
 	visible := func(w worker.Waiting) bool { return w.Matches(f) && len(selected([]worker.Waiting{w}, f)) > 0 }
-	return l.listBacklog(ctx, BacklogQuery{Queue: queue, State: StateDelayed, Limit: f.Limit, Visible: visible})
+	return l.listBacklog(ctx, BacklogQuery{Queue: queue, State: StateDelayed, Limit: f.Limit, Visible: visible}, nil)
 }
 
 type messageName struct{ queue, job, id string }

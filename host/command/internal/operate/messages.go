@@ -30,7 +30,8 @@ func NewMessages(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "messages QUEUE", Short: "List the waiting and delayed messages of a queue, from its broker", Args: cobra.ExactArgs(1),
 		Long: "List the messages that wait at a queue's broker: first the ready ones, then the delayed ones. This takes\n" +
-			"no message from the workers. --json has the headers, and the first 4 KiB of each payload.\n\n" +
+			"no message from the workers. --json has the producer's headers, and the first 4 KiB of each payload.\n" +
+			"Secrets are masked, and a handler's hide_payload and redact apply.\n\n" +
 			"It works on memory, embedded, nats, redis and postgres brokers. For the messages that hosts have\n" +
 			"received, see guesthand runs --unfinished.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -137,7 +138,7 @@ func cellsOf(m peers.Queued) []any {
 		payload = fmt.Sprintf("%.*s", shownPayload, m.Message.Payload)
 		if !utf8.ValidString(payload) {
 			payload = "(binary)"
-		} else if len(payload) < m.Message.Size {
+		} else if len(payload) < len(m.Message.Payload) {
 			payload += "…"
 		}
 	}

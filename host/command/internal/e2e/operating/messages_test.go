@@ -11,8 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/peers"
@@ -129,6 +132,79 @@ func TestMessagesOfAQueue(t *testing.T) {
 			s.SendAll("q", many)
 			hosttest.Eventually(t, sitetest.Patience, "the whole backlog", func() bool { return len(queued(s, "--all", "--waiting")) == len(many) })
 		})
+	}
+}
+
+// NATS can only mark a ready message. A mark without a ticket would end another message with the id.
+func TestCancelByEntrySparesATwinWithoutTicket(t *testing.T) {
+	t.Parallel()
+	server := natstest.Start(t)
+	s := sitetest.New(t, fmt.Sprintf(messagesConfig, fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n", server.URL)))
+	s.Must("send", "q", "puppet", "--payload", "delayed", "--header", "Guesthand-Id=same", "--delay", "1h")
+	nc, err := nats.Connect(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	for _, id := range []string{"same", "single"} {
+		m := &nats.Msg{Subject: "guesthand.q.puppet", Header: nats.Header{"Guesthand-Id": {id}}, Data: []byte(id)}
+		if _, err := nc.RequestMsg(m, sitetest.Patience); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all := queued(s)
+	s.Says("cancel q same --entry "+all["same"].Entry, 1, "another message has the same id")
+	s.Must("cancel", "q", "single", "--entry", all["single"].Entry)
+	if left := queued(s); left["delayed"].Why != worker.WhyDelayed || left["single"].Why != worker.WhyCancelled {
+		t.Errorf("listed %+v, want the delayed message as it was, and a mark for the single one", left)
+	}
+}
+
+const maskedConfig = `%s
+[queues.q]
+broker = "b"
+[handlers.pay]
+redact = ["card", "X-Pin"]
+secrets = { key = "env:key" }
+[handlers.passwords]
+hide_payload = true
+[admin]
+listen = "none"
+`
+
+// The ledger keeps no payloads here, but its rules apply.
+func TestMessagesAreMasked(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, fmt.Sprintf(maskedConfig, sitetest.EveryBroker["embedded"].Start(t)))
+	s.Write(".env", "key=PRIVATE-key\n")
+	send := func(job, payload string, args ...string) {
+		s.Must(append([]string{"send", "q", job, "--delay", "1h", "--header", "Guesthand-Id=" + job, "--payload", payload}, args...)...)
+	}
+	send("pay", `{"card":"PRIVATE-1","order":4711,"note":"PRIVATE-key"}`, "--header", "X-Pin=PRIVATE-2", "--header", "Cookie=PRIVATE-3")
+	send("passwords", "PRIVATE-4", "--header", "X-User=PRIVATE-5")
+	send("other", "4711 PRIVATE-key")
+	check := func(what, text string, orders int) {
+		t.Helper()
+		if strings.Contains(text, "PRIVATE") || strings.Count(text, `4711,`)+strings.Count(text, `4711 `) != orders {
+			t.Errorf("%s = %s, want %d orders and nothing private", what, text, orders)
+		}
+	}
+	check("the list without a host", s.Must("messages", "q", "--json"), 2)
+
+	s.Puppet("sidecar")
+	s.Write("plugins/sidecar.toml", "hide_payload = true\n")
+	send("sidecar", "PRIVATE-6")
+	s.Start()
+	hosttest.Eventually(t, sitetest.Patience, "four delayed messages", func() bool {
+		return strings.Count(s.Must("messages", "q", "--json"), "\n") == 4
+	})
+	check("the list", s.Must("messages", "q", "--json"), 2)
+	for id, orders := range map[string]int{"pay": 1, "passwords": 0, "other": 1, "sidecar": 0} {
+		answer, err := s.Get("/v1/messages/" + id + "?queue=q")
+		if err != nil {
+			t.Fatal(err)
+		}
+		check("message "+id, answer, orders)
 	}
 }
 
