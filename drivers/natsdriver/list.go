@@ -74,7 +74,8 @@ func (sr *searcher) list(ctx context.Context, page *listing.Page[listPosition], 
 	}
 	for page.Room() > 0 {
 		next := page.At
-		if at.shared { // the stream keeps finished messages
+		// The stream keeps finished messages. With priorities, the floor of one consumer is above messages that the others need.
+		if at.shared && !sr.sharesStream() {
 			next.Seq = max(next.Seq, at.floor)
 		}
 		m, err := sr.d.rawMessage(ctx, sr.n.stream, getRequest{Seq: next.Seq + 1, NextFor: sr.searched()})

@@ -6,6 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
@@ -48,5 +52,43 @@ func TestListBehindManyDelayed(t *testing.T) {
 	}
 	if got, want := fmt.Sprint(pages), fmt.Sprintf("[[ready %s] []]", ss[5].Delivery.ID); got != want {
 		t.Errorf("the pages have %s, want %s", got, want)
+	}
+}
+
+// Each priority has its own consumer, so the finished messages of one say nothing about the others.
+func TestListPrioritiesOfAStreamThatForbidsDeletions(t *testing.T) {
+	t.Parallel()
+	s := natstest.Start(t)
+	q := opened(t, s, natsdriver.Options{}, drivers.QueueOptions{Name: "q", Create: true, Lease: time.Hour})
+	send(t, q, drivers.Message{ID: "low", Job: "job", Headers: drivers.Header{abi.HeaderPriority: {"low"}}})
+	send(t, q, drivers.Message{ID: "normal", Job: "job"})
+	for _, d := range receive(t, q, 2) {
+		if d.ID == "low" {
+			settle(t, q, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Delay: time.Hour})
+		} else {
+			settle(t, q, ack(d))
+		}
+	}
+	nc, err := nats.Connect(s.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stream, err := js.Stream(t.Context(), "guesthand_q")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := stream.CachedInfo().Config
+	c.DenyDelete = true
+	if _, err := js.UpdateStream(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	page, err := q.(drivers.Lister).ListWaiting(t.Context(), drivers.ListOptions{Delayed: true})
+	if err != nil || len(page.Messages) != 1 {
+		t.Errorf("ListWaiting() = %d delayed messages, %v; want the one of low priority", len(page.Messages), err)
 	}
 }
