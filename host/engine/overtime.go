@@ -4,6 +4,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tetratelabs/wazero/api"
+
 	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
@@ -36,7 +38,10 @@ func (e *ending) locate(inst *instance, err error) (place string) {
 	hostFull := inst.memory.hostFull
 	calls := p.functions().Calls(err)
 	r.inquiryEnd = time.Now().Add(inquiryTime)
-	frames := profile.StackAfterEnd(e.c, inst.mod, inst.guest, calls, r.inquiryEnd)
+	frames := profile.StackAfterEnd(inst.mod, inst.guest, calls, r.inquiryEnd, func(f api.Function) ([]uint64, error) {
+		r.function = f
+		return f.Call(e.c)
+	})
 	r.inquiryEnd = time.Time{}
 	inst.memory.overLimit = overLimit
 	inst.memory.hostFull = hostFull
@@ -49,9 +54,9 @@ func (e *ending) locate(inst *instance, err error) (place string) {
 }
 
 // answerInquiry takes the place of every host function while the guest describes its stack. The run is over, so the guest
-// may only compute, and only for a moment.
+// may only compute, only for a moment, and within its limit for the stack.
 func (r *run) answerInquiry(function string) {
-	if function != rewrite.YieldName || time.Now().After(r.inquiryEnd) {
+	if function != rewrite.YieldName || time.Now().After(r.inquiryEnd) || r.watchdog.stackTooLarge() {
 		panic(errEnded)
 	}
 }

@@ -102,10 +102,14 @@ func (w *watchdog) checkTime() time.Time {
 func (w *watchdog) checkStack() {
 	r := &w.c.run
 	r.siblings().Measure((*innerRun)(w.c))
-	depth := r.m.cfg.CallDepth
-	if r.function != nil && peek.StackSize(r.function) > max(keptStack, depth*stackPerCall) {
-		w.c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded, at %s a call", depth, sizeText(stackPerCall)))
+	if w.stackTooLarge() {
+		w.c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded, at %s a call", r.m.cfg.CallDepth, sizeText(stackPerCall)))
 	}
+}
+
+func (w *watchdog) stackTooLarge() bool {
+	r := &w.c.run
+	return r.function != nil && peek.StackSize(r.function) > max(keptStack, r.m.cfg.CallDepth*stackPerCall)
 }
 
 // checkMemory ends a run that has taken more memory than was reserved for it, if the process is over its limit. A guest

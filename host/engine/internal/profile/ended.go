@@ -2,7 +2,6 @@ package profile
 
 import (
 	"cmp"
-	"context"
 	"encoding/binary"
 	"fmt"
 	"path"
@@ -22,8 +21,8 @@ const asyncStackExport = "guesthand_async_stack"
 
 // StackAfterEnd returns the calls in which the host has ended a script or a Go program, innermost first. It returns nil for
 // other modules. calls are the functions that WebAssembly knew then, counted without imports. The search gives up at end.
-// For a script, the host's functions must enforce that.
-func StackAfterEnd(ctx context.Context, mod api.Module, guest api.Memory, calls []int, end time.Time) []Frame {
+// A script describes its stack itself, and call must enforce that end and the guest's other limits.
+func StackAfterEnd(mod api.Module, guest api.Memory, calls []int, end time.Time, call func(api.Function) ([]uint64, error)) []Frame {
 	if guest == nil || mod.IsClosed() {
 		return nil
 	}
@@ -34,7 +33,7 @@ func StackAfterEnd(ctx context.Context, mod api.Module, guest api.Memory, calls 
 	for _, name := range []string{asyncStackExport, stackExport} {
 		if describe := mod.ExportedFunction(name); describe != nil {
 			// The interpreter may have been changing what the function reads. Then the simpler one may still work.
-			if address, err := describe.Call(ctx); err == nil && len(address) == 1 {
+			if address, err := call(describe); err == nil && len(address) == 1 {
 				return parseStack(memory().text(uint64(uint32(address[0]))))
 			}
 		}
