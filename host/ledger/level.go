@@ -31,15 +31,19 @@ func (f Filter) matchesLog(r *Row) bool {
 	return r.Log != "" && (signs == nil || slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(r.Log, sign) }))
 }
 
+// logged selects all rows that matchesLog can accept. A statement needs exactly this condition to use the index runs_logged.
+var logged = "(log != '' OR " + failedOrDead + ")"
+
+var failedOrDead = "settlement IN ('" + DeadLettered + "', '" + FellBack + "') OR outcome IN ('" + strings.Join(failures, "', '") + "')"
+
 // logCondition is matchesLog in SQL.
 func (f Filter) logCondition() string {
-	logged := "log != ''"
 	if f.Level == "" {
+		return logged + " AND log != ''"
+	}
+	signs := f.levelSigns()
+	if signs == nil {
 		return logged
 	}
-	if signs := f.levelSigns(); signs != nil {
-		logged = "instr(log, '" + strings.Join(signs, "') OR instr(log, '") + "')"
-	}
-	return "(" + logged + " OR settlement IN ('" + DeadLettered + "', '" + FellBack + "') OR +outcome IN ('" +
-		strings.Join(failures, "', '") + "'))"
+	return logged + " AND (instr(log, '" + strings.Join(signs, "') OR instr(log, '") + "') OR " + failedOrDead + ")"
 }

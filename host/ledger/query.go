@@ -28,6 +28,8 @@ type query struct {
 const (
 	// shortAnchor is the length below which a part of a query excludes few texts.
 	shortAnchor = 3
+	// maxEscapings is how often a text may have been escaped, as JSON within JSON is. Each time costs a pass over the text.
+	maxEscapings = 4
 	// excerptSide is how much of a text Row.Match has on each side of the query, in bytes.
 	excerptSide = 40
 )
@@ -118,7 +120,7 @@ func (q *query) finds(r *Row) bool {
 		if scratch = append(scratch[:0], text...); len(text) == 0 || !q.mayOccurIn(scratch) {
 			return false
 		}
-		around, found := q.excerpt(text)
+		around, found := q.excerpt(text, maxEscapings)
 		if found && where != "" {
 			r.Match = where + ": " + around
 		}
@@ -141,13 +143,13 @@ func (q *query) finds(r *Row) bool {
 }
 
 // excerpt returns the query with the text around it, as one line.
-func (q *query) excerpt(text []byte) (around string, found bool) {
+func (q *query) excerpt(text []byte, escapings int) (around string, found bool) {
 	text = bytes.ToValidUTF8(text, []byte("\ufffd"))
 	lower := bytes.ToLower(text)
 	at := bytes.Index(lower, q.lower)
 	if at < 0 {
-		if plain, ok := secrets.Unescaped(text); ok { // which is shorter, so this ends
-			return q.excerpt(plain.Text)
+		if plain, ok := secrets.Unescaped(text); ok && escapings > 0 {
+			return q.excerpt(plain.Text, escapings-1)
 		}
 		return "", false
 	}

@@ -167,8 +167,8 @@ func conditions(f Filter) (where string, args []any) {
 	switch {
 	case f.ID != "":
 		index = "id"
-	case f.again:
-		index = "" // the index runs_again
+	case f.again, f.Logged:
+		index = "" // the index runs_again or runs_logged
 	case f.Outcome != "" && f.Outcome != abi.Success.String():
 	case f.Job != "":
 		index = "job"

@@ -102,14 +102,14 @@ var detailColumns = []struct{ table, name, kind string }{
 
 // indexes are the indexes of the table runs. Opening a file creates missing ones. Each serves one
 // column of a filter, newest rows first; see conditions. runs_again covers only the few rows after
-// which a message was to run again.
-const indexes = `
+// which a message was to run again. runs_logged lets `logs` skip the runs that have no lines.
+var indexes = `
 CREATE INDEX IF NOT EXISTS runs_id ON runs (id);
 CREATE INDEX IF NOT EXISTS runs_finished ON runs (finished);
 CREATE INDEX IF NOT EXISTS runs_queue ON runs (queue, finished);
 CREATE INDEX IF NOT EXISTS runs_of_job ON runs (job, finished);
 CREATE INDEX IF NOT EXISTS runs_outcome ON runs (outcome, finished);
-CREATE INDEX IF NOT EXISTS runs_logged ON runs (finished) WHERE log != '';
+CREATE INDEX IF NOT EXISTS runs_logged ON runs (finished, n, job, queue) WHERE ` + logged + `;
 CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
 `
 
