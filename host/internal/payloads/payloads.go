@@ -1,5 +1,5 @@
 // Package payloads gives the ledger's row of a run what it may keep of the message: the beginning of its payload, and the
-// headers of its producer. It takes out secrets and the fields that the handler redacts.
+// headers of its producer. It takes out secrets and the fields that the handler redacts. It takes those fields out of logs too.
 package payloads
 
 import (
@@ -24,6 +24,8 @@ const (
 	secretMargin = 4 << 10
 	// fieldMargin is the same for a handler that redacts fields. Nested fields are found best in a text that is not cut off.
 	fieldMargin = 256 << 10
+	// readForLog is how much of a payload is searched for the values that a log must not have, in bytes.
+	readForLog = 1 << 20
 	// maxHeaderBytes bounds the headers that a run keeps, and maxWithheld the names of the others.
 	maxHeaderBytes = 8 << 10
 	maxWithheld    = 32
@@ -32,10 +34,19 @@ const (
 // Stage returns the stage that completes the ledger's rows.
 func Stage() stage.Stage {
 	k := new(keeper)
-	return stage.Stage{Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
+	return stage.Stage{MaskLog: maskLog, Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
 		k.describe(a, &row)
 		return row
 	}}
+}
+
+func maskLog(h *config.Handler, d *drivers.Delivery, log string) string {
+	names := h.Redacted()
+	if len(names) == 0 {
+		return log
+	}
+	head := d.Payload[:min(len(d.Payload), readForLog)]
+	return string(records.Redactor(names, head, d.Headers)([]byte(log)))
 }
 
 type keeper struct{ known atomic.Pointer[knownSecrets] }
@@ -48,28 +59,23 @@ type knownSecrets struct {
 
 func (k *keeper) describe(a *stage.Attempt, row *ledger.Row) {
 	c := a.Queue.Host.Config()
+	if c.Ledger.Payloads == 0 {
+		return
+	}
 	h := a.Handler
-	if h == nil && c.Ledger.Payloads > 0 { // as after a cancellation
+	if h == nil { // as after a cancellation
 		if p, _ := a.Queue.Host.Plugins.Acquire(a.Job); p != nil {
 			defer p.Release()
 			h = p.Handler()
 		}
 	}
-	if h == nil { // its sidecar may want to hide the payload
+	if h == nil || h.HidePayload { // the sidecar of an absent handler may want to hide the payload
 		return
 	}
-	keeps := c.Ledger.Payloads > 0 && !h.HidePayload
 	names := h.Redacted()
-	if !keeps && (len(names) == 0 || row.Log == "") {
-		return
-	}
 	m := newMasker(c.Ledger.Payloads, names)
 	if len(names) > 0 {
 		m.fields = records.Redactor(names, m.head(a.Payload), a.Headers)
-		row.Log = string(m.fields([]byte(row.Log)))
-	}
-	if !keeps {
-		return
 	}
 	m.scrubbers = k.scrubbersOf(c, a.Plugin, h)
 	row.Message = m.payload(a.Payload, c.Ledger.Payloads)

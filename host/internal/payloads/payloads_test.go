@@ -44,8 +44,8 @@ func attempt(s *stagetest.Site, job, payload string, headers drivers.Header) *st
 	return s.Attempt(drivers.Delivery{Job: job, Payload: []byte(payload), Headers: headers})
 }
 
-func describe(a *stage.Attempt, log string) ledger.Row {
-	return payloads.Stage().Describe(a, ledger.Row{Log: log})
+func describe(a *stage.Attempt) ledger.Row {
+	return payloads.Stage().Describe(a, ledger.Row{})
 }
 
 func TestPayloads(t *testing.T) {
@@ -68,7 +68,7 @@ func TestPayloads(t *testing.T) {
 		{"shop", `{"order":1}`, `{"order":1}`},
 	} {
 		want := &ledger.Message{Payload: []byte(tt.want), Size: len(tt.payload), Whole: tt.want == tt.payload}
-		stagetest.Equal(t, "what is kept of "+drivers.Abridge(tt.payload, 80), describe(attempt(s, tt.job, tt.payload, nil), "").Message, want)
+		stagetest.Equal(t, "what is kept of "+drivers.Abridge(tt.payload, 80), describe(attempt(s, tt.job, tt.payload, nil)).Message, want)
 	}
 }
 
@@ -78,36 +78,35 @@ func TestHeaders(t *testing.T) {
 		"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"},
 		"Guesthand-Id": {"m"}, "Guesthand-Cohort": {"c"}, "traceparent": {"00-1"},
 		"cookie": {"a=b"}, "x-pin": {"12"}, "X-Note": {"paid with 41112222"}, "X-Auth": {"another-secret"}, "X-Big": {strings.Repeat("b", 9000)},
-	}), "").Message
+	})).Message
 	stagetest.Equal(t, "the headers", got.Headers, map[string][]string{"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"}})
 	stagetest.Equal(t, "the withheld headers", got.Withheld, []string{"X-Auth", "X-Big", "X-Note", "cookie", "x-pin"})
 
 	q := s.Config.Queues["q"]
 	q.Format = "celery"
 	s.Config.Queues["q"] = q
-	got = describe(attempt(s, "job", "[]", drivers.Header{"task": {"shop.pay"}, "id": {"7"}, "eta": {"2026-01-01"}, "retries": {"2"}}), "").Message
+	got = describe(attempt(s, "job", "[]", drivers.Header{"task": {"shop.pay"}, "id": {"7"}, "eta": {"2026-01-01"}, "retries": {"2"}})).Message
 	stagetest.Equal(t, "the headers of a task", got.Headers, map[string][]string{"task": {"shop.pay"}})
 }
 
 func TestWhoKeepsNothing(t *testing.T) {
 	s := site(t)
 	const payload = `{"card":"41112222"}`
-	stagetest.Equal(t, "the row of a handler that hides its payloads", describe(attempt(s, "hidden", payload, nil), "INFO charged 41112222"),
-		ledger.Row{Log: "INFO charged redacted"})
+	stagetest.Equal(t, "the row of a handler that hides its payloads", describe(attempt(s, "hidden", payload, nil)), ledger.Row{})
 	for job, keeps := range map[string]bool{"job": true, "hidden": false, "absent": false} {
 		a := attempt(s, "job", payload, nil)
 		a.Job, a.Plugin, a.Handler = job, nil, nil // as when it was cancelled before its run
-		stagetest.Equal(t, "whether "+job+" keeps a payload without a run", describe(a, "").Message != nil, keeps)
+		stagetest.Equal(t, "whether "+job+" keeps a payload without a run", describe(a).Message != nil, keeps)
 	}
 	s.Config.Ledger.Payloads = 0
-	stagetest.Equal(t, "the row without the key payloads", describe(attempt(s, "job", payload, nil), ""), ledger.Row{})
+	stagetest.Equal(t, "the row without the key payloads", describe(attempt(s, "job", payload, nil)), ledger.Row{})
 }
 
 func TestPlansKnowOnlyTheirOwnSecrets(t *testing.T) {
 	s := site(t)
 	a := attempt(s, "job", "own-secret-value another-secret", nil)
 	a.Handler.Plan = "basic"
-	stagetest.Equal(t, "the payload", string(describe(a, "").Message.Payload), "[secret.KEY] another-secret")
+	stagetest.Equal(t, "the payload", string(describe(a).Message.Payload), "[secret.KEY] another-secret")
 }
 
 func TestSecretsFollowAReload(t *testing.T) {
@@ -117,4 +116,14 @@ func TestSecretsFollowAReload(t *testing.T) {
 	s.Config = new(*s.Config)
 	s.Config.Admin.Token = "the-next-token"
 	stagetest.Equal(t, "the payload", string(kept(attempt(s, "job", "the-next-token", nil), ledger.Row{}).Message.Payload), "[secret.admin.token]")
+}
+
+func TestLogs(t *testing.T) {
+	s := site(t)
+	s.Config.Ledger.Payloads = 0
+	const log = "INFO charged 41112222 with cvc=123"
+	for job, want := range map[string]string{"job": log, "hidden": "INFO charged redacted with cvc=123", "shop": "INFO charged redacted with cvc=redacted"} {
+		a := attempt(s, job, `{"card":"41112222"}`, nil)
+		stagetest.Equal(t, "the log of "+job, payloads.Stage().MaskLog(a.Handler, a.Delivery, log), want)
+	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -146,6 +148,16 @@ func (l List) BeforeSettle(finishing []*Attempt, deadline time.Time) (failed map
 		}
 	}
 	return failed
+}
+
+// MaskLog passes a log through each Stage.MaskLog.
+func (l List) MaskLog(h *config.Handler, d *drivers.Delivery, log string) string {
+	for i := 0; i < len(l) && log != ""; i++ {
+		if l[i].MaskLog != nil {
+			log = l[i].MaskLog(h, d, log)
+		}
+	}
+	return log
 }
 
 // Describe passes a row through each Stage.Describe.

@@ -11,6 +11,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -55,6 +57,9 @@ type Stage struct {
 	// batch. It returns nil, or an error for each attempt. An attempt with an error is held back and comes again in a later
 	// batch, and so does one whose settlement fails. The function should return before the deadline.
 	BeforeSettle func(finishing []*Attempt, deadline time.Time) []error
+	// MaskLog returns the log of a message's run without what the handler hides. It is called after the run, and from other
+	// goroutines while the run goes on. The handler is that of the version which runs, and the log is never empty.
+	MaskLog func(h *config.Handler, d *drivers.Delivery, log string) string
 	// Describe returns the ledger's row of a run with the stage's changes.
 	Describe func(*Attempt, ledger.Row) ledger.Row
 	// Settled is called last, when the ledger has the attempt, whatever the broker has answered.

@@ -20,7 +20,7 @@ import (
 //	queue.receive    asks the broker, and starts to renew the lease   queue.go
 //	queue.work       a free slot takes the next delivery              queue.go
 //	attempt.process  finds the handler, and asks the waiting room     attempt.go   Arrive, BeforeAdmission, rules, Work
-//	attempt.Run      runs a version of the handler                    run.go       BeforeRun, Run, AfterRun
+//	attempt.Run      runs a version of the handler                    run.go       BeforeRun, Run, MaskLog, AfterRun
 //	attempt.finish   gets the policy's decision                       finish.go    Publish, Persist
 //	settler          hands the verdict to the broker                  settle.go    BeforeSettle
 //	queue.settled    replies, and writes ledger, metrics and log      report.go    Describe, Settled

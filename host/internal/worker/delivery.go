@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/admit"
 )
@@ -24,11 +25,12 @@ type delivery struct {
 	settling atomic.Bool
 	cancel   atomic.Pointer[Cancellation] // nil unless the message was cancelled
 
-	mu      sync.Mutex   // guards the next four fields
-	running *engine.Call // nil unless the handler is running
-	since   time.Time    // when the run began
-	onStop  func()       // ends the message's wait in the waiting room
-	stopped abi.Cause    // why the run must stop or must not start; "" if it may go on
+	mu      sync.Mutex      // guards the next five fields
+	running *engine.Call    // nil unless the handler is running
+	handler *config.Handler // of the version that runs
+	since   time.Time       // when the run began
+	onStop  func()          // ends the message's wait in the waiting room
+	stopped abi.Cause       // why the run must stop or must not start; "" if it may go on
 
 	prev, next *delivery // the neighbours in the list of leases
 }
@@ -40,10 +42,11 @@ func (d *delivery) Lost() bool { return d.lost.Load() }
 func (d *delivery) Lasts(now time.Time) bool { return !d.Lost() && !d.leaseEnd.passed(now) }
 
 // beginRun notes the call of a run, so that stop can end the run. The slot uses the same call for later messages, so endRun must follow.
-func (d *delivery) beginRun(call *engine.Call, now time.Time) {
+func (d *delivery) beginRun(call *engine.Call, h *config.Handler, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.running = call
+	d.handler = h
 	d.since = now
 	if d.stopped != "" {
 		call.Stop(d.stopped)

@@ -105,13 +105,15 @@ func runModule(shared *stage.Attempt, p *plugindir.Plugin) {
 	call := a.call
 	call.Input = a.Input
 	a.traceRun(&call.Input)
-	a.d.beginRun(call, a.began)
+	a.d.beginRun(call, p.Handler(), a.began)
 	drainEnd := a.q.drainEnd.Load()
 	if drainEnd != nil {
 		call.SetDrainEnd(*drainEnd)
 	}
 	a.Result = p.Module().Run(call)
 	a.d.endRun()
+	a.Result.Log = a.q.worker.Stages.MaskLog(p.Handler(), a.Delivery, a.Result.Log)
+	a.Result.KeptLog = a.q.worker.Stages.MaskLog(p.Handler(), a.Delivery, a.Result.KeptLog)
 	if a.Trace != nil {
 		a.Trace.UsedCPU(a.Result.CPU)
 	}
