@@ -65,6 +65,8 @@ func onRedis(t *testing.T, lease string, tcp bool) project {
 	config := fmt.Sprintf(`
 [admin]
 listen = "none"
+[ledger]
+payloads = "4KiB"
 [brokers.redis]
 driver = "redis"
 url = "redis://%[1]s/0"
@@ -119,6 +121,7 @@ refused in a chain: FAILURE 'ChordError'
 refused before a group: FAILURE 'TaskError'
 group as body: FAILURE 'KeyError'
 `)
+	p.expectResent()
 	p.expectRevoked(host)
 	p.expectLeft(host)
 }
@@ -128,6 +131,19 @@ func (p project) expect(host *sitetest.Process, function, want string) {
 	p.t.Helper()
 	if got := output(p.t, p.python("produce.py", function)); got != want {
 		p.t.Errorf("the results of %s are\n%s\nwant\n%s\n%s", function, got, want, host.Tail())
+	}
+}
+
+// expectResent checks that a task which is sent again runs under its new id, and stores its own result.
+func (p project) expectResent() {
+	first := strings.TrimSpace(output(p.t, p.python("-c", "import tasks; r = tasks.add.delay(2, 3); r.get(180); print(r.id)")))
+	p.Ran(first)
+	for want, flags := range map[string][]string{"5": nil, "9": {"--payload", "[[4, 5], {}, {}]", "--priority", "high"}} {
+		id := strings.TrimSpace(p.Must(append([]string{"resend", first}, flags...)...))
+		got := output(p.t, p.python("-c", "import sys, tasks; print(tasks.app.AsyncResult(sys.argv[1]).get(180))", id))
+		if id == first || got != want+"\n" {
+			p.t.Errorf("a resend of %s with %q has the id %s and the result %q, want a new id and %s", first, flags, id, got, want)
+		}
 	}
 }
 
