@@ -17,12 +17,16 @@ type block struct {
 // The keys under which validators and APIs describe an error.
 var (
 	fieldKeys   = []string{"path", "loc", "instancePath", "dataPath", "field", "property", "param", "pointer"}
-	messageKeys = []string{"message", "msg", "detail", "error_description", "error", "reason", "title"} // the best first
+	messageKeys = []string{"message", "msg", "detail", "error_description", "error", "reason"} // the best first
 	ruleKeys    = []string{"code", "keyword", "rule", "type"}
 )
 
-// maxLiteral is the length of the longest block of data that stays in its line, in bytes: "[Errno 2]".
-const maxLiteral = 40
+const (
+	// maxLiteral is the length of the longest block of data that stays in its line, in bytes: "[Errno 2]".
+	maxLiteral = 40
+	// maxDepth is how deep a list of messages may be nested. It bounds the work for each list.
+	maxDepth = 16
+)
 
 // brief returns what a line shows of a block without entries.
 func (b block) brief(inHeading bool) string {
@@ -154,7 +158,7 @@ func (r *blockReader) close() {
 		r.addDescribed(c)
 	case slices.Contains(fieldKeys, c.name) && !r.onlyErrors:
 		r.open[len(r.open)-1].set(strings.Join(c.items, "."))
-	case len(c.items) > 0 && len(r.byField) < maxRead:
+	case len(r.open) <= maxDepth && len(r.byField) < maxRead:
 		r.addMessages(c)
 	}
 }
@@ -163,6 +167,9 @@ func (r *blockReader) close() {
 func (r *blockReader) addDescribed(object *container) {
 	field := strings.TrimPrefix(object.first(fieldKeys), "/")
 	text := object.first(messageKeys)
+	if object.values["status"] != "" { // an API's error; elsewhere, a title is data
+		text = cmp.Or(text, object.values["title"])
+	}
 	if field != "" {
 		text = cmp.Or(text, object.first(ruleKeys))
 	}
@@ -183,10 +190,15 @@ func (r *blockReader) addMessages(list *container) {
 	if underErrors {
 		path = path[1:]
 	}
-	for _, text := range list.items {
+	messages := slices.DeleteFunc(list.items, func(text string) bool {
 		isSentence := strings.Contains(text, " ") && strings.HasSuffix(text, ".")
-		if r.onlyErrors || underErrors || isSentence {
-			r.byField = append(r.byField, statement{field: short(oneLine(strings.Join(path, "."))), text: text})
-		}
+		return !r.onlyErrors && !underErrors && !isSentence
+	})
+	if len(messages) == 0 {
+		return
+	}
+	field := short(oneLine(strings.Join(path, ".")))
+	for _, text := range messages {
+		r.byField = append(r.byField, statement{field: field, text: text})
 	}
 }

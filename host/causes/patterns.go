@@ -8,9 +8,9 @@ import (
 // A statement of a report keeps the names of fields, even where the line of a simple error would lose them.
 
 var (
-	// quotedField is a name in quotes where validators put fields, and not values.
-	quotedField = regexp.MustCompile(`"([\pL_$][\w$.\[\]-]*)" (?:must|is required|is not allowed)|` +
-		`'([\w$-]+)' is a required property|required property '([\w$-]+)'|(?:schema|instance)((?:\['?[\w$-]+'?\])+)`)
+	// namedField is a name in quotes, or a path after an arrow, where validators put fields, and not values.
+	namedField = regexp.MustCompile(`"([\pL_$][\w$.\[\]-]*)" (?:must|is required|is not allowed)|` +
+		`'([\w$-]+)' is a required property|required property '([\w$-]+)'|(?:schema|instance)((?:\['?[\w$-]+'?\])+)|→ at \S+`)
 	// aside is text in parentheses, where the later lines of an error often have values.
 	aside = regexp.MustCompile(`\([^()]*\)`)
 	// fieldPart is a part of the path to a field, and numberedField one that is still a name, such as line2.
@@ -27,7 +27,7 @@ func patternOf(text string, isHeading bool) string {
 	}
 	var b strings.Builder
 	last := 0
-	for _, at := range quotedField.FindAllStringIndex(text, -1) {
+	for _, at := range namedField.FindAllStringIndex(text, -1) {
 		b.WriteString(common(text[last:at[0]]))
 		b.WriteString(fieldPattern(text[at[0]:at[1]]))
 		last = at[1]

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // The first line of a longer error often says little, as in "ZodError: [". This file reads such an error as a report: its
@@ -32,6 +33,8 @@ var (
 	pageTitle = regexp.MustCompile(`(?i)<(?:title|h1|pre)\b[^>]*>\s*([^<\s][^<]*)`)
 	// fieldAlone is a line that only names a field. The indented line below it has the rule.
 	fieldAlone = regexp.MustCompile(`^[\pL\pN_$][\pL\pN_$.\[\]-]*(?: -> \S+)*$`)
+	// beforeDump is a line of Python's jsonschema, with the schema or the data that is indented below it.
+	beforeDump = regexp.MustCompile(`^((?:Failed validating '|On instance).*:)(?:\n    .*)+\n?`)
 	// fieldAndTag is a line of Go's package validator.
 	fieldAndTag = regexp.MustCompile(`^(.*)Key: '([^']*)' Error:Field validation for '[^']*' failed on the '([^']*)' tag$`)
 	// oneLineReport matches the reports of validators that name their fields in quotes, and fit on one line.
@@ -135,6 +138,10 @@ func withoutPage(text string) string {
 
 // readLine adds the statements of the text's first line, and returns the rest. Brackets can continue the line on later ones.
 func (r *report) readLine(text string) (rest string) {
+	if match := beforeDump.FindStringSubmatch(text); match != nil {
+		r.add("", match[1])
+		return text[len(match[0]):]
+	}
 	first, rest, _ := strings.Cut(text, "\n")
 	if match := fieldAndTag.FindStringSubmatch(first); match != nil {
 		r.add("", match[1])
@@ -211,7 +218,7 @@ func (r *report) summary() string {
 	if r.more {
 		text += " ..."
 	}
-	return r.withPlace(text)
+	return withPlace(text, r.place)
 }
 
 // pattern returns what the report has in common with others of the same cause. It lacks the place, and may be long.
@@ -233,6 +240,6 @@ func (r *report) join(textOf func(statement) string) string {
 }
 
 // withPlace shortens a text so that the place fits after it.
-func (r *report) withPlace(text string) string {
-	return shortTo(text, maxText-len(r.place)) + r.place
+func withPlace(text, place string) string {
+	return shortTo(text, maxText-utf8.RuneCountInString(place)) + place
 }

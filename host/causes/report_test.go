@@ -33,6 +33,12 @@ func pydantic(issues ...string) string {
 	return text + " at handle (job.py:7)"
 }
 
+// jsonschema returns the text of an error for an item without a field.
+func jsonschema(field, item string) string {
+	return "ValidationError: '" + field + "' is a required property\n\nFailed validating 'required' in schema['items']:\n" +
+		"    {'type': 'object',\n     'properties': {'message': 'x'}}\n\nOn instance[0]:\n    " + item + " at handle (job.py:7)"
+}
+
 func validator(field, tag string) string {
 	return fmt.Sprintf("Key: 'Order.%s' Error:Field validation for '%[1]s' failed on the '%s' tag", field, tag)
 }
@@ -47,8 +53,8 @@ func manyIssues(value string) (issues []string) {
 // Each case is one cause. It has the summary of its first reason, and further reasons with other values.
 var reports = [][]string{
 	{"ZodError: email: Required at default (job.js:3)", zod(3, `"email"`, "Required"),
-		"max attempts (3) exhausted after failure 3: " + zod(3, `"email"`, "Required")},
-	{"ZodError: email: Required at default (job.js:4)", zod(4, `"email"`, "Required")},
+		"max attempts (3) exhausted after failure 3: " + zod(3, `"email"`, "Required"), zod(14, `"email"`, "Required")},
+	{"ZodError: email: Required at refund (job.js:3)", strings.Replace(zod(3, `"email"`, "Required"), "default", "refund", 1)},
 	{"ZodError: name: Required at default (job.js:3)", zod(3, `"name"`, "Required")},
 	{"ZodError: email: Invalid email at default (job.js:3)", zod(3, `"email"`, "Invalid email")},
 	{"ZodError: line1: Required at default (job.js:3)", zod(3, `"line1"`, "Required")},
@@ -60,6 +66,8 @@ var reports = [][]string{
 	{"ZodError: a: invalid_type ... at default (job.js:3)", drivers.Abridge(zod(3, manyIssues("x")...), drivers.MaxErrorText)},
 	{"✖ Invalid input; → at items[1].sku at default (job.js:9)", "✖ Invalid input\n  → at items[1].sku at default (job.js:9)",
 		"✖ Invalid input\n  → at items[20].sku at default (job.js:9)"},
+	{"× Invalid length; → at items.0.sku", "× Invalid length\n  → at items.0.sku", "× Invalid length\n  → at items.12.sku"},
+	{"× Invalid length; → at items.0.name", "× Invalid length\n  → at items.0.name"},
 
 	{"ValidationError: 1 validation error for Order; email: Field required at handle (job.py:7)",
 		pydantic("email", "Field required", `{'items': [{...ku': 3}], 'name': 'Bob'}`), pydantic("email", "Field required", "{}")},
@@ -70,6 +78,10 @@ var reports = [][]string{
 	{"ValidationError: 'bob' is not of type 'number'; Failed validating 'type' in schema['properties']['a']: On instance['a']:",
 		"ValidationError: 'bob' is not of type 'number'\n\nFailed validating 'type' in schema['properties']['a']:\n    {'type': 'number'}\n\nOn instance['a']:\n    'bob'",
 		"ValidationError: 'eve' is not of type 'number'\n\nFailed validating 'type' in schema['properties']['a']:\n    {'type': 'number'}\n\nOn instance['a']:\n    'eve'"},
+	{"ValidationError: 'sku' is a required property; Failed validating 'required' in schema['items']: On instance[0]: at handle (job.py:7)",
+		jsonschema("sku", "{'message': 'hello'}"), jsonschema("sku", "{'notes': ['Ring twice.'],\n     'n': 2}"), jsonschema("sku", "{}")},
+	{"ValidationError: 'ean' is a required property; Failed validating 'required' in schema['items']: On instance[0]: at handle (job.py:7)",
+		jsonschema("ean", "{}")},
 	{"ValidationError: a: Missing data for required field.; items.0.b: Not valid",
 		"ValidationError: {'a': ['Missing data for required field.'], 'items': {0: {'b': ['Not valid']}}}",
 		"ValidationError: {'a': ['Missing data for required field.'], 'items': {7: {'b': ['Not valid']}}}"},
@@ -98,6 +110,8 @@ var reports = [][]string{
 		"status 402: {\n  \"error\": {\n    \"charge\": \"xyz\",\n    \"message\": \"Your card was declined.\",\n    \"param\": \"number\"\n  }\n}"},
 	{"status 422: email: is taken", "status 422: {\n  \"errors\": {\"email\": [\"is taken\"]}\n}"},
 	{"cannot ship {…}", "cannot ship {\n  \"to\": [\"Bob Smith\"]\n}", "cannot ship {\n  \"gift\": true,\n  \"to\": [\"Eve"},
+	{"cannot print {…}", "cannot print {\n  \"title\": \"Moby Dick\"\n}", "cannot print {\n  \"title\": \"Emma\"\n}"},
+	{"refused: Out of credit", "refused: {\n  \"status\": 403,\n  \"title\": \"Out of credit\"\n}"},
 	{"upstream: 502 Bad Gateway", "upstream: <html>\r\n<head><title>502 Bad Gateway</title></head>\r\n<body>ray abc</body></html>",
 		"upstream: <!DOCTYPE html>\n<title>\n502 Bad Gateway</title>ray xyz"},
 	{"upstream: 503 Service Unavailable", "upstream: <html>\n<h1>503 Service Unavailable</h1>"},
@@ -137,6 +151,19 @@ func TestSimpleErrorsKeepTheirCause(t *testing.T) {
 	} {
 		if got, want := causes.Of(letter(reason)), causes.ID("q", "orders", text); got != want || causes.Summary(reason) != "" {
 			t.Errorf("%q has the cause %s and the summary %q, want %s and none", reason, got, causes.Summary(reason), want)
+		}
+	}
+}
+
+// The allocations stand for the work: the path to a list must not be built for each of its messages, nor at any depth.
+func TestNestedListsCostNoWorkForEachLevel(t *testing.T) {
+	const n = 2000
+	for name, reason := range map[string]string{
+		"many lists":    "a\n" + strings.Repeat("{a:", n) + strings.Repeat("[b]", n),
+		"many messages": "a\n{errors:{a:{b:[" + strings.Repeat("c,", 8*n),
+	} {
+		if got := testing.AllocsPerRun(1, func() { causes.Summary(reason) }); got > 5*n {
+			t.Errorf("Summary() of %s allocates %.0f times, want at most %d", name, got, 5*n)
 		}
 	}
 }

@@ -74,7 +74,9 @@ func read(reason string) reading {
 		return reading{first, text, text}
 	}
 	r := reportOf(reason)
-	return reading{r.summary(), r.withPlace(r.pattern()), r.pattern() + r.place}
+	pattern := r.pattern()
+	place := common(r.place) // a deploy may shift the line
+	return reading{r.summary(), withPlace(pattern, place), pattern + place}
 }
 
 // line returns the first line of a reason, without what the host says about the message's attempts.
