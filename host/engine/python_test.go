@@ -67,6 +67,10 @@ async def group(m):
 def unwritable(_): return {1}
 def huge(_): return "x" * (1 + (1 << 20))
 async def pause(): raise guesthand.Pause("closed", 60)
+def several(m):
+    inner = ExceptionGroup("inner", [KeyError("vat"), ValueError("no address"), KeyError("vat")])
+    raise Exception("cannot bill") from ExceptionGroup("outer", [ValueError("no address"), inner, TypeError("no price")])
+def many(m): raise ExceptionGroup("all", [Exception(c) for c in "abcdefghijkl"])
 `
 
 func TestPythonScript(t *testing.T) {
@@ -99,6 +103,7 @@ func TestPythonScript(t *testing.T) {
 		{"unwritable", "permanent", unusable + ": TypeError: Object of type set is not JSON serializable", ""},
 		{"huge", "permanent", unusable + ": write the result: too large", ""},
 		{"group", "pause", "closed", ""},
+		{"several", "retry", "cannot bill: ValueError: no address\nKeyError: 'vat'\nTypeError: no price", ""},
 		{"nested", "retry", "AttributeError: 'Message' object has no attribute 'nothing' at nested (h.py:", ""},
 		{"leave", "retry", "SystemExit: 3 at leave (h.py:", ""},
 		{"recursion", "retry", "RecursionError: maximum recursion depth exceeded at recursion (h.py:", ""},
@@ -109,6 +114,9 @@ func TestPythonScript(t *testing.T) {
 		if r.End.Word() != tt.outcome || !strings.HasPrefix(r.End.Text, tt.text) || string(r.Output) != tt.result {
 			t.Errorf("%s: %s, error %q, result %q", tt.function, r.End.Word(), r.End.Text, r.Output)
 		}
+	}
+	if got, want := run(m, "many").End.Text, "a\nb\nc\nd\ne\nf\ng\nh\ni\nj"; got != want {
+		t.Errorf("a group of twelve errors has the text %q, want %q", got, want)
 	}
 	if log := run(m, "ping").Log; !strings.HasSuffix(log, "ZeroDivisionError: division by zero") {
 		t.Errorf("the end of a long traceback is missing:\n%s", log)

@@ -51,7 +51,7 @@ def failed(e):
     if any(isinstance(cause, MemoryError) for cause in errors):
         raise e  # ends the instance, so that the host names memory as the cause
     outcome = mark(e)
-    text = describe(errors)
+    text = describe(errors, others(e, errors))
     if text:
         _host.error_write(text)
     if not outcome:
@@ -82,18 +82,36 @@ def chain(e):
     while e is not None and len(errors) < 32:
         e = first(e)
         errors.append(e)
-        e = e.__cause__ or (None if e.__suppress_context__ else e.__context__)
+        e = cause_of(e)
     return errors
 
 
-def describe(errors):
-    """Returns the texts of an error and its causes, and the place of the last cause in the script."""
+def cause_of(e: BaseException) -> "BaseException | None":
+    return e.__cause__ or (None if e.__suppress_context__ else e.__context__)
+
+
+def members(e: BaseException) -> "list[BaseException]":
+    """Returns an error itself, or all errors in a group and in its inner groups."""
+    if hasattr(e, "exceptions"):
+        return [member for inner in e.exceptions for member in members(inner)]
+    return [e]
+
+
+def others(e: BaseException, errors: "list[BaseException]") -> "list[str]":
+    """Returns up to nine different texts of the errors that chain(e) has left out of groups."""
+    known = {"", *map(said, errors)}
+    texts = [said(member) for raised in (e, *map(cause_of, errors)) if raised is not None for member in members(raised)[1:]]
+    return [text for text in dict.fromkeys(texts) if text not in known][:9]
+
+
+def describe(errors, further=()):
+    """Returns the texts of an error and its causes, a line for each further text, and the place of the last cause in the script."""
     texts = [said(e) for e in errors]
     last = errors[-1]
     if isinstance(last, Outcome) and len(errors) > 1:
         texts[-1] = texts[-1] or words[last.code]
     at = "" if isinstance(last, plain) else place(last)
-    return ": ".join(filter(None, texts)) + (at and f" at {at}")
+    return "\n".join([": ".join(filter(None, texts)), *further]) + (at and f" at {at}")
 
 
 def said(e):
