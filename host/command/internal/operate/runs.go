@@ -316,6 +316,9 @@ func attemptOf(r ledger.Row) string {
 	if r.Settlement == ledger.FellBack {
 		return fmt.Sprintf("attempt %d, on the canary, before the serving version took the message", r.Attempt)
 	}
+	if r.Attempt == 0 { // the message was cancelled or merged
+		return "before the first attempt"
+	}
 	return fmt.Sprintf("attempt %d", r.Attempt)
 }
 

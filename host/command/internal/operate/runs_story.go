@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -23,6 +24,10 @@ const maxLookups = 10
 
 // printStory prints the details of the runs of one id, which come newest first. Each queue has a message of its own.
 func printStory(ctx context.Context, out io.Writer, s host.Service, rows []ledger.Row) {
+	if len(rows) == 0 {
+		fmt.Fprintln(os.Stderr, "note: no run of this message was found. If it waits or runs, "+
+			"see guesthand runs --unfinished or guesthand messages QUEUE")
+	}
 	var queues []string
 	byQueue := map[string][]ledger.Row{}
 	for _, r := range slices.Backward(rows) {
@@ -52,7 +57,7 @@ func printMessage(out io.Writer, runs []ledger.Row) {
 	}
 	if m == nil {
 		fmt.Fprintln(out, "\npayload: not shown. Runs keep it with payloads = \"4KiB\" under [ledger], unless their handler has hide_payload. "+
-			"A token needs the role inspect")
+			"A token needs the role inspect or operate")
 		return
 	}
 	about := fmt.Sprintf("%d bytes", m.Size)

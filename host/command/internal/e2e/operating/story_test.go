@@ -303,3 +303,50 @@ func orderHiddenFromTokens(t *testing.T, s shop) {
 		}
 	}
 }
+
+const linkedConfig = sitetest.PlainConfig + `
+[handlers.ship]
+durable = true
+retry = {}
+send = ["q"]
+[handlers.index]
+debounce = { wait = "3s" }
+`
+
+const linkedHandler = `export default (message) => {
+  if (message.text !== "parcel") return;
+  guesthand.sendNow({ queue: "q", job: "label" });
+  if (message.attempt === 1) throw guesthand.retryAfter("no carrier", 1);
+  guesthand.send({ queue: "q", job: "invoice" });
+};
+`
+
+func TestLinksOfMergedAndDurableMessages(t *testing.T) {
+	s := sitetest.New(t, linkedConfig)
+	s.Write("linked.js", linkedHandler)
+	s.BuildFor("linked.js", "ship", "index", "label", "invoice")
+	s.Start()
+	parcel := s.SendTo("q", "ship", "parcel")
+	s.Must("send", "q", "index", "--count", "2")
+	hosttest.Eventually(t, sitetest.Patience, "six runs", func() bool { return len(s.Runs()) == 6 })
+
+	// The second run gets its first send from the journal, so only the first run links that message.
+	runs := s.Runs("--id", parcel)
+	for i, job := range []string{"invoice", "label"} {
+		links := runs[i].Links
+		if links == nil || len(links.FollowUps) != 1 || links.FollowUps[0].Job != job {
+			t.Fatalf("attempt %d has the links %+v, want only the follow-up %s", runs[i].Attempt, links, job)
+		}
+		id := links.FollowUps[0].ID
+		s.Says("runs --id "+parcel, 0, "follow-up: "+id+"  q/"+job+"  success, acked")
+		s.Says("runs --id "+id, 0, "parent: "+parcel+"  q/ship  success, acked")
+	}
+
+	merged := s.Runs("--job", "index", "--outcome", ledger.Merged)
+	ran := s.Runs("--job", "index", "--outcome", "success")
+	if len(merged) != 1 || len(ran) != 1 {
+		t.Fatalf("%d messages were merged and %d have run, want one of each", len(merged), len(ran))
+	}
+	s.Says("runs --id "+merged[0].ID, 0, "before the first attempt: merged into", "merged into: "+ran[0].ID+"  q/index  success, acked")
+	s.Says("runs --id unknown", 0, "no run of this message was found")
+}
