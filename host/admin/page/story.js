@@ -56,7 +56,7 @@ function payloadPanel(f) {
   const m = f.message || run?.message;
   const panel = (/** @type {unknown[]} */ ...parts) => el('section', {key: 'payload', class: 'panel'}, el('h2', {}, 'Payload'), parts);
   if (!may('inspect')) return panel(el('p', {}, muted('Only the roles inspect and operate see it.')));
-  if (!m && !f.runs.length) return panel(el('p', {}, muted('It is not known before the first run has ended.')));
+  if (!m && !f.runs.length) return panel(el('p', {}, muted('It is not known before the first run has ended, or its handler has hide_payload.')));
   if (!m) {
     return panel(el('p', {}, muted('It was not kept. Runs keep it with ', el('code', {}, 'payloads = "4KiB"'), ' under ', el('code', {}, '[ledger]'),
       ', unless their handler has ', el('code', {}, 'hide_payload'), '.')));

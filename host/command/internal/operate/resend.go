@@ -37,7 +37,7 @@ type resendFlags struct {
 func NewResend(g *cli.Globals) *cobra.Command {
 	f := resendFlags{sendFlags: sendFlags{count: 1}}
 	c := &cobra.Command{
-		Use: "resend ID", Short: "Send a message again that has run, and print the new id", Args: cobra.ExactArgs(1),
+		Use: "resend ID", Short: "Send a copy of an earlier message, and print the new id", Args: cobra.ExactArgs(1),
 		Long: "Send the payload and the headers of a message again, as a new message for the same queue and job. Its handler does\n" +
 			"the work again. The ledger must have kept the whole payload: see payloads under [ledger].",
 		Example: `  guesthand resend 0199a3c2-7b1e-7c55-8d0f-2f6a51c0e7aa --wait
@@ -115,7 +115,7 @@ func runWithMessage(ctx context.Context, s host.Service, f ledger.Filter) (ledge
 	kept := slices.DeleteFunc(slices.Clone(runs), func(r ledger.Row) bool { return r.Message == nil })
 	switch {
 	case len(runs) == 0:
-		return ledger.Row{}, cli.Fail(cli.ExitNotFine, "guesthand runs --search TEXT finds the id",
+		return ledger.Row{}, cli.Fail(cli.ExitNotFine, "guesthand runs --search TEXT finds messages that have run, and guesthand messages QUEUE lists waiting ones",
 			fmt.Errorf("no host has a run of the message %q", f.ID))
 	case len(places) > 1:
 		return ledger.Row{}, cli.Fail(cli.ExitUsage, "choose one with --queue and --job",
