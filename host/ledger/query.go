@@ -20,7 +20,7 @@ import (
 type query struct {
 	lower []byte
 	// anchors are folded. A text that has the query has at least one of them.
-	anchors [][]byte
+	anchors []anchor
 	// caseless is true if the anchors have no letters. They are then not folded, and neither is the text.
 	caseless bool
 }
@@ -48,13 +48,44 @@ func newQuery(text string) *query {
 	}
 	q.caseless = len(forms) == 1 && strings.ToLower(literal) == strings.ToUpper(literal)
 	for _, form := range forms {
-		anchor := []byte(form)
+		text := []byte(form)
 		if !q.caseless {
-			fold(anchor)
+			fold(text)
 		}
-		q.anchors = append(q.anchors, anchor)
+		q.anchors = append(q.anchors, anchorOf(text))
 	}
 	return q
+}
+
+// anchor is a text that is split before its rarest byte, because bytes.Index stops at each occurrence of the first byte.
+type anchor struct{ head, tail []byte }
+
+// byFrequency has the usual bytes of JSON and logs, the most frequent first.
+const byFrequency = ` "eitarno:,sc10d2l3456789um{}fphbgy.w-_kv`
+
+func anchorOf(text []byte) anchor {
+	rarest := 0
+	rank := func(i int) uint { return uint(strings.IndexByte(byFrequency, text[i])) } // other bytes come last
+	for i := range text {
+		if rank(i) > rank(rarest) {
+			rarest = i
+		}
+	}
+	return anchor{text[:rarest], text[rarest:]}
+}
+
+func (a anchor) occursIn(text []byte) bool {
+	for from := len(a.head); from <= len(text); from++ {
+		at := bytes.Index(text[from:], a.tail)
+		if at < 0 {
+			return false
+		}
+		from += at
+		if bytes.HasSuffix(text[:from], a.head) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayBeEscaped reports whether a usual encoder of JSON writes a character as an escape.
@@ -110,7 +141,7 @@ func (q *query) mayOccurIn(text []byte) bool {
 	if !q.caseless {
 		fold(text)
 	}
-	return slices.ContainsFunc(q.anchors, func(anchor []byte) bool { return bytes.Contains(text, anchor) })
+	return slices.ContainsFunc(q.anchors, func(a anchor) bool { return a.occursIn(text) })
 }
 
 // finds reports whether a row has the query. If only its message or its log has it, finds sets r.Match.
