@@ -90,7 +90,7 @@ def terminate() -> None:
 
 
 def start(name: str) -> None:
-    show(name, tasks.start.delay(name))
+    tasks.start.delay(name)
 
 
 def gathered() -> None:

@@ -48,7 +48,8 @@ config = { REDIS = %[2]q, CELERY_LEAVE = "tasks.left=old" }
 
 	p.celeryWorker("celery").WaitFor(" ready.")
 	hosttest.Eventually(t, 3*sitetest.Patience, "the refusal of a chord that the worker could take", func() bool {
-		output(t, p.python("produce.py", "start", "chord of chains")) // the worker gets the task, at first or for its retry
+		// RabbitMQ chooses between the host and the worker, and may give every retry to the host. So do not wait for a result.
+		output(t, p.python("produce.py", "start", "chord of chains"))
 		return strings.Contains(p.Must("runs", "--json"), "could take the tasks of this chord")
 	})
 }
