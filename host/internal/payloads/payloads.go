@@ -163,8 +163,9 @@ func cut(text []byte, limit int) []byte {
 }
 
 var (
-	// notOfProducers are the beginnings of the headers that guesthand and NATS set.
-	notOfProducers = []string{abi.HeaderPrefix, "Nats-"}
+	// notOfProducers are the beginnings of the headers that guesthand, NATS and RabbitMQ set.
+	notOfProducers = []string{abi.HeaderPrefix, "Nats-", "x-death", "x-first-death-", "x-last-death-", "x-opt-deaths",
+		"x-delivery-count", "x-acquired-count", "x-received-from", "x-stream-offset"}
 	// lasting are the headers of guesthand that a message has again if it is sent again.
 	lasting = []string{abi.HeaderPriority, abi.HeaderMaxAttempts, abi.HeaderMaxDelays}
 	// ofOneSend are further headers that describe one send of a message, by the format of its queue.

@@ -76,7 +76,7 @@ func TestHeaders(t *testing.T) {
 	s := site(t)
 	got := describe(attempt(s, "shop", `{"card":"41112222"}`, drivers.Header{
 		"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"},
-		"Guesthand-Id": {"m"}, "Guesthand-Cohort": {"c"}, "traceparent": {"00-1"},
+		"Guesthand-Id": {"m"}, "Guesthand-Cohort": {"c"}, "traceparent": {"00-1"}, "Nats-Msg-Id": {"1"}, "x-first-death-queue": {"q"},
 		"cookie": {"a=b"}, "x-pin": {"12"}, "X-Note": {"paid with 41112222"}, "X-Auth": {"another-secret"}, "X-Big": {strings.Repeat("b", 9000)},
 	})).Message
 	stagetest.Equal(t, "the headers", got.Headers, map[string][]string{"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"}})
