@@ -16,7 +16,7 @@ local function locate(id, n, was)
     if guess >= 0 and redis.call('LINDEX', ready, guess) == id then return guess end
   end
   if redis.call('EXISTS', messages .. id) == 0 then return false end
-  -- Messages have both left and arrived. Those that have left have moved this message towards the front.
+  -- Messages have both left and arrived. The departures have moved this message towards the front.
   local to = math.min(was + 100, length - 1)
   for _ = 1, windows do
     if to < 0 then break end
