@@ -27,7 +27,7 @@ var (
 	// detail is quoted text, a word with a digit or an @, or a very long word.
 	detail = regexp.MustCompile(`"[^"]*"|` + "`[^`]*`" + `|“[^”]*”|«[^»]*»|\B'[^']*'\B|` +
 		`[\pL\pN_.@+%~-]*[\pN@][\pL\pN_.@+%~-]*|[\pL_.-]{40,}`)
-	// timeoutPlace is the place after the text of a timeout. It depends on the moment, and so is no part of the cause.
+	// timeoutPlace is the place after the text of a timeout. It depends on the moment, so the cause leaves it out.
 	timeoutPlace = regexp.MustCompile(`((?:deadline|processor time) of \S+ exceeded(?: \(cpu\))?) at .*? \([^()]*:\d+\)`)
 	// details are several gaps in a row, such as a list of ids.
 	details = regexp.MustCompile(gap + `(?:[\s,;:/]+` + gap + `)+`)
