@@ -163,6 +163,9 @@ type ModuleInfo struct {
 	Entry   string   // the export that takes the messages; "" if there is none
 	Imports []string // "module.name"
 	Exports []string
+	// Flattened is "" unless the file is for WASI 0.2. Then it is the interface or function that takes the messages. Imports
+	// are then those of the file, and all else describes the module that the engine has made of it.
+	Flattened string
 	// MinMemory and MaxMemory are the limits that the module itself states, in bytes. MaxMemory is 0 if it
 	// states none.
 	MinMemory, MaxMemory uint64

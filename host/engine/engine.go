@@ -97,7 +97,7 @@ func (e *Engine) Close(ctx context.Context) error {
 // loaded, Inspect returns what it found so far and a *RefusedError.
 func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 	cfg := Config{Memory: math.MaxUint64}.withDefaults()
-	f, err := splitFile(wasm)
+	f, err := e.open(context.Background(), wasm, compile.Settings{CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime})
 	if err != nil {
 		return f.describe(), err
 	}
@@ -119,7 +119,7 @@ func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 	default:
 		return info, refused(check.Invalid(err))
 	}
-	return info, nil
+	return info, refused(check.Complete(wasm))
 }
 
 // Load reads, checks, rewrites and compiles a module for one handler. Loads of the same bytes share the
@@ -130,7 +130,15 @@ func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, er
 	if !cfg.NoOptimize {
 		level = rewrite.LevelOf(wasm)
 	}
-	return e.load(ctx, wasm, cfg, level)
+	m, err := e.load(ctx, wasm, cfg, level)
+	if err != nil {
+		return nil, err
+	}
+	if err := check.Complete(wasm); err != nil { // only now is it known that reading the module takes little
+		m.Close()
+		return nil, refused(err)
+	}
+	return m, nil
 }
 
 func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrite.Level) (*Module, error) {
@@ -144,7 +152,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		Job: cfg.Job, Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
 		CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime,
 	}
-	f, err := splitFile(wasm)
+	f, err := e.open(ctx, wasm, settings)
 	if err != nil {
 		return nil, err
 	}

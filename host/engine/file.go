@@ -2,24 +2,45 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"strings"
 
 	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/engine/internal/compile"
+	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
 // file is the bytes of a module while it is inspected or loaded.
 type file struct {
 	*check.Module
-	wasm       []byte
+	wasm       []byte // flattened, if the file needs that
+	flattened  bool
+	size       int // of the file
 	digest     [sha256.Size]byte
 	coreDigest [sha256.Size]byte // of the module without its custom sections
+}
+
+// open flattens a file if it needs that, and splits it. The file can be described also after an error.
+func (e *Engine) open(ctx context.Context, wasm []byte, s compile.Settings) (f file, err error) {
+	if !rewrite.NeedsFlattening(wasm) {
+		return splitFile(wasm)
+	}
+	f.Module = &check.Module{}
+	flat, err := e.compilers.Flatten(ctx, wasm, s)
+	if err == nil {
+		f, err = splitFile(flat)
+	}
+	f.flattened, f.size, f.digest = true, len(wasm), sha256.Sum256(wasm)
+	return f, refused(err)
 }
 
 // splitFile finds the parts of a module and their digests. The file can be described also after an error.
 func splitFile(wasm []byte) (file, error) {
 	m, err := check.Split(wasm)
-	f := file{Module: m, wasm: wasm}
+	f := file{Module: m, wasm: wasm, size: len(wasm)}
 	h := sha256.New()
 	h.Write(m.Core)
 	h.Sum(f.coreDigest[:0])
@@ -35,7 +56,7 @@ func splitFile(wasm []byte) (file, error) {
 // describe lists the facts about a module that need no compilation.
 func (f file) describe() ModuleInfo {
 	info := ModuleInfo{
-		Digest: hex.EncodeToString(f.digest[:]), Size: len(f.wasm),
+		Digest: hex.EncodeToString(f.digest[:]), Size: f.size,
 		Dialect: Dialect(f.Dialect), Entry: f.Entry, Warning: f.Warning,
 	}
 	if f.Core != nil {
@@ -44,8 +65,14 @@ func (f file) describe() ModuleInfo {
 	for name, data := range f.Sections {
 		info.Sections[name] = len(data)
 	}
-	for _, im := range f.Outline.Imports {
-		info.Imports = append(info.Imports, im.Module+"."+im.Name)
+	if lines, ok := f.Sections[rewrite.FlattenedSection]; ok && f.flattened {
+		delete(info.Sections, rewrite.FlattenedSection)
+		all := strings.Split(string(lines), "\n")
+		info.Flattened, info.Imports = cmp.Or(all[0], info.Entry), all[1:]
+	} else {
+		for _, im := range f.Outline.Imports {
+			info.Imports = append(info.Imports, im.Module+"."+im.Name)
+		}
 	}
 	for _, ex := range f.Outline.Exports {
 		info.Exports = append(info.Exports, ex.Name)

@@ -36,16 +36,32 @@ func appendSigned(d []byte, v int64) []byte {
 	}
 }
 
-func (m *module) constExpr(r *reader) { m.copyConst(nil, r, m.refer) }
+// constExpr reads a constant expression, and returns its value if that is a known integer.
+func (m *module) constExpr(r *reader) number {
+	start := r.pos
+	if m.copyConst(nil, r, m.refer); r.err != nil {
+		return number{}
+	}
+	return m.evaluate(r.b[start:r.pos])
+}
 
 // copyConst reads a constant expression to its end and appends it to d. It replaces each function index f by
-// to(f).
+// to(f), and an extended constant by its value.
 func (m *module) copyConst(d []byte, r *reader, to func(uint32) uint32) []byte {
+	before, first, extended := len(d), r.pos, false
 	for r.err == nil {
 		start := r.pos
 		switch op := r.byte(); op {
 		case opEnd:
-			return append(d, opEnd)
+			if !extended {
+				return append(d, opEnd)
+			}
+			v := m.evaluate(r.b[first:r.pos])
+			if v.op == 0 {
+				m.feature(unknownConstants)
+			}
+			m.extended = true
+			return v.appendTo(d[:before])
 		case opI32Const:
 			r.signed(32)
 		case opI64Const:
@@ -55,7 +71,9 @@ func (m *module) copyConst(d []byte, r *reader, to func(uint32) uint32) []byte {
 		case opF64Const:
 			r.bytes(8)
 		case opGlobalGet:
-			r.index(len(m.globals), "global")
+			if i := r.index(len(m.globals), "global"); r.err == nil && m.globals[i].value.op != 0 {
+				extended = true
+			}
 		case opRefNull:
 			r.refType()
 		case opRefFunc:
@@ -67,12 +85,13 @@ func (m *module) copyConst(d []byte, r *reader, to func(uint32) uint32) []byte {
 				r.malformed("vector instruction %#x in a constant", sub)
 			}
 			r.bytes(16)
-		case 0x6a, 0x6b, 0x6c, 0x7c, 0x7d, 0x7e:
-			m.feature("extended constants")
+		case opPrefixGC:
+			r.feature(collectedTypes)
 		default:
-			if r.err == nil {
+			if _, apply := arithmetic(op); apply == nil {
 				r.unknown("opcode %#x in a constant", op)
 			}
+			extended = true
 		}
 		d = append(d, r.b[start:r.pos]...)
 	}

@@ -109,21 +109,10 @@ func (p *plan) section(id byte) []byte {
 	return nil
 }
 
-// old returns a reader for the items of a section.
-func (p *plan) old(id byte) *reader {
-	s := p.m.secs[id]
-	if s == nil {
-		return &reader{}
-	}
-	r := s.reader()
-	r.u32()
-	return r
-}
-
 // grown begins the new body of a section. It contains the n old items; the caller appends the given number of
 // new ones.
 func (p *plan) grown(id byte, n, more int) []byte {
-	return append(appendU32(nil, uint32(n+more)), p.old(id).rest()...)
+	return append(appendU32(nil, uint32(n+more)), p.m.items(id).rest()...)
 }
 
 func (p *plan) types() []byte {
@@ -239,7 +228,7 @@ func (p *plan) globals() []byte {
 		added = append(added, 0)
 	}
 	d := appendU32(nil, uint32(p.m.globalDefs+len(added)+len(p.refs)))
-	r := p.old(secGlobal)
+	r := p.m.items(secGlobal)
 	for range p.m.globalDefs {
 		d = append(d, r.byte(), r.byte())
 		d = p.m.copyConst(d, r, p.to)
@@ -308,7 +297,7 @@ func (p *plan) elements() []byte {
 		return nil
 	}
 	d := appendU32(nil, uint32(kept+more))
-	r := p.old(secElement)
+	r := p.m.items(secElement)
 	for range kept {
 		d = p.m.copyElem(d, r, p.to)
 	}

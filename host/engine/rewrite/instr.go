@@ -45,6 +45,7 @@ const (
 	opRefNull      = 0xd0
 	opRefIsNull    = 0xd1
 	opRefFunc      = 0xd2
+	opPrefixGC     = 0xfb
 	opPrefixMisc   = 0xfc
 	opPrefixVec    = 0xfd
 
@@ -177,23 +178,20 @@ func (m *module) instr(r *reader, locals int) instr {
 func proposal(op byte) string {
 	switch {
 	case op >= 0x06 && op <= 0x0a, op == 0x18, op == 0x19, op == 0x1f:
-		return "exceptions"
+		return exceptions
 	case op == 0x12, op == 0x13:
-		return "tail calls"
+		return tailCalls
 	case op == 0x14, op == 0x15, op >= 0xd4 && op <= 0xd6:
 		return typedReferences
-	case op == 0xd3, op == 0xfb:
+	case op == 0xd3, op == opPrefixGC:
 		return collectedTypes
 	case op == 0xfe:
-		return "atomic instructions"
+		return atomics
+	case op >= 0xe0 && op <= 0xe6:
+		return stackSwitching
 	}
 	return ""
 }
-
-const (
-	typedReferences = "typed references"
-	collectedTypes  = "garbage-collected types"
-)
 
 // typeOf returns the index of a function's type.
 func (m *module) typeOf(f uint32) uint32 {
@@ -271,7 +269,7 @@ func (r *reader) misc(sub uint32) (bulk bool, e effects) {
 	case sub == 16: // table.size
 		r.u32()
 	case sub >= 19 && sub <= 22:
-		r.feature("wide arithmetic instructions")
+		r.feature(wideArithmetic)
 	case sub > 0xff: // wazero reads only the low byte
 		r.malformed("opcode 0xfc %#x", sub)
 	default:
@@ -289,7 +287,9 @@ func (r *reader) vector() {
 		switch high := r.byte(); {
 		case r.err != nil, high == 1:
 		case high == 2:
-			r.feature("relaxed SIMD instructions")
+			r.feature(relaxedSIMD)
+		case high == 0, high >= 0x80:
+			r.beyond("opcode 0xfd %#x %#x has more bytes than it needs, which the engine would misread", sub, high)
 		default:
 			r.malformed("opcode 0xfd %#x %#x", sub, high)
 		}

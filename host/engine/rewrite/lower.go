@@ -156,11 +156,8 @@ func customSections(wasm []byte) (all []customSection) {
 	return all
 }
 
-// items returns a reader for the items of a section.
-func (l *lowerer) items(id byte) *reader { return (&plan{Module: &Module{m: l.m}}).old(id) }
-
 func (l *lowerer) imports() {
-	r := l.items(secImport)
+	r := l.m.items(secImport)
 	var counts [kindTag]uint32
 	for _, im := range l.m.imports {
 		r.name()
@@ -229,7 +226,7 @@ func (l *lowerer) globals() (items [][]byte) {
 		l.State++
 	}
 	var init []byte
-	r := l.items(secGlobal)
+	r := l.m.items(secGlobal)
 	for i, g := range l.m.globals {
 		if !isNumber(g.typ) {
 			l.refuse("globals of the type %s", typeNames[g.typ])

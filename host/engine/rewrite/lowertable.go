@@ -31,7 +31,7 @@ func (l *lowerer) table() {
 		}
 		l.entries = make([]uint32, t.Initial)
 	}
-	all := l.items(secElement)
+	all := l.m.items(secElement)
 	for range l.m.elems {
 		l.elementSegment(&reader{b: l.m.copyElem(nil, all, l.m.refer)})
 	}

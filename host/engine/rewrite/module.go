@@ -117,6 +117,7 @@ type global struct {
 	typ      byte
 	mutable  bool
 	imported bool
+	value    number // of an immutable one, if it is known
 }
 
 // segment is a data segment. offset is valid for active segments at a constant offset.
@@ -145,10 +146,24 @@ type module struct {
 	declared    []bool   // functions that code may refer to
 	dataCount   int      // the count that the module announces; -1: none
 	data        []segment
+	extended    bool // it has extended constants; see fold.go
+	// linked returns the value of an imported global. It is nil unless the module is being linked.
+	linked func(Import) number
 	// effects are those of all instructions, known once the code was read.
 	effects effects
 	// unsupported is the first feature that this package can read, but the engine does not support.
 	unsupported error
+}
+
+// items returns a reader for the items of a section.
+func (m *module) items(id byte) *reader {
+	s := m.secs[id]
+	if s == nil {
+		return &reader{}
+	}
+	r := s.reader()
+	r.u32()
+	return r
 }
 
 // allFuncs is the number of functions, imported ones included.
@@ -157,12 +172,14 @@ func (m *module) allFuncs() int { return len(m.funcImports) + len(m.funcs) }
 // parse reads and checks everything except for the functions' instructions. After an error the module holds
 // what was read before it. If possible, parse reads on after an unsupported feature, so that a malformed module
 // is always called malformed.
-func parse(wasm []byte) (*module, error) {
+func parse(wasm []byte) (*module, error) { return parseLinked(wasm, nil) }
+
+func parseLinked(wasm []byte, linked func(Import) number) (*module, error) {
 	secs, err := split(wasm)
 	if err != nil {
 		return nil, err
 	}
-	m := &module{start: -1, dataCount: -1}
+	m := &module{start: -1, dataCount: -1, linked: linked}
 	for i := range secs {
 		if secs[i].id != secCustom {
 			m.secs[secs[i].id] = &secs[i]
@@ -202,6 +219,9 @@ func parse(wasm []byte) (*module, error) {
 	if m.dataCount >= 0 && m.dataCount != len(m.data) {
 		return m, fmt.Errorf("%d data segments are announced, but there are %d: %w", m.dataCount, len(m.data), ErrMalformed)
 	}
+	if m.extended && m.unsupported == nil {
+		m.fold()
+	}
 	return m, m.unsupported
 }
 
@@ -226,7 +246,9 @@ func (r *reader) valType() byte {
 	case r.err != nil, isValType(c):
 	case c == 0x63, c == 0x64:
 		r.feature(typedReferences)
-	case c >= 0x69 && c <= 0x74:
+	case c == 0x69, c == 0x74:
+		r.feature(exceptions)
+	case c >= 0x6a && c <= 0x73:
 		r.feature(collectedTypes)
 	default:
 		r.pos--
@@ -276,10 +298,12 @@ func (m *module) limits(r *reader) (l limits) {
 			l.max = r.u32()
 		}
 		if f > 1 {
-			m.feature("threads")
+			m.feature(threads)
 		}
 	case 4, 5, 6, 7:
-		r.feature("64-bit memories")
+		r.feature(memory64)
+	case 8, 9, 10, 11, 12, 13, 14, 15:
+		r.feature(pageSizes)
 	default:
 		r.unknown("limits %#x", f)
 	}
@@ -298,13 +322,15 @@ func (m *module) table(r *reader) table {
 	t := table{typ: r.byte()}
 	switch {
 	case r.err != nil:
+	case t.typ == 0x40: // with an initial value
+		r.feature(typedReferences)
 	case t.typ != typeFuncref && t.typ != typeExternref:
 		r.pos--
-		r.unknown("table type %#x", t.typ)
+		r.refType()
 	default:
 		t.limits = m.limits(r)
 		if t.min > MaxTable {
-			r.malformed("table of %d entries: at most %d are allowed", t.min, MaxTable)
+			r.beyond("table of %d entries: at most %d are allowed", t.min, MaxTable)
 		}
 	}
 	return t
@@ -337,7 +363,9 @@ func (m *module) memory(r *reader, imported bool) {
 func (r *reader) globalType() global {
 	g := global{typ: r.valType()}
 	mut := r.byte()
-	if mut > 1 {
+	if mut == 2 || mut == 3 {
+		r.feature(threads)
+	} else if mut > 1 {
 		r.malformed("mutability %#x", mut)
 	}
 	g.mutable = mut == 1
@@ -357,7 +385,7 @@ func (m *module) readImports(r *reader) {
 	for n := r.count(4); n > 0 && r.err == nil; n-- {
 		imp := Import{Module: r.name(), Name: r.name(), Kind: Kind(r.byte())}
 		if imp.Module == YieldModule {
-			r.malformed("import from %s, which is reserved for the host", YieldModule)
+			r.beyond("import from %s, which is reserved for the host", YieldModule)
 		}
 		switch imp.Kind {
 		case KindFunction:
@@ -369,9 +397,16 @@ func (m *module) readImports(r *reader) {
 		case KindGlobal:
 			g := r.globalType()
 			g.imported = true
+			if m.linked != nil && !g.mutable {
+				g.value = m.linked(imp)
+			}
 			m.globals = append(m.globals, g)
 		case kindTag:
 			m.tag(r)
+		case 0x7e, 0x7f:
+			r.feature(compactImports)
+		case 0x20:
+			r.feature(typedReferences)
 		default:
 			r.malformed("import kind %#x", byte(imp.Kind))
 		}
@@ -382,7 +417,7 @@ func (m *module) readImports(r *reader) {
 }
 
 func (m *module) tag(r *reader) {
-	m.feature("exceptions")
+	m.feature(exceptions)
 	r.byte()
 	r.u32()
 }
@@ -412,7 +447,7 @@ func (m *module) readTables(r *reader) {
 		m.tables = append(m.tables, t)
 		entries += uint64(t.min)
 		if entries > MaxTable {
-			r.malformed("tables of %d entries: at most %d are allowed", entries, MaxTable)
+			r.beyond("tables of %d entries: at most %d are allowed", entries, MaxTable)
 		}
 	}
 }
@@ -420,7 +455,7 @@ func (m *module) readTables(r *reader) {
 func (m *module) readMemories(r *reader) {
 	n := r.count(2)
 	if n > 1 {
-		m.feature("multiple memories")
+		m.feature(multipleMemories)
 	}
 	for ; n > 0 && r.err == nil; n-- {
 		m.memory(r, false)
@@ -435,8 +470,11 @@ func (m *module) readGlobals(r *reader) {
 		if r.err != nil {
 			return
 		}
-		m.globals[imported+i] = r.globalType()
-		m.constExpr(r)
+		g := r.globalType()
+		if v := m.constExpr(r); !g.mutable {
+			g.value = v
+		}
+		m.globals[imported+i] = g
 	}
 }
 
@@ -444,7 +482,7 @@ func (m *module) readExports(r *reader) {
 	for n := r.count(3); n > 0 && r.err == nil; n-- {
 		start := r.pos
 		if name := r.name(); strings.HasPrefix(name, ReservedPrefix) {
-			r.malformed("export %s, which is reserved for the host", name)
+			r.beyond("export %s, which is reserved for the host", name)
 		}
 		e := export{name: r.b[start:r.pos], kind: Kind(r.byte())}
 		switch e.kind {
@@ -499,7 +537,7 @@ func (m *module) readCode(r *reader) {
 		m.readLocals(b, f)
 		left -= f.locals
 		if left < 0 {
-			b.malformed("too many locals for the size of the code")
+			b.beyond("too many locals for the size of the code")
 		}
 		r.err = b.err
 		if r.err != nil {
@@ -516,7 +554,7 @@ func (m *module) readLocals(r *reader, f *function) {
 		r.valType()
 	}
 	if locals > maxLocals {
-		r.malformed("%d locals: at most %d are allowed", locals, maxLocals)
+		r.beyond("%d locals: at most %d are allowed", locals, maxLocals)
 	}
 	f.locals = int(min(locals, maxLocals))
 	f.instrs = r.pos
@@ -546,14 +584,8 @@ func (m *module) readData(r *reader) {
 	}
 }
 
-// dataOffset reads an active segment's offset, and reports whether it is a single constant.
+// dataOffset reads an active segment's offset, and reports whether it is known.
 func (m *module) dataOffset(r *reader) (offset uint32, constant bool) {
-	start := r.pos
-	m.constExpr(r)
-	probe := &reader{b: r.b[start:r.pos]}
-	if r.err != nil || probe.byte() != opI32Const {
-		return 0, false
-	}
-	offset = uint32(probe.signed(32))
-	return offset, probe.byte() == opEnd && probe.err == nil && !probe.more()
+	v := m.constExpr(r)
+	return uint32(v.n), v.op == opI32Const
 }

@@ -48,6 +48,7 @@ func namesKnownGo(r *reader) bool {
 }
 
 //go:embed body.go tune.go optimize.go goparse.go goloops.go gofold.go goemit.go gohash.go
+//go:embed component.go flatten.go flatten_adapter.go flatten_exit.go link.go link_encode.go link_relocate.go fold.go
 var optimizerSources embed.FS
 
 var optimizerDigest = sync.OnceValue(func() []byte {
@@ -60,7 +61,7 @@ var optimizerDigest = sync.OnceValue(func() []byte {
 	return h.Sum(nil)
 })
 
-// Revision is for the keys of caches. It differs between levels, and after any change to the optimizer.
+// Revision is for the keys of caches. It differs between levels, and after any change to the optimizer or the flattener.
 func (l Level) Revision() string { return fmt.Sprintf("%d %x", l, optimizerDigest()) }
 
 // maxOptimized is the size of the largest function that is optimized, in bytes. It bounds the optimizer's memory.

@@ -126,21 +126,29 @@ func typeList(types []byte) string {
 	return "(" + strings.Join(names, ", ") + ")"
 }
 
-// functionNames is the id of the subsection of "name" that names the functions.
-const functionNames = 1
+// functionNames is the id of the subsection of nameSection that names the functions.
+const (
+	nameSection   = "name"
+	functionNames = 1
+)
 
 // FunctionName looks up a function in the custom section "name". It returns "" if the function has no name, or
 // the section is damaged.
 func FunctionName(section []byte, function uint32) string {
+	return findName(functionNamesOf(section), function)
+}
+
+// functionNamesOf returns a reader for the subsection functionNames. It is empty if there is none.
+func functionNamesOf(section []byte) *reader {
 	r := &reader{b: section}
 	for r.more() {
 		id := r.byte()
 		part := r.bytes(r.count(1))
 		if id == functionNames {
-			return findName(&reader{b: part}, function)
+			return &reader{b: part}
 		}
 	}
-	return ""
+	return &reader{}
 }
 
 // findName finds a function's name in the subsection functionNames.

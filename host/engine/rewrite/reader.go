@@ -24,6 +24,13 @@ func (r *reader) fail(cause error, format string, args ...any) {
 func (r *reader) malformed(format string, args ...any) { r.fail(ErrMalformed, format, args...) }
 func (r *reader) unknown(format string, args ...any)   { r.fail(ErrUnknown, format, args...) }
 
+// beyond fails because of something that WebAssembly allows, but this package does not.
+func (r *reader) beyond(format string, args ...any) {
+	if r.err == nil {
+		r.err = beyondError(fmt.Sprintf(format, args...))
+	}
+}
+
 // feature fails because of a proposal that the engine does not support.
 func (r *reader) feature(name string) {
 	if r.err == nil {

@@ -71,7 +71,7 @@ func TestRefusals(t *testing.T) {
 		{"data count", asm([]byte{11, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}), rewrite.ErrMalformed, "larger than the section"},
 		{"own import", asm(typeVoid, append(append([]byte{2, 1, 14}, rewrite.YieldModule...), 1, 'x', 0, 0)), rewrite.ErrMalformed, "reserved for the host"},
 		{"reserved export", asm(typeVoid, oneFunc, append(append([]byte{7, 1, 18}, rewrite.ReservedPrefix+"any"...), 0, 0), oneBody), rewrite.ErrMalformed, "reserved for the host"},
-		{"extended constant", asm([]byte{6, 1, 0x7f, 0, 0x41, 1, 0x41, 1, 0x6a, 0x0b}), rewrite.ErrUnknown, "extended constants are not supported"},
+		{"constant of an import", asm([]byte{2, 1, 0, 0, 3, 0x7f, 0}, []byte{6, 1, 0x7f, 0, 0x23, 0, 0x41, 1, 0x6a, 0x0b}), rewrite.ErrUnknown, "read imported globals"},
 		{"later global", asm([]byte{6, 1, 0x7f, 0, 0x23, 1, 0x0b}), rewrite.ErrMalformed, "global 1 does not exist"},
 		{"data count", asm([]byte{5, 1, 0, 1}, []byte{12, 2}, []byte{11, 1, 0, 0x41, 0, 0x0b, 0}), rewrite.ErrMalformed, "2 data segments are announced, but there are 1"},
 		{"data count without data", asm([]byte{12, 1}), rewrite.ErrMalformed, "1 data segments are announced, but there are 0"},
@@ -144,6 +144,37 @@ func TestAccepted(t *testing.T) {
 		}
 		if err := compiles(t.Context(), out); err != nil {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Each of these modules is valid, so its refusal must say what to change.
+func TestValidModulesAreNotCalledMalformed(t *testing.T) {
+	for want, wasm := range map[string][]byte{
+		"--disable-compact-imports": asm(typeVoid, []byte{2, 1, 1, 'm', 0, 0x7f, 1, 1, 'f', 0, 0}),
+		"-mno-tail-call":            body(0x12, 0),
+		"-fno-exceptions":           body(0x1f, 0x40, 0, 0x0b),
+		"-sSUPPORT_LONGJMP=0":       asm([]byte{1, 1, 0x60, 1, 0x69, 0}),
+		"-matomics":                 body(0xfe, 3, 0),
+		"-pthread":                  asm([]byte{6, 1, 0x7f, 3, 0x41, 0, 0x0b}),
+		"-mno-relaxed-simd":         body(0xfd, 0x80, 0x02),
+		"-mno-wide-arithmetic":      body(0xfc, 19),
+		"--multi-memory-lowering":   asm([]byte{5, 2, 0, 1, 0, 1}),
+		"wasm32":                    asm([]byte{5, 1, 4, 1}),
+		"--page-size":               asm([]byte{5, 1, 8, 1, 0}),
+		"--disable-gc":              asm([]byte{4, 1, 0x40, 0, 0x70, 0, 1, 0xd0, 0x70, 0x0b}),
+		"Kotlin":                    asm([]byte{1, 1, 0x5f, 0}),
+		"--disable-stack-switching": body(0xe2, 0),
+		"at most 1048576":           asm([]byte{4, 1, 0x70, 0, 0x81, 0x80, 0x40}),
+		"at most 50000":             asm(typeVoid, oneFunc, []byte{10, 1, 6, 1, 0xff, 0xff, 0x03, 0x7f, 0x0b}),
+		"more bytes than it needs":  body(0xfd, 0x8c, 0x00),
+	} {
+		_, err := rewritten(wasm, rewrite.Options{})
+		if err == nil {
+			t.Fatalf("%s: accepted", want)
+		}
+		if got := rewrite.Explain(err); !strings.Contains(got, want) || strings.Contains(got, "malformed") || strings.Contains(got, "valid") {
+			t.Errorf("got %q, want a remedy with %q", got, want)
 		}
 	}
 }

@@ -26,12 +26,10 @@ func Header(wasm []byte) error {
 		return Refuse("the file is empty: it must be a WebAssembly module")
 	case head == rewrite.Header:
 		return nil
-	case head == "\x00asm\x0d\x00\x01\x00":
-		return Refuse("this is a WebAssembly component: build a core module for WASI preview 1 (wasip1)")
-	case strings.HasPrefix(rewrite.Header, head):
+	case len(wasm) < len(rewrite.Header) && (strings.HasPrefix("\x00asm", head) || strings.HasPrefix(head, "\x00asm")):
 		return Refuse("the file ends after %d bytes: it is incomplete", len(wasm))
 	case strings.HasPrefix(head, "\x00asm"):
-		return Refuse("the module's format version is unknown: it must be version 1")
+		return Refuse("the module's format version is unknown: it must be a core module of version 1, or a component for WASI 0.2")
 	}
 	for _, m := range mistaken {
 		if bytes.HasPrefix(wasm, []byte(m.begins)) {
@@ -39,6 +37,8 @@ func Header(wasm []byte) error {
 		}
 	}
 	switch start := string(wasm[:min(len(wasm), 1024)]); {
+	case strings.HasPrefix(strings.TrimLeft(start, " \t\r\n"), "(component"):
+		return Refuse("this is WebAssembly text: translate it first, with wasm-tools parse for example")
 	case strings.HasPrefix(strings.TrimLeft(start, " \t\r\n"), "(module"):
 		return Refuse("this is WebAssembly text: translate it first, with wat2wasm for example")
 	case !strings.ContainsFunc(strings.ToValidUTF8(start, ""), isBinary):

@@ -28,7 +28,6 @@ type Imports map[string]map[string]api.FunctionDefinition
 
 // foreign lists modules made for another host, identified by the beginning of a module name that they import.
 var foreign = []struct{ module, made string }{
-	{"wasi:", "for WASI preview 2: compile for preview 1 (wasip1)"},
 	{"wasi_unstable", "for WASI's obsolete first snapshot: compile for wasi_snapshot_preview1 (wasip1)"},
 	{"gojs", "for a browser: compile with GOOS=wasip1 GOARCH=wasm"},
 	{"__wbindgen", "for a browser, by wasm-bindgen: leave out the crate that needs it"},
@@ -80,6 +79,10 @@ func unknownFunction[T any](im rewrite.Import, names map[string]T) error {
 	case wasi_snapshot_preview1.ModuleName:
 		return Refuse("the import %s.%s is unknown: WASI preview 1 has no such function", im.Module, im.Name)
 	case EnvModule:
+		if strings.HasPrefix(im.Name, "invoke_") {
+			return Refuse("the import %s.%s is unknown: Emscripten needs it for setjmp and exceptions, which are not supported; "+
+				"build with -sSUPPORT_LONGJMP=0 and -fno-exceptions", im.Module, im.Name)
+		}
 		if strings.Contains(im.Name, "emscripten") || strings.HasPrefix(im.Name, "__syscall_") {
 			return Refuse("the import %s.%s is unknown: Emscripten offers it in browsers, so link with -sPURE_WASI",
 				im.Module, im.Name)

@@ -33,13 +33,7 @@ func RefuseForNow(format string, args ...any) error {
 }
 
 // Invalid refuses a module because of an error from reading or compiling it.
-func Invalid(err error) error {
-	var feature *rewrite.FeatureError
-	if errors.As(err, &feature) {
-		return Refuse("%v: compile without them", feature)
-	}
-	return Refuse("not a valid module: %v", err)
-}
+func Invalid(err error) error { return &Refusal{Reason: rewrite.Explain(err)} }
 
 // NotUnderstood reports whether a module may still run under wazero's own check: it has instructions that the
 // rewriter does not know. If the rewriter knows them by name, wazero lacks them too.

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// patchDir holds the results of rewrite.Optimize, below the cache directory. Each file ends with its CRC.
+// patchDir holds the results of rewrite.Optimize and of flattening, below the cache directory. Each file ends with its CRC.
 const patchDir = "optimized"
 
 // minKept is the size of the smallest module whose patch is kept. Optimizing a smaller one is as fast as reading a
@@ -28,21 +28,43 @@ func (c *Cache) Patch(core []byte, level rewrite.Level) ([]byte, error) {
 	if c.dir == "" || len(core) < minKept {
 		return rewrite.Optimize(core, level)
 	}
-	path := filepath.Join(c.dir, patchFile(core, level))
-	if kept, err := os.ReadFile(path); err == nil && len(kept) > crc32.Size {
-		patch := kept[:len(kept)-crc32.Size]
-		if crc32.ChecksumIEEE(patch) == binary.LittleEndian.Uint32(kept[len(patch):]) {
-			return patch, nil
-		}
+	name := patchFile(core, level)
+	if patch := c.kept(name); patch != nil {
+		return patch, nil
 	}
 	patch, err := rewrite.Optimize(core, level)
 	if err != nil {
 		return nil, err
 	}
-	// A process that finds the file half written optimizes the module itself, and writes the same bytes.
-	kept := binary.LittleEndian.AppendUint32(patch, crc32.ChecksumIEEE(patch))
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, kept, 0o600)); err != nil {
+	if err := c.keep(name, patch); err != nil {
 		c.logger.Warn("could not write optimized code to the cache, optimizing again at the next start", logkey.Error, err)
 	}
 	return patch, nil
+}
+
+// kept returns what keep has written, or nil if the file is missing or damaged.
+func (c *Cache) kept(name string) []byte {
+	if c.dir == "" {
+		return nil
+	}
+	file, err := os.ReadFile(filepath.Join(c.dir, name))
+	if err != nil || len(file) <= crc32.Size {
+		return nil
+	}
+	content := file[:len(file)-crc32.Size]
+	if crc32.ChecksumIEEE(content) != binary.LittleEndian.Uint32(file[len(content):]) {
+		return nil
+	}
+	return content
+}
+
+// keep writes a file below the cache directory. A process that finds it half written does the work itself, and writes the
+// same bytes.
+func (c *Cache) keep(name string, content []byte) error {
+	if c.dir == "" {
+		return nil
+	}
+	path := filepath.Join(c.dir, name)
+	file := binary.LittleEndian.AppendUint32(content, crc32.ChecksumIEEE(content))
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, file, 0o600))
 }

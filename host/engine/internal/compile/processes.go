@@ -59,6 +59,8 @@ type Settings struct {
 	Memory        uint64        // of an instance
 	CompileMemory uint64        // of the process
 	CompileTime   time.Duration // its processor time
+
+	flatten bool // the process only flattens the module
 }
 
 // compilerIdle is how long a compiler process waits for another module before it is ended.
@@ -135,6 +137,11 @@ func (c *Processes) try(ctx context.Context, wasm []byte, cfg Settings) error {
 	if (known && t.Entry != "") || c.cache.Borrow(key, core, cfg.Level) {
 		return nil
 	}
+	return c.tryAgain(ctx, key, t, core, cfg)
+}
+
+// tryAgain gives a module to another process, unless the earlier trial t shows that it would exceed a limit.
+func (c *Processes) tryAgain(ctx context.Context, key string, t codecache.Trial, core []byte, cfg Settings) error {
 	memory, leave, err := c.makeRoom(ctx, core, cfg)
 	if err != nil {
 		return err
@@ -197,7 +204,7 @@ func (c *Processes) load(ctx context.Context, core []byte, cfg Settings, memory 
 	limited, cancel := context.WithTimeout(ctx, patience(cfg.CompileTime))
 	defer cancel()
 	got, err := p.load(limited, order{
-		Size: len(core), Function: cfg.Function, CallDepth: cfg.CallDepth, Level: cfg.Level,
+		Size: len(core), Flatten: cfg.flatten, Function: cfg.Function, CallDepth: cfg.CallDepth, Level: cfg.Level,
 		Memory: cfg.Memory, CompileMemory: memory, CompileTime: cfg.CompileTime,
 	}, core)
 	switch {

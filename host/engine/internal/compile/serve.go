@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
@@ -18,6 +19,7 @@ import (
 // order asks a compiler process to load a module. The module's bytes follow it.
 type order struct {
 	Size          int
+	Flatten       bool   // only flatten it
 	Dir           string // for compiled code
 	Function      string
 	CallDepth     int
@@ -88,7 +90,9 @@ func (o order) serve(core []byte, out io.Writer, load Loader) {
 		close(done)
 		watching.Wait()
 	}
-	if len(core) >= largeCode {
+	if o.Flatten {
+		load = func(wasm []byte, dir string, _ Settings) { codecache.FlattenInto(dir, wasm) }
+	} else if len(core) >= largeCode {
 		watched(o.foresee)
 	}
 	watched(o.try)

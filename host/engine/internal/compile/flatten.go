@@ -1,0 +1,34 @@
+package compile
+
+import (
+	"context"
+
+	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/engine/internal/codecache"
+)
+
+// Flatten turns a component, or a core module for WASI 0.2, into an ordinary module. Another process does that under the
+// limits for compiling, unless the cache has the result. The error is a *check.Refusal, or that of ctx.
+func (c *Processes) Flatten(ctx context.Context, wasm []byte, cfg Settings) ([]byte, error) {
+	key := codecache.FlatKey(wasm)
+	done, err := c.claim(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if flat := c.cache.Flattened(key); flat != nil {
+		return flat, nil
+	}
+	if c.start != nil {
+		earlier, _ := c.cache.Trial(key)
+		cfg.flatten = true
+		if err := c.tryAgain(ctx, key, earlier, wasm, cfg); err != nil {
+			return nil, err
+		}
+	}
+	flat, err := c.cache.Flatten(key, wasm)
+	if err != nil {
+		return nil, check.Invalid(err)
+	}
+	return flat, nil
+}

@@ -1,0 +1,18 @@
+;; A core module for WASI 0.2 with the two places where wasi-libc drops an exit code, and two that only look like them.
+(module
+  (import "wasi:cli/exit@0.2.0" "exit" (func $import (param i32)))
+  (import "wasi:io/streams@0.2.0" "[resource-drop]output-stream" (func $note (param i32)))
+  (import "wasi_snapshot_preview1" "adapter_open_badfd" (func $badfd (param i32) (result i32)))
+  (memory (export "memory") 1)
+  (func $binding (param i32) (call $import (i32.load8_u (local.get 0))) (unreachable))
+  (func (export "exit") (param i32)
+    (i32.store8 (i32.const 15) (i32.ne (local.get 0) (i32.const 0)))
+    (call $binding (i32.const 15))
+    (unreachable))
+  (func (export "exit_if") (param i32) (if (i32.ne (local.get 0) (i32.const 0)) (then (call $import (i32.const 1)))))
+  (func (export "exit_other") (param i32)
+    (local.set 0 (i32.const 3))
+    (call $import (i32.ne (local.get 0) (i32.const 0))))
+  (func (export "_initialize") (call $note (call $badfd (i32.const 0))))
+  (func $main (export "__main_void") (result i32) (i32.const 12))
+  (func (export "wasi:cli/run@0.2.0#run") (result i32) (i32.ne (call $main) (i32.const 0))))
