@@ -456,7 +456,7 @@ function digits(s: string, i: i32): i64 {
   return a < 0 || a > 9 || b < 0 || b > 9 ? -1 : a * 10 + b;
 }
 
-/** The result of kvGet. */
+/** The result of kvGet, awaitSignal and call. */
 export class Value {
   /** The answer is OK. If it is negative, there are no bytes. */
   constructor(readonly answer: i32, readonly bytes: Uint8Array) {}
@@ -538,6 +538,37 @@ export function send(o: Outgoing): i32 {
   return host.message_send(changetype<usize>(head), head.byteLength, o.payload.dataStart, o.payload.length);
 }
 
+/**
+ * Makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
+ * target, body and ms mean for each.
+ */
+export function call(name: string, target: string = "", body: Uint8Array = new Uint8Array(0), ms: i64 = 0): Value {
+  return startCall(name, target, body, ms).wait();
+}
+
+/** Starts a call and returns at once, so that several can run at the same time. */
+export function startCall(name: string, target: string = "", body: Uint8Array = new Uint8Array(0), ms: i64 = 0): PendingCall {
+  const n = String.UTF8.encode(name), t = String.UTF8.encode(target);
+  return new PendingCall(host.call_start(changetype<usize>(n), n.byteLength, changetype<usize>(t), t.byteLength, body.dataStart, body.length, ms));
+}
+
+/** A call that was started. */
+export class PendingCall {
+  /** The id, or an Answer below 0. */
+  constructor(private id: i32) {}
+
+  /** Waits for the answer, with the same result as call. */
+  wait(): Value {
+    let b = new Uint8Array(256);
+    while (true) {
+      const n = this.id < 0 ? this.id : host.call_wait(this.id, b.dataStart, b.length);
+      if (n < 0) return new Value(n, new Uint8Array(0));
+      if (n <= b.length) return new Value(Answer.OK, b.subarray(0, n));
+      b = new Uint8Array(n);
+    }
+  }
+}
+
 namespace host {
   @external("guesthand_v1", "payload_size") export declare function payload_size(): i32;
   @external("guesthand_v1", "payload_read") export declare function payload_read(dst: usize, len: i32, offset: i32): i32;
@@ -560,5 +591,7 @@ namespace host {
   @external("guesthand_v1", "kv_delete") export declare function kv_delete(key: usize, keyLen: i32): i32;
   @external("guesthand_v1", "signal_await") export declare function signal_await(name: usize, nameLen: i32, dst: usize, len: i32, timeout: i64): i32;
   @external("guesthand_v1", "message_send") export declare function message_send(head: usize, headLen: i32, body: usize, bodyLen: i32): i32;
+  @external("guesthand_v1", "call_start") export declare function call_start(name: usize, nameLen: i32, target: usize, targetLen: i32, body: usize, bodyLen: i32, ms: i64): i32;
+  @external("guesthand_v1", "call_wait") export declare function call_wait(id: i32, dst: usize, len: i32): i32;
   @external("wasi_snapshot_preview1", "proc_exit") export declare function proc_exit(code: u32): void;
 }

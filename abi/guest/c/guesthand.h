@@ -87,6 +87,9 @@ GH_IMPORT(message_send) int32_t gh_message_send(const char *head, size_t head_le
 /* Waits until `guesthand signal` or the API sends the signal with this name. Returns the full size of its payload,
  * GH_TIMED_OUT or another error. The handler must be durable, and needs no worker while it waits. */
 GH_IMPORT(signal_await) int32_t gh_await(const char *name, size_t name_len, void *dst, size_t len, int64_t timeout_ms);
+GH_IMPORT(call_start) int32_t gh_call_start(const char *name, size_t name_len, const char *target, size_t target_len,
+                                            const void *body, size_t body_len, int64_t ms);
+GH_IMPORT(call_wait) int32_t gh_call_wait(int32_t id, void *dst, size_t len);
 
 /* The errors of host functions. */
 enum {
@@ -459,6 +462,29 @@ static inline int32_t gh_send(const gh_message *m) {
 	for (size_t i = 0; i < m->header_count; i++) good = gh_add_header(&b, m->headers[i]) && good;
 	if (b.cut) return GH_TOO_LARGE;
 	return good ? gh_message_send(head, b.len, m->payload, m->payload_len) : GH_MALFORMED;
+}
+
+/* ---- Any call */
+
+/* Starts a call of any capability that the host has, and returns its id or a negative error. Several can run at the
+ * same time. abi/ABI.md lists the names, and says what target, body and ms mean for each. */
+static inline int32_t gh_start_call(const char *name, const char *target, const void *body, size_t body_len, int64_t ms) {
+	return gh_call_start(name, gh_len(name), target, gh_len(target), body, body_len, ms);
+}
+
+/* Waits for the answer to a call, and copies what fits. Returns its full size or a negative error. You can read it
+ * again, with a larger buffer, until you wait for another call. */
+static inline int32_t gh_wait_call(int32_t call, void *dst, size_t size) {
+	return call < 0 ? call : gh_call_wait(call, dst, size);
+}
+
+/* Starts a call and waits for it:
+ *
+ *     int32_t n = gh_call("run_progress", "0.5", "half", 4, 0, NULL, 0);
+ */
+static inline int32_t gh_call(const char *name, const char *target, const void *body, size_t body_len, int64_t ms,
+                              void *dst, size_t size) {
+	return gh_wait_call(gh_start_call(name, target, body, body_len, ms), dst, size);
 }
 
 /* ---- The module's entry */

@@ -25,7 +25,8 @@
 //! ```
 //!
 //! This is a native module. Build it as a `cdylib` for wasm32-wasip1 (wasm32-wasi before Rust 1.78); for
-//! wasm32-unknown-unknown, the clock of `std` panics. A command is a program for wasm32-wasip1:
+//! wasm32-unknown-unknown, the clock of `std` panics. Crates that open sockets, such as `postgres`, need
+//! wasm32-wasip2 and `-C link-arg=--skip-wit-component`. A command is a program for wasm32-wasip1:
 //!
 //! ```ignore
 //! fn main() {
@@ -45,14 +46,16 @@
 //!
 //! With the feature `no_std` (`--cfg 'feature="no_std"'`) this file needs only `core`, and a module has only a few
 //! KiB. Error texts are then cut at 512 bytes. Functions that return a `Vec` or `String` do not exist; use the ones
-//! that end in `_into`. This file then also contains the panic handler.
+//! that end in `_into`. Streams, connections and lists of members need [`call_into`]. This file then also contains
+//! the panic handler.
 //!
 //! # Permissions
 //!
-//! [`fetch`], [`send`] and the `kv_` functions fail with [`Answer::NotGranted`] unless the host's configuration
-//! allows them for this handler.
+//! [`fetch`], [`send`], [`open_cohort`], [`tcp`] and the `kv_` functions fail with [`Answer::NotGranted`] unless the
+//! host's configuration allows them for this handler.
 #![allow(dead_code, unknown_lints, unexpected_cfgs)]
 #![allow(clippy::manual_is_multiple_of)] // Rust 1.63 does not have it
+#![allow(clippy::result_large_err)] // without std, an error holds its text
 
 use core::fmt::{self, Display, Write};
 use core::sync::atomic::{AtomicI32, Ordering::Relaxed};
@@ -71,10 +74,65 @@ pub type Result<T = (), E = Error> = core::result::Result<T, E>;
 /// Passes the current message to `handle` and returns the outcome. Call it in the exported function
 /// `handle` of a native module.
 pub fn run<E: Cause>(handle: fn(&Message) -> core::result::Result<(), E>) -> i64 {
+    #[cfg(target_env = "p2")]
+    constructors::run_once(); // for wasip1, the linker does this
     finish(handle).map_or(0, |e| {
         let o = e.outcome();
         (o.delay_ms << 8) as i64 | i64::from(o.code)
     })
+}
+
+/// Runs the module's constructors, and then `prepare`. Call it in the exported function `_initialize` of a native
+/// module. Each message then begins with a copy of the memory that `prepare` has left. There is no message yet, so
+/// only [`config`], [`log`] and connecting to the database work. After an error, the host refuses the module.
+///
+/// ```ignore
+/// #[no_mangle]
+/// pub extern "C" fn _initialize() {
+///     guesthand::start(load_templates)
+/// }
+/// ```
+#[track_caller]
+pub fn start<E: Cause>(prepare: fn() -> core::result::Result<(), E>) {
+    #[cfg(target_family = "wasm")]
+    constructors::run_once();
+    if let Err(e) = prepare() {
+        let e = e.into_error();
+        #[cfg(feature = "no_std")]
+        log(Level::Error, e.text.as_str()); // with std, the panic's text reaches the log
+        panic!("{}", e);
+    }
+}
+
+/// The C library, and crates such as `inventory`, have functions that must run before all others.
+#[cfg(target_family = "wasm")]
+mod constructors {
+    use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+    static HAVE_RUN: AtomicBool = AtomicBool::new(false);
+
+    /// Notices if other code has run them, such as the C library's crt1-reactor.o.
+    #[cfg(target_env = "p2")]
+    #[link_section = ".init_array"]
+    #[used]
+    static NOTE: extern "C" fn() = {
+        extern "C" fn note() {
+            HAVE_RUN.store(true, Relaxed);
+        }
+        note
+    };
+
+    /// It is inline so that only its callers refer to the symbol. Any reference stops the linker from adding the call
+    /// to each export.
+    #[inline(always)]
+    pub(super) fn run_once() {
+        extern "C" {
+            fn __wasm_call_ctors();
+        }
+        if !HAVE_RUN.swap(true, Relaxed) {
+            unsafe { __wasm_call_ctors() }
+        }
+    }
 }
 
 /// Passes the current message to `handle` and exits with the outcome. Call it in `main` of a command. An
@@ -270,6 +328,23 @@ impl fmt::Debug for Error {
 
 #[cfg(not(feature = "no_std"))]
 impl StdError for Error {}
+
+#[cfg(not(feature = "no_std"))]
+impl Error {
+    fn into_io(self) -> std::io::Error {
+        std::io::Error::new(self.io_kind(), self)
+    }
+
+    fn io_kind(&self) -> std::io::ErrorKind {
+        use std::io::ErrorKind;
+        match self.answer {
+            Some(Answer::NotGranted) => ErrorKind::PermissionDenied,
+            Some(Answer::Malformed) => ErrorKind::InvalidInput,
+            Some(Answer::TimedOut) => ErrorKind::TimedOut,
+            _ => ErrorKind::Other,
+        }
+    }
+}
 
 /// Values that can become an [`Error`]: any error, a `&str`, or a `String`. Without std: an [`Error`], a
 /// `&str`, and the parsing errors of `core`.
@@ -651,9 +726,40 @@ pub struct Response {
 /// there was no response. [`Response::check`] turns a status into an error. Without std, the URL and the
 /// headers together can have 2048 bytes.
 pub fn fetch(r: &Request) -> core::result::Result<Response, Error> {
-    let content = Content::next();
-    let status = r.pass_to(host::http_send)? as u16;
-    Ok(Response { status, content })
+    r.exchange(&"")
+}
+
+/// Changes how the host makes a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FetchOption {
+    /// A redirect is the response. Otherwise the host follows it.
+    NoRedirects,
+    /// The response has the header `:peer`, the server's address and port, unless the host uses a proxy.
+    Peer,
+}
+
+/// Like [`fetch`], with options.
+pub fn fetch_with(r: &Request, options: &[FetchOption]) -> core::result::Result<Response, Error> {
+    match options {
+        [] => fetch(r),
+        _ => r.exchange(&OptionsLine(options)),
+    }
+}
+
+/// The last line of a request's head. More words can follow it.
+struct OptionsLine<'a>(&'a [FetchOption]);
+
+impl Display for OptionsLine<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str("\n:options:")?;
+        self.0.iter().try_for_each(|option| {
+            f.write_str(match option {
+                FetchOption::NoRedirects => " manual",
+                FetchOption::Peer => " peer",
+            })
+        })
+    }
 }
 
 /// Starts an HTTP request and returns at once, so that several can run at the same time:
@@ -663,24 +769,20 @@ pub fn fetch(r: &Request) -> core::result::Result<Response, Error> {
 /// let page = a.wait()?; // without std, read it before you wait for b
 /// ```
 pub fn start_fetch<'a>(r: &Request<'a>) -> core::result::Result<Fetch<'a>, Error> {
-    for id in DROPPED.iter().map(|place| place.swap(0, Relaxed)) {
-        if id != 0 {
-            unsafe { host::fd_close(id) };
-        }
-    }
-    let id = Open(r.pass_to(host::http_start)? as i32);
+    cancel_dropped();
+    let id = Open(r.pass_to(host::http_start, &"")? as i32);
     Ok(Fetch { request: *r, id })
 }
 
 /// A request that was started. The host cancels it if the handler returns before it has waited. If you
-/// drop it, the next [`start_fetch`] cancels it.
+/// drop it, the next [`start_fetch`] or [`start_call`] cancels it.
 #[must_use = "a request is cancelled unless you wait for it"]
 pub struct Fetch<'a> {
     request: Request<'a>,
     id: Open,
 }
 
-/// The id of a request that the handler has not waited for.
+/// The id of a request or call that the handler has not waited for.
 struct Open(i32);
 
 /// The ids of dropped requests, or 0. They are not cancelled at once, because returning drops them too. The
@@ -691,8 +793,22 @@ static DROPPED: [AtomicI32; 16] = {
     [FREE; 16]
 };
 
+fn cancel_dropped() {
+    for id in DROPPED.iter().map(|place| place.swap(0, Relaxed)) {
+        if id != 0 {
+            unsafe { host::fd_close(id) };
+        }
+    }
+}
+
+/// Lower ids belong to calls that are over at once. As descriptors, they are the standard streams.
+const FIRST_OPEN_ID: i32 = 3;
+
 impl Drop for Open {
     fn drop(&mut self) {
+        if self.0 < FIRST_OPEN_ID {
+            return;
+        }
         if let Some(place) = DROPPED.iter().find(|place| place.load(Relaxed) == 0) {
             place.store(self.0, Relaxed);
         }
@@ -710,18 +826,27 @@ impl Fetch<'_> {
 }
 
 impl Request<'_> {
+    fn exchange(&self, options: &dyn Display) -> core::result::Result<Response, Error> {
+        let content = Content::next();
+        let status = self.pass_to(host::http_send, options)? as u16;
+        Ok(Response { status, content })
+    }
+
     fn pass_to(
         &self,
         send: unsafe extern "C" fn(*const u8, usize, *const u8, usize) -> i32,
+        options: &dyn Display,
     ) -> core::result::Result<usize, Error> {
         let mut head = Head::new();
-        let n = match head
-            .first(self.method, self.url)
-            .and_then(|()| head.lines(self.headers))
-        {
+        let n = match head.request(self, options) {
             Ok(()) => unsafe {
                 let head = head.text.as_str();
-                send(head.as_ptr(), head.len(), self.body.as_ptr(), self.body.len())
+                send(
+                    head.as_ptr(),
+                    head.len(),
+                    self.body.as_ptr(),
+                    self.body.len(),
+                )
             },
             Err(n) => n,
         };
@@ -734,7 +859,7 @@ impl Request<'_> {
 }
 
 impl Response {
-    /// The value of a header.
+    /// The value of a header. After redirects, `:location` is the URL that they have led to.
     #[cfg(not(feature = "no_std"))]
     pub fn header(&self, name: &str) -> Option<String> {
         let bytes = match self.content.saved().as_ref() {
@@ -819,6 +944,7 @@ mod content {
 
     pub struct Saved {
         lines: Vec<u8>,
+        location: Option<Vec<u8>>, // the lines have it only if the request had options
         pub body: Vec<u8>,
     }
 
@@ -831,6 +957,7 @@ mod content {
             if Arc::strong_count(&latest.0) > 1 {
                 *std::mem::take(latest).saved() = Some(Saved {
                     lines: latest_header("").unwrap_or_default(),
+                    location: latest_header(":location"),
                     body: latest_body(),
                 });
             }
@@ -847,6 +974,9 @@ mod content {
         pub fn header(&self, name: &str) -> Option<Vec<u8>> {
             if name.is_empty() {
                 return Some(self.lines.clone());
+            }
+            if name == ":location" {
+                return self.location.clone();
             }
             let start = name.to_ascii_lowercase() + ": ";
             let lines = self.lines.split(|&b| b == b'\n');
@@ -937,6 +1067,227 @@ fn http_date(s: &[u8]) -> Option<u64> {
     let days = (365 * y + y / 4 - y / 100 + y / 400 + (153 * ((month + 10) % 12) + 2) / 5 + day)
         .checked_sub(719469)?;
     Some(((days * 24 + two(17)?) * 60 + two(20)?) * 60 + two(23)?)
+}
+
+// ---- Bodies in pieces
+
+#[cfg(not(feature = "no_std"))]
+#[allow(unused_imports)] // as a module of a handler, this file exports nothing
+pub use self::stream::{fetch_stream, ResponseBody};
+
+#[cfg(not(feature = "no_std"))]
+mod stream {
+    use super::{call, Context, Error, FetchOption, Head, OptionsLine, Request, Response, Unread};
+    use std::io::{self, Read};
+    use std::time::Duration;
+
+    /// How much of a body one call carries. A smaller body goes with its request.
+    const PIECE: usize = 512 << 10;
+
+    /// Like [`fetch_with`](super::fetch_with), for bodies of any size. An `upload` takes the place of the request's
+    /// body; state its size as the header Content-Length if you know it. The function returns when the response
+    /// begins. Read the body from the second result, because the first has only its beginning.
+    pub fn fetch_stream(
+        r: &Request,
+        options: &[FetchOption],
+        upload: Option<&mut dyn Read>,
+    ) -> Result<(Response, ResponseBody), Error> {
+        let options = format!("{} stream", OptionsLine(options));
+        let response = match upload {
+            Some(from) => exchange_from(r, &options, from)?,
+            None => r.exchange(&options)?,
+        };
+        let body = ResponseBody {
+            unread: Unread::new(response.body()),
+            rest: response.header(":body").map(Transfer),
+        };
+        Ok((response, body))
+    }
+
+    fn exchange_from(r: &Request, options: &str, from: &mut dyn Read) -> Result<Response, Error> {
+        let mut piece = read_piece(from)?;
+        if piece.len() < PIECE {
+            return Request { body: &piece, ..*r }.exchange(&options);
+        }
+        let what = format!("{} {}", r.method, r.url);
+        let mut head = Head::new();
+        head.request(r, &options)
+            .map_err(|n| Error::host(&what, n))?;
+        let number = call("http_upload", &head.text, &[], Duration::ZERO).context(&what)?;
+        let upload = Transfer(String::from_utf8_lossy(&number).into_owned());
+        while !piece.is_empty() {
+            let enough = call("http_write", &upload.0, &piece, Duration::ZERO).context(&what)?;
+            if !enough.is_empty() || piece.len() < PIECE {
+                break;
+            }
+            piece = read_piece(from)?;
+        }
+        Request { body: &[], ..*r }.exchange(&format_args!("{} upload={}", options, upload.0))
+    }
+
+    /// Returns less than a whole piece only at the end.
+    fn read_piece(from: &mut dyn Read) -> Result<Vec<u8>, Error> {
+        let mut piece = Vec::new();
+        let read = from.take(PIECE as u64).read_to_end(&mut piece);
+        read.context("read the request's body")?;
+        Ok(piece)
+    }
+
+    /// The number of a body that the host is transferring.
+    struct Transfer(String);
+
+    impl Drop for Transfer {
+        fn drop(&mut self) {
+            // After an error, the body has ended already, or ends with the run.
+            let _ = call("http_close", &self.0, &[], Duration::ZERO);
+        }
+    }
+
+    /// The body of a response, which may still arrive. Dropping it ends the transfer.
+    pub struct ResponseBody {
+        unread: Unread,
+        rest: Option<Transfer>,
+    }
+
+    impl Read for ResponseBody {
+        fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+            let rest = &mut self.rest;
+            self.unread.read_or(buf, || {
+                let piece = match rest {
+                    Some(t) => {
+                        call("http_read", &t.0, &[], Duration::ZERO).map_err(Error::into_io)?
+                    }
+                    None => Vec::new(),
+                };
+                if piece.is_empty() {
+                    *rest = None;
+                }
+                Ok(piece)
+            })
+        }
+    }
+}
+
+/// What is left of the latest piece of a stream.
+#[cfg(not(feature = "no_std"))]
+struct Unread(std::io::Cursor<Vec<u8>>);
+
+#[cfg(not(feature = "no_std"))]
+impl Unread {
+    fn new(piece: Vec<u8>) -> Unread {
+        Unread(std::io::Cursor::new(piece))
+    }
+
+    /// Reads from the piece, or from the next one if nothing is left.
+    fn read_or(
+        &mut self,
+        buf: &mut [u8],
+        next: impl FnOnce() -> std::io::Result<Vec<u8>>,
+    ) -> std::io::Result<usize> {
+        if !buf.is_empty() && self.0.position() == self.0.get_ref().len() as u64 {
+            *self = Unread::new(next()?);
+        }
+        std::io::Read::read(&mut self.0, buf)
+    }
+}
+
+// ---- Connections
+
+/// Connections to the servers in the handler's `tcp.allow`, with TLS by the host. They also work for wasm32-wasip1,
+/// where `std::net` does not.
+#[cfg(not(feature = "no_std"))]
+pub mod tcp {
+    use super::{call, Error, Unread};
+    use std::io::{self, ErrorKind, Read, Write};
+    use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+    use std::time::Duration;
+
+    /// The most bytes of one write.
+    const PIECE: usize = 64 << 10;
+
+    /// A connection. It ends when you drop it, at the latest with the run. The key `tcp.timeout` limits each wait.
+    pub struct TcpStream {
+        target: String, // HOST:PORT/N
+        unread: Unread,
+    }
+
+    impl TcpStream {
+        /// Connects to `HOST:PORT`.
+        pub fn connect(address: &str) -> io::Result<TcpStream> {
+            // For wasip2, the connections of `std::net` count from 1.
+            static NEXT: AtomicU32 = AtomicU32::new(1 << 29);
+            let target = format!("{}/{}", address, NEXT.fetch_add(1, Relaxed));
+            let stream = TcpStream {
+                target,
+                unread: Unread::new(Vec::new()),
+            };
+            ask("tcp_connect", &stream.target, &[])?;
+            Ok(stream)
+        }
+
+        /// Encrypts all further bytes. The certificate must have `name`, or the host's name if that is empty.
+        pub fn start_tls(&mut self, name: &str) -> io::Result<()> {
+            // Bytes from before the handshake must not pass as encrypted ones.
+            if self.unread.read_or(&mut [0], || Ok(Vec::new()))? > 0 {
+                let why = "start TLS: the server has sent bytes that were not read";
+                return Err(io::Error::new(ErrorKind::InvalidData, why));
+            }
+            ask("tcp_tls", &self.target, name.as_bytes()).map(drop)
+        }
+
+        /// Tells the server that nothing more will come. Reading still works.
+        pub fn shutdown_write(&mut self) -> io::Result<()> {
+            ask("tcp_shutdown", &self.target, &[]).map(drop)
+        }
+    }
+
+    impl Read for TcpStream {
+        fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+            let target = &self.target;
+            self.unread.read_or(buf, || ask("tcp_read", target, &[]))
+        }
+    }
+
+    impl Write for TcpStream {
+        fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
+            let piece = &buf[..buf.len().min(PIECE)];
+            ask("tcp_write", &self.target, piece).map(|_| piece.len())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(()) // nothing is buffered
+        }
+    }
+
+    impl Drop for TcpStream {
+        fn drop(&mut self) {
+            // After an error, the connection has ended already, or ends with the run.
+            let _ = call("tcp_close", &self.target, &[], Duration::ZERO);
+        }
+    }
+
+    fn ask(name: &str, target: &str, body: &[u8]) -> io::Result<Vec<u8>> {
+        call(name, target, body, Duration::ZERO).map_err(|e| explained(e, target))
+    }
+
+    /// Asks the host why a call has failed, because the call itself returns only a number.
+    fn explained(e: Error, target: &str) -> io::Error {
+        let why = call("tcp_error", target, &[], Duration::ZERO).unwrap_or_default();
+        let why = String::from_utf8_lossy(&why);
+        let (code, text) = match why.split_once(' ') {
+            Some(parts) => parts,
+            None => return e.into_io(),
+        };
+        let kind = match code {
+            "ECONNREFUSED" => ErrorKind::ConnectionRefused,
+            "ECONNRESET" => ErrorKind::ConnectionReset,
+            "ENOTFOUND" => ErrorKind::NotFound,
+            "ECERT" | "EPROTO" => ErrorKind::InvalidData,
+            _ => e.io_kind(),
+        };
+        let text = text.to_string();
+        io::Error::new(kind, Error { text, ..e })
+    }
 }
 
 // ---- Keys and values. A key has up to 256 bytes. Each handler has its own keys, which all hosts share.
@@ -1057,6 +1408,7 @@ pub struct Outgoing<'a> {
     pub key: &'a str,
     /// The time before the first run.
     pub delay: Duration,
+    /// [`Priority::header`] and [`member_of`] make the headers for a priority and a cohort.
     pub headers: &'a [(&'a str, &'a str)],
 }
 
@@ -1064,8 +1416,12 @@ pub struct Outgoing<'a> {
 /// the current one. If the run fails, the message is dropped. Without std, the key and the headers together
 /// can have 2048 bytes.
 pub fn send(o: &Outgoing) -> core::result::Result<(), Error> {
+    send_with(o, &[])
+}
+
+fn send_with(o: &Outgoing, lines: &[(&str, &str)]) -> core::result::Result<(), Error> {
     let mut head = Head::new();
-    let n = match head.outgoing(o) {
+    let n = match head.outgoing(o).and_then(|()| head.lines(lines)) {
         Ok(()) => unsafe {
             let head = head.text.as_str();
             host::message_send(
@@ -1078,6 +1434,477 @@ pub fn send(o: &Outgoing) -> core::result::Result<(), Error> {
         Err(n) => n,
     };
     asked(format_args!("send to {}", o.queue), n).map(drop)
+}
+
+/// Sends messages at once, and returns when their brokers have confirmed them. They stay sent however the run ends, so
+/// a retry may send them again; a durable run does not. After an error, any of them may have left.
+pub fn send_now(messages: &[Outgoing]) -> core::result::Result<(), Error> {
+    let passed = messages
+        .iter()
+        .try_for_each(|o| send_with(o, &[("Guesthand-Send", "now")]));
+    match call_into("message_flush", "", &[], Duration::ZERO, &mut []) {
+        Err(e) if e.answer != Some(Answer::Absent) => passed.and(Err(e)),
+        _ => passed, // absent: nothing waits, or it leaves after a durable run's transaction
+    }
+}
+
+/// Says which messages of a queue go first. A broker without priorities refuses `High` and `Low`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
+    High,
+    Normal,
+    Low,
+}
+
+impl Priority {
+    /// The header that gives a message this priority: `headers: &[Priority::High.header()]`. Without it, a message
+    /// has the priority of its job.
+    pub fn header(self) -> (&'static str, &'static str) {
+        let level = match self {
+            Priority::High => "high",
+            Priority::Normal => "normal",
+            Priority::Low => "low",
+        };
+        ("Guesthand-Priority", level)
+    }
+}
+
+// ---- Cohorts
+
+/// Describes messages that are counted together.
+#[derive(Clone, Copy, Default)]
+pub struct Cohort<'a> {
+    /// The closing message. It is sent when all members have ended. Without a payload, it has the counts as JSON.
+    pub then: Outgoing<'a>,
+    /// For people.
+    pub name: &'a str,
+    /// When the cohort ends in any case. Zero means 7 days.
+    pub timeout: Duration,
+    /// Dead letters hold back the closing message until they are replayed or dropped.
+    pub hold: bool,
+}
+
+/// Opens a cohort if this run succeeds, and returns its id for [`member_of`].
+#[cfg(not(feature = "no_std"))]
+pub fn open_cohort(c: &Cohort) -> core::result::Result<String, Error> {
+    open_cohort_into(c, &mut [0; 64]).map(String::from)
+}
+
+/// Like `open_cohort`, but writes the id into `buf`.
+pub fn open_cohort_into<'a>(
+    c: &Cohort,
+    buf: &'a mut [u8; 64],
+) -> core::result::Result<&'a str, Error> {
+    let mut head = Head::new();
+    head.cohort(c).map_err(|n| Error::host("cohort_open", n))?;
+    let id = call_into(
+        "cohort_open",
+        head.text.as_str(),
+        c.then.payload,
+        Duration::ZERO,
+        buf,
+    )?;
+    core::str::from_utf8(id).context("cohort_open")
+}
+
+/// The header that makes a message a member of a cohort: `headers: &[member_of(&id)]`.
+pub fn member_of(cohort: &str) -> (&'static str, &str) {
+    ("Guesthand-Cohort", cohort)
+}
+
+/// The counts of a cohort at its end.
+#[cfg(not(feature = "no_std"))]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EndedCohort {
+    pub id: String,
+    pub name: String,
+    /// `done`, `cancelled` or `expired`.
+    pub state: String,
+    pub total: u64,
+    pub waiting: u64,
+    pub succeeded: u64,
+    pub dead: u64,
+    pub cancelled: u64,
+}
+
+#[cfg(not(feature = "no_std"))]
+impl Message {
+    /// The id of the cohort that the message is a member of.
+    pub fn cohort(&self) -> Option<String> {
+        self.header("Guesthand-Cohort")
+    }
+
+    /// The cohort that the message closes.
+    pub fn ended_cohort(&self) -> Option<EndedCohort> {
+        let c = json::Value::parse(&self.header("Guesthand-Cohort-End")?)?;
+        Some(EndedCohort {
+            id: c.text("id"),
+            name: c.text("name"),
+            state: c.text("state"),
+            total: c.number("total"),
+            waiting: c.number("waiting"),
+            succeeded: c.number("succeeded"),
+            dead: c.number("dead"),
+            cancelled: c.number("cancelled"),
+        })
+    }
+}
+
+/// A member of a cohort.
+#[cfg(not(feature = "no_std"))]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CohortMember {
+    pub number: u64,
+    /// `waiting`, `succeeded`, `dead` or `cancelled`.
+    pub state: String,
+    pub id: String,
+    pub job: String,
+    /// The result of its successful run.
+    pub result: Vec<u8>,
+    /// Why it is dead.
+    pub error: String,
+}
+
+/// Returns the members of the cohort that this message closes or belongs to, in the order in which they were added. If
+/// `state` is not empty, it returns only the members in that state. A result over 1 MiB is not kept: the error
+/// `TooLarge` takes the place of its member. Any other error ends the sequence.
+#[cfg(not(feature = "no_std"))]
+pub fn cohort_members(
+    id: &str,
+    state: &str,
+) -> impl Iterator<Item = core::result::Result<CohortMember, Error>> {
+    let (id, state) = (id.to_string(), state.to_string());
+    let mut from = Some(0);
+    let pages = std::iter::from_fn(move || {
+        let target = format!("{} {} {}", id, from.take()?, state);
+        Some(match read_members(target.trim_end()) {
+            Ok(page) => {
+                from = Some(page.number("next")).filter(|&next| next > 0);
+                page.list("items").iter().map(read_member).collect()
+            }
+            Err(e) => vec![Err(e)],
+        })
+    });
+    pages.flatten()
+}
+
+#[cfg(not(feature = "no_std"))]
+fn read_members(target: &str) -> core::result::Result<json::Value, Error> {
+    let page = call("cohort_members", target, &[], Duration::ZERO)?;
+    json::Value::parse(&String::from_utf8_lossy(&page))
+        .ok_or_else(|| Error::new("cohort_members: the answer is not JSON"))
+}
+
+#[cfg(not(feature = "no_std"))]
+fn read_member(item: &json::Value) -> core::result::Result<CohortMember, Error> {
+    let number = item.number("number");
+    if item.is_true("too_large") {
+        return Err(Error::host(
+            format_args!("the result of member {}", number),
+            TOO_LARGE,
+        ));
+    }
+    Ok(CohortMember {
+        number,
+        state: item.text("state"),
+        id: item.text("id"),
+        job: item.text("job"),
+        result: item.bytes("result"),
+        error: item.text("error"),
+    })
+}
+
+/// Reads the JSON that the host writes, so that the SDK needs no dependency. A missing field is empty or zero.
+#[cfg(not(feature = "no_std"))]
+pub(crate) mod json {
+    const MAX_DEPTH: usize = 16;
+
+    pub(crate) enum Value {
+        Text(String),
+        /// A number, `true`, `false` or `null`.
+        Word(String),
+        List(Vec<Value>),
+        Object(Vec<(String, Value)>),
+    }
+
+    impl Value {
+        pub(crate) fn parse(text: &str) -> Option<Value> {
+            Reader(text).value(MAX_DEPTH)
+        }
+
+        pub(crate) fn field(&self, name: &str) -> Option<&Value> {
+            match self {
+                Value::Object(fields) => fields.iter().find(|f| f.0 == name).map(|f| &f.1),
+                _ => None,
+            }
+        }
+
+        pub(crate) fn text(&self, name: &str) -> String {
+            match self.field(name) {
+                Some(Value::Text(text)) => text.clone(),
+                _ => String::new(),
+            }
+        }
+
+        pub(crate) fn number(&self, name: &str) -> u64 {
+            match self.field(name) {
+                Some(Value::Word(digits)) => digits.parse().unwrap_or(0),
+                _ => 0,
+            }
+        }
+
+        pub(crate) fn is_true(&self, name: &str) -> bool {
+            matches!(self.field(name), Some(Value::Word(word)) if word == "true")
+        }
+
+        pub(crate) fn list(&self, name: &str) -> &[Value] {
+            match self.field(name) {
+                Some(Value::List(items)) => items,
+                _ => &[],
+            }
+        }
+
+        /// The host writes bytes as NAME if they are UTF-8, and otherwise as NAME_base64.
+        pub(crate) fn bytes(&self, name: &str) -> Vec<u8> {
+            match self.text(&format!("{}_base64", name)).as_str() {
+                "" => self.text(name).into_bytes(),
+                digits => base64(digits),
+            }
+        }
+    }
+
+    fn base64(text: &str) -> Vec<u8> {
+        let digits = text.bytes().filter_map(|c| match c {
+            b'A'..=b'Z' => Some(c - b'A'),
+            b'a'..=b'z' => Some(c - b'a' + 26),
+            b'0'..=b'9' => Some(c - b'0' + 52),
+            b'+' => Some(62),
+            b'/' => Some(63),
+            _ => None, // padding
+        });
+        let (mut bytes, mut bits, mut count) = (Vec::new(), 0u32, 0);
+        for digit in digits {
+            bits = bits << 6 | u32::from(digit);
+            count += 6;
+            if count >= 8 {
+                count -= 8;
+                bytes.push((bits >> count) as u8);
+            }
+        }
+        bytes
+    }
+
+    /// The text that is left to read.
+    struct Reader<'a>(&'a str);
+
+    impl Reader<'_> {
+        fn value(&mut self, depth: usize) -> Option<Value> {
+            let inner = depth.checked_sub(1)?;
+            if self.skip('"') {
+                return self.text().map(Value::Text);
+            }
+            if self.skip('[') {
+                return self.items(']', |r| r.value(inner)).map(Value::List);
+            }
+            if self.skip('{') {
+                return self.items('}', |r| r.field(inner)).map(Value::Object);
+            }
+            let in_word = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
+            let rest = self.0.trim_start_matches(in_word);
+            let word = &self.0[..self.0.len() - rest.len()];
+            self.0 = rest;
+            (!word.is_empty()).then(|| Value::Word(word.into()))
+        }
+
+        fn field(&mut self, depth: usize) -> Option<(String, Value)> {
+            self.expect('"')?;
+            let name = self.text()?;
+            self.expect(':')?;
+            Some((name, self.value(depth)?))
+        }
+
+        fn items<T>(&mut self, end: char, item: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+            let mut items = Vec::new();
+            while !self.skip(end) {
+                if !items.is_empty() {
+                    self.expect(',')?;
+                }
+                items.push(item(self)?);
+            }
+            Some(items)
+        }
+
+        /// Reads a string whose first quote has been skipped.
+        fn text(&mut self) -> Option<String> {
+            let mut text = String::new();
+            loop {
+                let (plain, rest) = self.0.split_at(self.0.find(['"', '\\'])?);
+                text.push_str(plain);
+                self.0 = &rest[1..];
+                if rest.starts_with('"') {
+                    return Some(text);
+                }
+                text.push(self.escaped()?);
+            }
+        }
+
+        /// The host escapes only characters below U+10000, so there are no surrogates.
+        fn escaped(&mut self) -> Option<char> {
+            let (c, length) = match *self.0.as_bytes().first()? {
+                b'b' => ('\u{8}', 1),
+                b'f' => ('\u{c}', 1),
+                b'n' => ('\n', 1),
+                b'r' => ('\r', 1),
+                b't' => ('\t', 1),
+                b'u' => (
+                    char::from_u32(u32::from_str_radix(self.0.get(1..5)?, 16).ok()?)?,
+                    5,
+                ),
+                itself => (char::from(itself), 1),
+            };
+            self.0 = self.0.get(length..)?;
+            Some(c)
+        }
+
+        fn skip(&mut self, sign: char) -> bool {
+            self.0 = self.0.trim_start();
+            let rest = self.0.strip_prefix(sign);
+            self.0 = rest.unwrap_or(self.0);
+            rest.is_some()
+        }
+
+        fn expect(&mut self, sign: char) -> Option<()> {
+            self.skip(sign).then_some(())
+        }
+    }
+}
+
+// ---- Progress
+
+/// Reports how far the run is, for the API, `guesthand send --wait` and the dashboard. The fraction goes from 0 to 1,
+/// and is `None` if it is not known. The host keeps 256 bytes of the text.
+pub fn progress(fraction: Option<f64>, text: &str) -> core::result::Result<(), Error> {
+    let mut target = Fixed::<8>::new();
+    if let Some(fraction) = fraction {
+        // A sum of parts may be a little over 1. Whole numbers keep the formatting of floats out of the module.
+        let millionths = (fraction * 1e6 + 0.5) as u32;
+        if !(-1e-6..2.0).contains(&fraction) || millionths > 1_000_000 {
+            return Err(Error::new("progress: the fraction must be from 0 to 1"));
+        }
+        write!(
+            target,
+            "{}.{:06}",
+            millionths / 1_000_000,
+            millionths % 1_000_000
+        )
+        .context("progress")?;
+    }
+    match call_into(
+        "run_progress",
+        target.as_str(),
+        text.as_bytes(),
+        Duration::ZERO,
+        &mut [],
+    ) {
+        Err(e) if e.answer != Some(Answer::Malformed) => Err(e),
+        _ => Ok(()), // older hosts lack the call
+    }
+}
+
+// ---- Any call
+
+/// Makes a call of any capability that the host has, and returns its answer. abi/ABI.md lists the names, and says what
+/// `target`, `body` and `time` mean for each.
+#[cfg(not(feature = "no_std"))]
+pub fn call(
+    name: &str,
+    target: &str,
+    body: &[u8],
+    time: Duration,
+) -> core::result::Result<Vec<u8>, Error> {
+    PendingCall::begin(name, target, body, time)?.wait()
+}
+
+/// Like `call`, but reads the answer into `buf`. If it does not fit, the call has been made, and the error is
+/// `TooLarge`.
+pub fn call_into<'a>(
+    name: &str,
+    target: &str,
+    body: &[u8],
+    time: Duration,
+    buf: &'a mut [u8],
+) -> core::result::Result<&'a [u8], Error> {
+    PendingCall::begin(name, target, body, time)?.wait_into(buf)
+}
+
+/// Starts a call and returns at once, so that several can run at the same time.
+pub fn start_call<'a>(
+    name: &'a str,
+    target: &str,
+    body: &[u8],
+    time: Duration,
+) -> core::result::Result<PendingCall<'a>, Error> {
+    cancel_dropped();
+    PendingCall::begin(name, target, body, time)
+}
+
+/// A call that was started. If you drop it, the next [`start_call`] or [`start_fetch`] cancels it.
+#[must_use = "a call may be cancelled unless you wait for it"]
+pub struct PendingCall<'a> {
+    name: &'a str,
+    id: Open,
+}
+
+impl<'a> PendingCall<'a> {
+    fn begin(
+        name: &'a str,
+        target: &str,
+        body: &[u8],
+        time: Duration,
+    ) -> core::result::Result<Self, Error> {
+        let n = unsafe {
+            host::call_start(
+                name.as_ptr(),
+                name.len(),
+                target.as_ptr(),
+                target.len(),
+                body.as_ptr(),
+                body.len(),
+                millis(time) as i64,
+            )
+        };
+        let id = Open(asked(name, n)? as i32);
+        Ok(PendingCall { name, id })
+    }
+
+    /// Waits for the answer, with the same result as [`call`].
+    #[cfg(not(feature = "no_std"))]
+    pub fn wait(self) -> core::result::Result<Vec<u8>, Error> {
+        let id = core::mem::ManuallyDrop::new(self.id).0;
+        let mut buf = vec![0; 256];
+        loop {
+            let size = asked(self.name, unsafe {
+                host::call_wait(id, buf.as_mut_ptr(), buf.len())
+            })?;
+            let fits = size <= buf.len();
+            buf.resize(size, 0);
+            if fits {
+                return Ok(buf);
+            }
+        }
+    }
+
+    /// Waits for the answer, with the same result as [`call_into`].
+    pub fn wait_into(self, buf: &mut [u8]) -> core::result::Result<&[u8], Error> {
+        let id = core::mem::ManuallyDrop::new(self.id).0;
+        let size = asked(self.name, unsafe {
+            host::call_wait(id, buf.as_mut_ptr(), buf.len())
+        })?;
+        buf.get(..size)
+            .ok_or_else(|| Error::host(self.name, TOO_LARGE))
+    }
 }
 
 /// The head of a request or message: a first line and `Name: value` lines. The errors are those of host
@@ -1126,6 +1953,24 @@ impl Head {
             .try_for_each(|(name, value)| self.line(name, value))
     }
 
+    fn request(&mut self, r: &Request, options: &dyn Display) -> core::result::Result<(), i32> {
+        self.first(r.method, r.url)?;
+        self.lines(r.headers)?;
+        write!(self.text, "{}", options).map_err(|_| TOO_LARGE)
+    }
+
+    fn cohort(&mut self, c: &Cohort) -> core::result::Result<(), i32> {
+        self.outgoing(&c.then)?;
+        self.line("Cohort-Name", c.name)?;
+        let timeout = millis(c.timeout);
+        write!(
+            self.text,
+            "\nCohort-Hold: {}\nCohort-Timeout: {}ms",
+            c.hold, timeout
+        )
+        .map_err(|_| TOO_LARGE)
+    }
+
     fn outgoing(&mut self, o: &Outgoing) -> core::result::Result<(), i32> {
         self.first(o.queue, o.job)?;
         if !o.key.is_empty() {
@@ -1169,6 +2014,12 @@ impl<const N: usize> Fixed<N> {
 
     pub fn as_str(&self) -> &str {
         core::str::from_utf8(&self.bytes[..self.len]).unwrap_or_default()
+    }
+}
+
+impl<const N: usize> Default for Fixed<N> {
+    fn default() -> Self {
+        Fixed::new()
     }
 }
 
@@ -1224,8 +2075,12 @@ mod host {
         pub fn state_write(ptr: *const u8, len: usize) -> i32;
         pub fn http_send(head: *const u8, head_len: usize, body: *const u8, body_len: usize)
             -> i32;
-        pub fn http_start(head: *const u8, head_len: usize, body: *const u8, body_len: usize)
-            -> i32;
+        pub fn http_start(
+            head: *const u8,
+            head_len: usize,
+            body: *const u8,
+            body_len: usize,
+        ) -> i32;
         pub fn http_wait(id: i32) -> i32;
         pub fn http_header_read(name: *const u8, name_len: usize, dst: *mut u8, len: usize) -> i32;
         pub fn http_body_size() -> i32;
@@ -1259,5 +2114,15 @@ mod host {
             body: *const u8,
             body_len: usize,
         ) -> i32;
+        pub fn call_start(
+            name: *const u8,
+            name_len: usize,
+            target: *const u8,
+            target_len: usize,
+            body: *const u8,
+            body_len: usize,
+            ms: i64,
+        ) -> i32;
+        pub fn call_wait(id: i32, dst: *mut u8, len: usize) -> i32;
     }
 }

@@ -5,8 +5,10 @@
 //! assert_eq!((run.outcome.as_str(), run.text.as_str()), ("success", "Hello, Ada!"));
 //! ```
 
+use crate::sdk::json::Value;
 use std::io::{Error, ErrorKind, Result, Write};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 /// How a run ended.
 #[derive(Debug)]
@@ -17,7 +19,7 @@ pub struct Run {
     /// The result, if it is UTF-8.
     pub text: String,
     pub log: String,
-    /// All that `guesthand invoke --json` has printed, such as the delay and the sent messages.
+    /// All that `guesthand invoke --json` has printed.
     pub json: String,
 }
 
@@ -36,34 +38,67 @@ pub fn run(module: &str, payload: &[u8], flags: &[&str]) -> Result<Run> {
     let output = child.wait_with_output()?;
     let json = String::from_utf8_lossy(&output.stdout).into_owned();
     let log = String::from_utf8_lossy(&output.stderr).into_owned();
-    match (field(&json, "outcome"), field(&json, "error"), field(&json, "result")) {
-        (Some(outcome), Some(error), Some(text)) => written.map(|()| Run { outcome, error, text, log, json }),
-        _ => Err(Error::new(ErrorKind::Other, log)),
+    let fields = match Value::parse(&json).filter(|v| v.field("outcome").is_some()) {
+        Some(fields) => fields,
+        None => return Err(Error::new(ErrorKind::Other, log)),
+    };
+    written?;
+    let (outcome, error, text) = (fields.text("outcome"), fields.text("error"), fields.text("result"));
+    Ok(Run { outcome, error, text, log, json })
+}
+
+/// A message that a run has passed to the host. Nothing leaves in a test.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Sent {
+    pub queue: String,
+    pub job: String,
+    pub payload: Vec<u8>,
+    pub key: String,
+    pub delay: Duration,
+    /// It comes from `send_now`, and would leave whatever the outcome is.
+    pub at_once: bool,
+    /// The names and values, also those for its priority and its cohort.
+    pub headers: Vec<(String, String)>,
+}
+
+impl Sent {
+    /// Reports whether the message has a header, such as `Priority::High.header()` or `member_of(id)`.
+    pub fn has(&self, (name, value): (&str, &str)) -> bool {
+        self.headers.iter().any(|(n, v)| n.eq_ignore_ascii_case(name) && v == value)
     }
 }
 
-/// Returns the first string field of this name. It only reads the command's output, so that the crate needs no
-/// dependency.
-fn field(json: &str, name: &str) -> Option<String> {
-    let mut rest = json.split_once(&format!("\"{name}\":\""))?.1.chars();
-    let mut text = String::new();
-    loop {
-        text.push(match rest.next()? {
-            '"' => return Some(text),
-            '\\' => unescape(&mut rest)?,
-            plain => plain,
-        });
+impl Run {
+    /// The delay of `retry-after`, `delay` and `pause`.
+    pub fn delay(&self) -> Duration {
+        Duration::from_millis(Value::parse(&self.json).map_or(0, |v| v.number("delay_ms")))
+    }
+
+    /// The messages of `send`, `send_now` and `open_cohort`, in their order.
+    pub fn sends(&self) -> Vec<Sent> {
+        Value::parse(&self.json).map_or(Vec::new(), |v| v.list("sends").iter().map(sent).collect())
     }
 }
 
-fn unescape(rest: &mut std::str::Chars) -> Option<char> {
-    Some(match rest.next()? {
-        'b' => '\u{8}',
-        'f' => '\u{c}',
-        'n' => '\n',
-        'r' => '\r',
-        't' => '\t',
-        'u' => char::from_u32(u32::from_str_radix(&rest.take(4).collect::<String>(), 16).ok()?)?,
-        itself => itself,
-    })
+fn sent(v: &Value) -> Sent {
+    let mut headers = Vec::new();
+    if let Some(all @ Value::Object(fields)) = v.field("headers") {
+        for (name, _) in fields {
+            for value in all.list(name) {
+                if let Value::Text(value) = value {
+                    headers.push((name.clone(), value.clone()));
+                }
+            }
+        }
+    }
+    Sent {
+        queue: v.text("queue"),
+        job: v.text("job"),
+        payload: v.bytes("payload"),
+        key: v.text("key"),
+        delay: Duration::from_millis(v.number("delay_ms")),
+        at_once: v.is_true("at_once"),
+        headers,
+    }
 }

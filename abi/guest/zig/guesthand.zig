@@ -614,6 +614,39 @@ pub fn send(o: Outgoing) HostError!void {
     _ = try answered(host.message_send(head.ptr, head.len, o.payload.ptr, o.payload.len));
 }
 
+/// A call of any capability that the host has. abi/ABI.md lists the names, and says what the other fields mean for
+/// each.
+pub const Call = struct {
+    name: []const u8,
+    target: []const u8 = "",
+    body: []const u8 = "",
+    ms: u63 = 0,
+};
+
+/// Makes a call, and reads its answer into buf. If that does not fit, the call has been made, and the error is
+/// error.TooLarge.
+pub fn call(c: Call, buf: []u8) HostError![]u8 {
+    return (try startCall(c)).wait(buf);
+}
+
+/// Starts a call and returns at once, so that several can run at the same time.
+pub fn startCall(c: Call) HostError!PendingCall {
+    const id = try answered(host.call_start(c.name.ptr, c.name.len, c.target.ptr, c.target.len, c.body.ptr, c.body.len, c.ms));
+    return .{ .id = @intCast(id) };
+}
+
+/// A call that was started.
+pub const PendingCall = struct {
+    id: i32,
+
+    /// Waits for the answer, with the same result as call. If it does not fit, you can wait again with a larger buffer,
+    /// until you wait for another call.
+    pub fn wait(p: PendingCall, buf: []u8) HostError![]u8 {
+        const n = try answered(host.call_wait(p.id, buf.ptr, buf.len));
+        return if (n <= buf.len) buf[0..n] else error.TooLarge;
+    }
+};
+
 const host = struct {
     extern "guesthand_v1" fn payload_size() i32;
     extern "guesthand_v1" fn payload_read(dst: [*]u8, len: usize, offset: usize) i32;
@@ -636,5 +669,7 @@ const host = struct {
     extern "guesthand_v1" fn kv_delete(key: [*]const u8, key_len: usize) i32;
     extern "guesthand_v1" fn signal_await(name: [*]const u8, name_len: usize, dst: [*]u8, len: usize, timeout_ms: i64) i32;
     extern "guesthand_v1" fn message_send(head: [*]const u8, head_len: usize, body: [*]const u8, body_len: usize) i32;
+    extern "guesthand_v1" fn call_start(name: [*]const u8, name_len: usize, target: [*]const u8, target_len: usize, body: [*]const u8, body_len: usize, ms: i64) i32;
+    extern "guesthand_v1" fn call_wait(id: i32, dst: [*]u8, len: usize) i32;
     extern "wasi_snapshot_preview1" fn proc_exit(code: u32) noreturn;
 };

@@ -1,7 +1,7 @@
 /** The conformance handler in AssemblyScript. See README.md in the parent folder. */
 import {
   Level, Message, Outcome, Outgoing, answerName, attribute, config, fetch, kvCreate, kvDelete, kvGet, kvPut, log,
-  awaitSignal, parseRetryAfter, remaining, secret, section, send, startFetch,
+  awaitSignal, parseRetryAfter, remaining, secret, section, send, startFetch, PendingCall, Value, call, startCall,
 } from "../../assemblyscript/guesthand";
 
 let remembered = "";
@@ -29,6 +29,7 @@ export function onMessage(m: Message): Outcome | null {
     return m.write(n.toString());
   }
   const lines = utf8(rest).split("\n");
+  if (op == "calls") return m.write(calls(lines));
   while (lines.length < 3) lines.push("");
   return operate(m, op, lines);
 }
@@ -147,6 +148,22 @@ function sendOne(name: string, value: string): i32 {
   o.headers.set(name, value);
   return send(o);
 }
+
+/** A call whose name begins with & is started, and answered after the last line. */
+function calls(lines: string[]): string {
+  const started = new Array<PendingCall>();
+  let text = "";
+  for (let i = 0; i < lines.length; i++) {
+    const fields = lines[i].split("|");
+    const name = fields[0], target = fields[1], body = bytes(fields[2]), ms = I64.parseInt(fields[3]);
+    if (name.startsWith("&")) started.push(startCall(name.slice(1), target, body, ms));
+    else text += answerLine(call(name, target, body, ms));
+  }
+  for (let i = 0; i < started.length; i++) text += answerLine(started[i].wait());
+  return text;
+}
+
+function answerLine(value: Value): string { return answer(value.answer, value.text, "") + "\n"; }
 
 function crash(op: string): Outcome | null {
   if (op == "panic") throw new Error("boom");

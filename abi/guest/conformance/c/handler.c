@@ -190,6 +190,36 @@ static gh_outcome send_broken(void) {
 	return gh_failed(o) ? o : send("X:Test", "yes");
 }
 
+/* Cuts off the text before the next bar. */
+static const char *field(char **rest) {
+	char *start = *rest;
+	while (**rest && **rest != '|') ++*rest;
+	if (**rest) *(*rest)++ = 0;
+	return start;
+}
+
+static gh_outcome write_answer(int32_t size, const char *bytes) {
+	gh_outcome o = size < 0 ? gh_result(gh_error_name(size)) : gh_result_bytes(bytes, (size_t)size);
+	return gh_failed(o) ? o : gh_result("\n");
+}
+
+/* A call whose name begins with & is started, and answered after the last line. */
+static gh_outcome calls(char *rest) {
+	static char bytes[1 << 16];
+	int32_t started[16];
+	size_t count = 0;
+	gh_outcome o = gh_ok();
+	while (*rest && !gh_failed(o)) {
+		char *fields = (char *)line(&rest);
+		const char *name = field(&fields), *target = field(&fields), *body = field(&fields);
+		int64_t ms = number(fields);
+		if (*name == '&' && count < 16) started[count++] = gh_start_call(name + 1, target, body, gh_len(body), ms);
+		else o = write_answer(gh_call(name, target, body, gh_len(body), ms, bytes, sizeof bytes), bytes);
+	}
+	for (size_t i = 0; i < count && !gh_failed(o); i++) o = write_answer(gh_wait_call(started[i], bytes, sizeof bytes), bytes);
+	return o;
+}
+
 static gh_outcome crash(const char *op) {
 	static volatile int array[1];
 	size_t index = gh_len(op);
@@ -270,6 +300,7 @@ static gh_outcome handle(void) {
 	if (is(op, "echo")) return gh_result_bytes(rest, rest_len);
 	if (is(op, "remember")) return remember(rest);
 	if (is(op, "sum")) return sum(rest, rest_len);
+	if (is(op, "calls")) return calls(rest);
 	return operate(op, rest);
 }
 

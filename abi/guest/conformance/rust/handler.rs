@@ -118,6 +118,7 @@ fn operate(m: &Message, op: &str, rest: &str) -> guesthand::Result {
             }
             Ok(())
         }
+        "calls" => calls(m, rest),
         "kv" => write(m, &kv().join(",")),
         "await" => {
             let signal = await_signal("approval", Duration::from_secs(3600));
@@ -271,6 +272,22 @@ fn send_one(name: &str, value: &str) -> std::result::Result<(), Error> {
         delay: Duration::from_secs(30),
         headers: &[(name, value)],
     })
+}
+
+/// A call whose name begins with & is started, and answered after the last line.
+fn calls(m: &Message, lines: &str) -> guesthand::Result {
+    let say = |r| write(m, &(answer(r, |b: Vec<u8>| String::from_utf8_lossy(&b).into_owned()) + "\n"));
+    let mut started = Vec::new();
+    for line in lines.split('\n') {
+        let fields: Vec<_> = line.split('|').collect();
+        let (target, body) = (fields[1], fields[2].as_bytes());
+        let time = Duration::from_millis(fields[3].parse()?);
+        match fields[0].strip_prefix('&') {
+            Some(name) => started.push(start_call(name, target, body, time)),
+            None => say(call(fields[0], target, body, time))?,
+        }
+    }
+    started.into_iter().try_for_each(|one| say(one.and_then(PendingCall::wait)))
 }
 
 fn crash(op: &str) -> guesthand::Result {

@@ -135,6 +135,7 @@ fn operate(m: &Message, op: &str, rest: &str) -> guesthand::Result {
             }
             Ok(())
         }
+        "calls" => calls(m, rest),
         "kv" => kv(m),
         "send" => say(m, send_one("X-Test", "yes").map(|()| "ok")),
         "send-broken" => {
@@ -242,6 +243,30 @@ fn say(m: &Message, r: core::result::Result<&str, Error>) -> guesthand::Result {
             None => Err(e),
         },
     }
+}
+
+/// A call whose name begins with & is started, and answered after the last line.
+fn calls(m: &Message, lines: &str) -> guesthand::Result {
+    let say_line = |r: Result<&[u8]>| {
+        say(m, r.map(|bytes| from_utf8(bytes).unwrap_or_default()))?;
+        m.write(b"\n")
+    };
+    let buf = &mut [0; 64 << 10];
+    let mut started: [Option<Result<PendingCall>>; 16] = Default::default();
+    let mut free = started.iter_mut();
+    for line in lines.split('\n') {
+        let mut fields = line.split('|');
+        let [name, target, body, ms] = [(); 4].map(|()| fields.next().unwrap_or(""));
+        let (body, time) = (body.as_bytes(), Duration::from_millis(ms.parse()?));
+        match name.strip_prefix('&') {
+            Some(name) => *free.next().ok_or("too many calls")? = Some(start_call(name, target, body, time)),
+            None => say_line(call_into(name, target, body, time, buf))?,
+        }
+    }
+    for one in started.into_iter().flatten() {
+        say_line(one.and_then(|pending| pending.wait_into(buf)))?;
+    }
+    Ok(())
 }
 
 fn kv(m: &Message) -> guesthand::Result {

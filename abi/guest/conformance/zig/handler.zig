@@ -18,6 +18,7 @@ pub fn onMessage(m: *Message) !void {
     if (is(op, "echo")) return m.write(rest);
     if (is(op, "remember")) return remember(m, rest);
     if (is(op, "sum")) return print(m, "{d}", .{sum(rest)});
+    if (is(op, "calls")) return calls(m, rest);
     var lines = std.mem.splitScalar(u8, rest, '\n');
     return operate(m, op, .{ lines.first(), lines.next() orelse "", lines.next() orelse "" });
 }
@@ -199,6 +200,33 @@ fn send(name: []const u8, value: []const u8) !void {
         .delay_ms = 30_000,
         .headers = &.{.{ .name = name, .value = value }},
     });
+}
+
+var call_answer: [64 << 10]u8 = undefined;
+
+/// A call whose name begins with & is started, and answered after the last line.
+fn calls(m: *Message, text: []const u8) !void {
+    var started: [16]guesthand.HostError!guesthand.PendingCall = undefined;
+    var count: usize = 0;
+    var lines = std.mem.splitScalar(u8, text, '\n');
+    while (lines.next()) |one| {
+        var fields = std.mem.splitScalar(u8, one, '|');
+        var c = guesthand.Call{ .name = fields.first() };
+        c.target = fields.next() orelse "";
+        c.body = fields.next() orelse "";
+        c.ms = try std.fmt.parseInt(u63, fields.rest(), 10);
+        if (std.mem.startsWith(u8, c.name, "&")) {
+            c.name = c.name[1..];
+            started[count] = guesthand.startCall(c);
+            count += 1;
+        } else try writeAnswer(m, guesthand.call(c, &call_answer));
+    }
+    for (started[0..count]) |one| try writeAnswer(m, if (one) |pending| pending.wait(&call_answer) else |e| e);
+}
+
+fn writeAnswer(m: *Message, bytes: guesthand.HostError![]u8) !void {
+    try m.write(bytes catch |e| guesthand.errorText(e));
+    try m.write("\n");
 }
 
 fn crash(m: *Message, op: []const u8) !void {

@@ -128,6 +128,17 @@ func goCaller(t *testing.T) ([]byte, error) {
 	return os.ReadFile(out)
 }
 
+// conformanceHandler returns a committed module of abi/guest/conformance.
+func conformanceHandler(name string) func(*testing.T) ([]byte, error) {
+	return func(*testing.T) ([]byte, error) {
+		return os.ReadFile(filepath.Join(hosttest.Root(), "abi", "guest", "conformance", name+".wasm"))
+	}
+}
+
+// conformanceCallers are the conformance handlers that make calls after the line "calls".
+var conformanceCallers = []string{"c", "c-command", "rust", "rust-nostd", "rust-command", "assemblyscript",
+	"assemblyscript-command", "zig", "zig-command"}
+
 // Each SDK reaches every capability by the name of a call, also one that is newer than its interpreter.
 func TestCallOfEachSDK(t *testing.T) {
 	data := t.TempDir()
@@ -137,7 +148,7 @@ func TestCallOfEachSDK(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer e.Close(t.Context())
-	for name, build := range map[string]func(*testing.T) ([]byte, error){
+	callers := map[string]func(*testing.T) ([]byte, error){
 		"go":         goCaller,
 		"javascript": func(*testing.T) ([]byte, error) { return guest.JavaScript("h.js", []byte(javaScriptCaller)), nil },
 		"python": func(*testing.T) ([]byte, error) {
@@ -147,7 +158,11 @@ func TestCallOfEachSDK(t *testing.T) {
 			}
 			return guest.Python(append([]guest.PythonModule{{Name: "h", File: "h.py", Source: []byte(pythonCaller)}}, sdk...))
 		},
-	} {
+	}
+	for _, name := range conformanceCallers {
+		callers[name] = conformanceHandler(name)
+	}
+	for name, build := range callers {
 		t.Run(name, func(t *testing.T) {
 			wasm, err := build(t)
 			if err != nil {
@@ -159,8 +174,20 @@ func TestCallOfEachSDK(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer m.Close()
+			run := func(payload string) engine.Result {
+				return m.Run(&engine.Call{Input: engine.Input{Payload: []byte(payload), Bucket: newBucket(t), StandIn: signals{}}})
+			}
+			operation := ""
+			if slices.Contains(conformanceCallers, name) {
+				operation = "calls\n"
+				// The calls with & stay open while others are made, and each keeps its own answer.
+				r := run(operation + "&reverse||one|0\n&revers|||0\n&reverse||" + long + "|0\nreverse||two|0\nrun_progress|0.5|half|0")
+				if want := "owt\n\neno\nmalformed\n" + long + "\n"; string(r.Output) != want {
+					t.Errorf("several calls at once: %.60q, %+v, want %.60q", r.Output, r.End, want)
+				}
+			}
 			checkCalls(t, true, func(payload string) string {
-				r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte(payload), Bucket: newBucket(t), StandIn: signals{}}})
+				r := run(operation + payload)
 				if len(r.Sends) != 1 || string(r.Sends[0].Message.Payload) != "hello" {
 					t.Errorf("the run ended with %+v, and sends %v", r.End, r.Sends)
 				}

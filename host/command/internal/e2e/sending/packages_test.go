@@ -87,6 +87,7 @@ func TestHandlerFromCrate(t *testing.T) {
 	}
 	p := newProject(t, "FOR_WASI="+rustForWASI(t), "CARGO_TARGET_DIR=target")
 	p.Write("Cargo.toml", "[package]\nname = \"greet\"\nversion = \"0.1.0\"\nedition = \"2021\"\n[lib]\npath = \"application/greet.rs\"\n")
+	p.Write("sending.toml", sitetest.Quiet+"[handlers.greet]\nsend = ['q']\n")
 	out := p.run(`tar xzf guesthand-*.crate && cargo add --offline --path guesthand-*/
 		$FOR_WASI --crate-type rlib --crate-name guesthand guesthand-1.2.3/src/lib.rs
 		$FOR_WASI --crate-type cdylib --extern guesthand=libguesthand.rlib -C strip=symbols application/greet.rs
