@@ -50,24 +50,23 @@ type File struct {
 // Line says that the code from Offset up to the next Line comes from a numbered line.
 type Line struct{ Offset, Number uint32 }
 
-// Module returns the runtime with the script.
+// Module returns the runtime with the script. The script comes last, so that a file that is cut off between two sections cannot start.
 func (s Script) Module() []byte {
-	wasm := appendSection(slices.Clone(runtime), scriptSection, s.Code)
-	wasm = appendSection(wasm, "guesthand.script.files", s.files())
+	wasm := appendSection(slices.Clone(runtime), "guesthand.script.files", s.files())
 	for _, name := range slices.Sorted(maps.Keys(s.Library)) {
 		wasm = appendSection(wasm, "guesthand.library."+name, s.Library[name])
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Sections)) {
 		wasm = appendSection(wasm, name, s.Sections[name])
 	}
-	if s.Lines == nil {
-		return wasm
+	if s.Lines != nil {
+		var lines []byte
+		for _, l := range s.Lines {
+			lines = pair(lines, l.Offset, l.Number)
+		}
+		wasm = appendSection(wasm, "guesthand.script.lines", lines)
 	}
-	var lines []byte
-	for _, l := range s.Lines {
-		lines = pair(lines, l.Offset, l.Number)
-	}
-	return appendSection(wasm, "guesthand.script.lines", lines)
+	return appendSection(wasm, scriptSection, s.Code)
 }
 
 // files encodes the number of files, for each file the line before its first one and the offset of its name, and

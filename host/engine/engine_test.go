@@ -158,8 +158,9 @@ func TestRefused(t *testing.T) {
 		{"cut in a section", echo[:len(echo)-30], "the file is incomplete or damaged: section 10: offset 0x97: count 62 is larger than the section: malformed module"},
 		{"text", []byte("  (module (memory 1))"), "this is WebAssembly text: translate it first, with wat2wasm for example"},
 		{"five bytes", echo[:5], "the file ends after 5 bytes: it is incomplete"},
-		{"component", []byte("\x00asm\x0d\x00\x01\x00\x00\x00"), "this is a WebAssembly component: build a core module for WASI preview 1 (wasip1)"},
-		{"version 2", []byte("\x00asm\x02\x00\x00\x00"), "the module's format version is unknown: it must be version 1"},
+		{"component", []byte("\x00asm\x0d\x00\x01\x00"), "the component exports nothing, so the file may be incomplete; it must export wasi:cli/run, " +
+			"which reads the message from standard input, or wasi:http/incoming-handler, which gets it as a POST"},
+		{"version 2", []byte("\x00asm\x02\x00\x00\x00"), "the module's format version is unknown: it must be a core module of version 1, or a component for WASI 0.2"},
 		{"header only", echo[:8], "the module exports neither handle nor _start: a native module must export handle: () -> i64, and a command _start: () -> ()"},
 		{"no_entry", nil, "the module exports neither handle nor _start: a native module must export handle: () -> i64, and a command _start: () -> (); " +
 			`if run takes the messages, write function = "run" under [handlers.JOB]`},
@@ -180,22 +181,24 @@ func TestRefused(t *testing.T) {
 		{"unknown_wasi", nil, "the import wasi_snapshot_preview1.sock_open is unknown: WASI preview 1 has no such function"},
 		{"unknown_env", nil, "the import env.console_log is unknown: compilers import undefined functions from env, so link the library that defines console_log"},
 		{"emscripten", nil, "the import env.__syscall_getcwd is unknown: Emscripten offers it in browsers, so link with -sPURE_WASI"},
+		{"setjmp", []byte("\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x02\x10\x01\x03env\x08invoke_v\x00\x00\x07\x0a\x01\x06_start\x00\x00"),
+			"the import env.invoke_v is unknown: Emscripten needs it for setjmp and exceptions, which are not supported; build with -sSUPPORT_LONGJMP=0 and -fno-exceptions"},
 		{"unstable", nil, "the module is made for WASI's obsolete first snapshot: compile for wasi_snapshot_preview1 (wasip1); it imports wasi_unstable.proc_exit"},
-		{"preview2", nil, "the module is made for WASI preview 2: compile for preview 1 (wasip1); it imports wasi:cli/environment@0.2.0.get-environment"},
 		{"gojs", nil, "the module is made for a browser: compile with GOOS=wasip1 GOARCH=wasm; it imports gojs.runtime.ticks"},
-		{"exceptions", nil, "WebAssembly's exceptions are not supported: compile without them"},
+		{"exceptions", nil, "WebAssembly's exceptions are not supported: in C++ use -fno-exceptions in place of -fwasm-exceptions, " +
+			"in Rust -C panic=abort, and in Emscripten -sSUPPORT_LONGJMP=0"},
 		{"collection", []byte("\x00asm\x01\x00\x00\x00\x01\x03\x01\x5f\x00"), "WebAssembly's garbage-collected types are not supported: " +
-			"compile without them"},
+			"give wasm-opt --disable-gc; a language that needs them, such as Kotlin or Dart, cannot run here"},
 		{"typed references", []byte("\x00asm\x01\x00\x00\x00\x01\x06\x01\x60\x01\x63\x00\x00"), "WebAssembly's typed references are not supported: " +
-			"compile without them"},
-		{"threads", nil, "WebAssembly's threads are not supported: compile without them"},
-		{"host_yield", nil, "not a valid module: import section: offset 0x2b: import from guesthand_host, which is reserved for the host: malformed module"},
+			"give wasm-opt --disable-gc; a language that needs them, such as Kotlin or Dart, cannot run here"},
+		{"threads", nil, "WebAssembly's threads are not supported: leave out -pthread and -matomics, and choose a target without -threads in its name"},
+		{"host_yield", nil, "the module is beyond what this host allows: import section: import from guesthand_host, which is reserved for the host"},
 		{"import_memory", nil, "the import env.memory is a memory, but only functions can be imported: define it in the module"},
 		{"import_table", nil, "the import env.table is a table, but only functions can be imported: define it in the module"},
 		{"import_global", nil, "the import env.g is a global, but only functions can be imported: define it in the module"},
 		{"big_memory", nil, "the module needs 125 MiB of memory to start, and the limit is 64 MiB: raise memory under [handlers.JOB]"},
-		{"big_table", nil, "not a valid module: table section: offset 0x1c: table of 100000000 entries: at most 1048576 are allowed: malformed module"},
-		{"memory64", nil, "WebAssembly's 64-bit memories are not supported: compile without them"},
+		{"big_table", nil, "the module is beyond what this host allows: table section: table of 100000000 entries: at most 1048576 are allowed"},
+		{"memory64", nil, "WebAssembly's 64-bit memories are not supported: choose a target that begins with wasm32, and leave out Emscripten's -sMEMORY64"},
 		{"extism_user", nil, "the import extism:host/user.lookup belongs to the application that the plug-in was made for: " +
 			"use functions of extism:host/env and guesthand_v1 instead"},
 		{"extism_none", nil, "the plug-in exports no function () -> i32 that takes the messages: export one, " +
@@ -251,8 +254,8 @@ func TestFeatures(t *testing.T) {
 	} {
 		_, err := e.Load(t.Context(), handler(code), engine.Config{})
 		_, inspected := e.Inspect(handler(code))
-		want := "WebAssembly's " + feature + " are not supported: compile without them"
-		if fmt.Sprint(err) != want || fmt.Sprint(inspected) != want {
+		want := "WebAssembly's " + feature + " are not supported: "
+		if got := fmt.Sprint(err); !strings.HasPrefix(got, want) || got == want || fmt.Sprint(inspected) != got {
 			t.Errorf("%v; inspect: %v\nwant %s", err, inspected, want)
 		}
 	}

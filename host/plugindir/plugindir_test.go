@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -122,6 +123,17 @@ func TestAddAndRemove(t *testing.T) {
 	f.write("job.wasm", version(t, 'B'))
 	f.await("job", plugindir.Loaded)
 	f.serves("job", "version B")
+}
+
+func TestCutOffModuleDoesNotTakeOver(t *testing.T) {
+	f := start(t, nil)
+	f.write("job.wasm", version(t, 'A'))
+	f.await("job", plugindir.Loaded)
+	f.write("job.wasm", wasmsection.BeforeData(version(t, 'A')))
+	if c := f.await("job", plugindir.Refused); !strings.Contains(c.Err.Error(), "without its data") {
+		t.Errorf("refused with %v", c.Err)
+	}
+	f.serves("job", "version A")
 }
 
 // A file that never worked is Broken, not Absent.

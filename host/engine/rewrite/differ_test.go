@@ -455,7 +455,10 @@ func tree(t testing.TB) map[string][]byte {
 				return err
 			}
 			b, err := os.ReadFile(path)
-			guests[path] = b
+			// The tests of flattening cover what cannot run without it.
+			if !rewrite.NeedsFlattening(b) && filepath.Base(path) != "adapter.wasm" && filepath.Base(filepath.Dir(path)) != "flatten" {
+				guests[path] = b
+			}
 			return err
 		})
 		if err != nil {

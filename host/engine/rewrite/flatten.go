@@ -164,7 +164,7 @@ func guestPages(modules [][]byte) (uint32, error) {
 func (f *flattener) instantiateGuest(wasm []byte, resolve resolver) (map[string]*entity, error) {
 	in, err := f.instantiate(wasm, func(im Import) (*entity, error) {
 		if im.Module == preview1 && im.Name == "proc_exit" { // the adapter of a toolchain would cut the code down to one bit
-			return f.fromHost(im), nil
+			return cmp.Or(f.served[preview1+"#proc_exit"], f.fromHost(im)), nil
 		}
 		return resolve(im)
 	})

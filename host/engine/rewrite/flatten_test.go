@@ -111,7 +111,9 @@ func TestFlattenKeepsCustomSections(t *testing.T) {
 func TestFlattenKeepsResults(t *testing.T) {
 	compared := 0
 	for seed := range uint64(*generated) {
-		core := generate(randomChoices(seed))
+		// The adapter's page changes the memory's size. So memory.size becomes a constant, and memory.grow a count of zeros.
+		core := bytes.ReplaceAll(generate(randomChoices(seed)), []byte{0x41, 1, 0x40, 0}, []byte{0x41, 1, 0x67, 1})
+		core = bytes.ReplaceAll(core, []byte{0x3f, 0}, []byte{0x41, 0})
 		l := newLab(t, core)
 		flat, err := rewrite.Flatten(core, testAdapter(t))
 		if l == nil || err != nil && strings.Contains(err.Error(), "only functions can be imported") {

@@ -112,6 +112,10 @@ type Inspection struct {
 	Refused      string         `json:"refused"`
 	Packages     []adapted.Use  `json:"packages,omitempty"` // the changes that the module's build has made to packages
 
+	// Flattened is set for a file for WASI 0.2. Its imports show only what it may need, because toolchains import more than they use.
+	Flattened string   `json:"flattened,omitempty"`
+	MayNeed   []string `json:"may_need,omitempty"`
+
 	WebAssembly []scriptwasm.Use `json:"webassembly,omitempty"` // the WebAssembly modules inside a script
 }
 
@@ -121,6 +125,9 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 		Needs: needs(m.Imports, wasm), Exports: orNone(m.Exports),
 		MinMemory: m.MinMemory, MaxMemory: m.MaxMemory, Sections: m.Sections, Metered: m.Metered, Note: m.Note, Warning: m.Warning,
 		Instances: string(m.Instances), InstancesWhy: m.InstancesWhy, NoImage: m.NoImage, Granted: granted, Warm: warmStatsOf(m.Warm)}
+	if m.Flattened != "" {
+		v.Flattened, v.MayNeed = m.Flattened, mayNeed(m.Imports)
+	}
 	if m.Start != nil {
 		v.StartMS = float64(m.Start.Took.Microseconds()) / 1000
 		v.StartRandom = m.Start.DrewRandom
@@ -147,9 +154,15 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 	}
 	fmt.Fprintf(w, "digest     %s\nsize       %d bytes\ndialect    %s\n", v.Digest, v.Size, cli.OrDash(v.Dialect))
 	fmt.Fprintf(w, "entry      %s\n", cli.Printable(cli.OrDash(v.Entry)))
-	fmt.Fprintf(w, "imports    %s\nexports    %s\n", cli.Printable(cli.OrDash(strings.Join(v.Imports, ", "))), cli.Printable(cli.OrDash(strings.Join(v.Exports, ", "))))
+	if v.Flattened != "" {
+		fmt.Fprintf(w, "flattened  from WASI 0.2; %s takes the messages\n", cli.Printable(v.Flattened))
+	}
+	fmt.Fprintf(w, "imports    %s\nexports    %s\n", cli.Printable(cli.OrDash(strings.Join(byInterface(v.Imports), ", "))), cli.Printable(cli.OrDash(strings.Join(v.Exports, ", "))))
 	if len(v.Needs) > 0 {
 		fmt.Fprintf(w, "needs      %s, to be allowed under [handlers.JOB]\n", strings.Join(v.Needs, ", "))
+	}
+	if len(v.MayNeed) > 0 {
+		fmt.Fprintf(w, "may need   %s, to be allowed under [handlers.JOB]\n", strings.Join(v.MayNeed, ", "))
 	}
 	if len(v.Granted) > 0 {
 		fmt.Fprintf(w, "granted    %s\n", cli.Printable(strings.Join(v.Granted, ", ")))

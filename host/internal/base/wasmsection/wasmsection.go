@@ -1,10 +1,29 @@
-// Package wasmsection writes the custom sections of WebAssembly modules.
+// Package wasmsection writes the custom sections of WebAssembly modules, and finds their data.
 package wasmsection
 
 import "encoding/binary"
 
-// customID is the section id that the binary format gives to all custom sections.
-const customID = 0
+// The binary format's ids of sections, and the size of what precedes the first one.
+const (
+	customID = 0
+	dataID   = 11
+	header   = 8
+)
+
+// BeforeData returns the bytes of a module before its data section, or nil if it has none.
+func BeforeData(wasm []byte) []byte {
+	for at := header; at < len(wasm); {
+		if wasm[at] == dataID {
+			return wasm[:at]
+		}
+		size, n := binary.Uvarint(wasm[at+1:])
+		if n <= 0 || size > uint64(len(wasm)) {
+			break
+		}
+		at += 1 + n + int(size)
+	}
+	return nil
+}
 
 // Append adds a custom section at the end of a module. Like the built-in append, it may write to the spare capacity of
 // wasm.
