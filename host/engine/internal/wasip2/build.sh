@@ -37,9 +37,12 @@ core=(-C linker=rust-lld -C linker-flavor=wasm-ld) # links a core module, and no
 # The adapter is a shared library without a C library. -Bsymbolic keeps it from importing its own functions.
 build adapter.wasm adapter/lib.rs --crate-name adapter --crate-type cdylib "${core[@]}" \
 	-C link-self-contained=no -C "link-args=-shared -Bsymbolic --experimental-pic"
+build testdata/command.wasm testdata/probe.rs -C linker=wasm-component-ld
+build testdata/native.wasm testdata/probe.rs --cfg native --crate-type cdylib "${core[@]}"
+build testdata/web.wasm testdata/web.rs --crate-type cdylib "${core[@]}"
 
 stale=0
-replaced=
+other=no
 for module in "${modules[@]}"; do
 	if cmp -s "$work/$module" "$module"; then
 		continue
@@ -50,12 +53,12 @@ for module in "${modules[@]}"; do
 		echo "guests: $PWD/$module differs from its source; run make guests" >&2
 		stale=1
 	else
-		replaced+="${replaced:+,}\"$PWD/$module\":\"$work/$module\""
+		other=yes
 	fi
 done
-if [ -n "$replaced" ]; then
+if [ "$other" = yes ]; then
 	echo "guests: the adapter for WASI 0.2 was built with $recorded, here is $version: testing a new build"
-	echo "{\"Replace\":{$replaced}}" >"$work/overlay.json"
-	go test -count=1 -overlay "$work/overlay.json" . || stale=1
+	echo "{\"Replace\":{\"$PWD/adapter.wasm\":\"$work/adapter.wasm\"}}" >"$work/overlay.json"
+	GUESTHAND_TEST_WASIP2=$work go test -count=1 -overlay "$work/overlay.json" . || stale=1
 fi
 exit "$stale"

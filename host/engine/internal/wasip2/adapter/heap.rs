@@ -14,7 +14,7 @@ const PAGE: usize = 64 << 10;
 /// All sizes and addresses are multiples of this. No type of the adapter needs a larger alignment.
 const GRAIN: usize = 16;
 const SMALL_SIZES: usize = 16;
-const FIRST_AREA: usize = 2 << 10;
+const FIRST_AREA: usize = 4 << 10;
 
 /// The beginning of a free block.
 struct Free {
@@ -38,14 +38,14 @@ impl Heap {
                 *list = (*block).next;
                 return block.cast();
             }
-            if size <= FIRST_AREA - self.first_used {
-                self.first_used += size;
-                return (&raw mut self.first_area).cast::<u8>().add(self.first_used - size);
-            }
         }
         loop {
             if let Some(block) = self.take_large(size) {
                 return block;
+            }
+            if size <= FIRST_AREA - self.first_used {
+                self.first_used += size;
+                return (&raw mut self.first_area).cast::<u8>().add(self.first_used - size);
             }
             let pages = size.div_ceil(PAGE);
             match memory_grow(0, pages) {
@@ -135,7 +135,7 @@ static ALLOCATOR: Allocator = Allocator(UnsafeCell::new(Heap {
 #[no_mangle]
 unsafe extern "C" fn memcmp(a: *const core::ffi::c_void, b: *const core::ffi::c_void, size: usize) -> i32 {
     for at in 0..size {
-        // Volatile reads keep the compiler from turning this loop into a call of memcmp.
+        // Without volatile reads, the compiler would turn this loop into a call of memcmp.
         let (x, y) = (a.cast::<u8>().add(at).read_volatile(), b.cast::<u8>().add(at).read_volatile());
         if x != y {
             return i32::from(x) - i32::from(y);

@@ -48,6 +48,7 @@ extern "C" {
     fn http_header_read(name: *const u8, name_len: usize, to: *mut u8, size: usize) -> i32;
     fn http_start(head: *const u8, head_len: usize, body: *const u8, body_len: usize) -> i32;
     fn http_wait(id: u32) -> i32;
+    fn log_write(level: i32, text: *const u8, size: usize);
     fn payload_read(to: *mut u8, size: usize, offset: usize) -> i32;
     fn payload_size() -> i32;
     fn result_write(bytes: *const u8, size: usize) -> i32;
@@ -97,6 +98,11 @@ pub fn attribute(name: &[u8]) -> Option<Vec<u8>> {
 
 pub fn set_error(text: &[u8]) {
     unsafe { error_write(text.as_ptr(), text.len()) }; // it keeps the text even if it returns an error
+}
+
+pub fn warn(text: &[u8]) {
+    const WARNING: i32 = 4;
+    unsafe { log_write(WARNING, text.as_ptr(), text.len()) }
 }
 
 pub fn add_to_result(bytes: &[u8]) -> Result<(), i32> {

@@ -79,7 +79,7 @@ extern "C" fn poll(list: usize, length: usize, out: Out<List<usize>>) {
             !ready.is_empty()
         });
     } else if ready.len() < length {
-        // A pollable that is always ready must not keep the guest from hearing of the others.
+        // A pollable that is always ready must not hide the others.
         tasks::catch_up();
         let later = find_ready();
         if !later.is_empty() {

@@ -66,7 +66,7 @@ pub trait Sink {
         true
     }
 
-    /// After this, there is no room until the bytes so far are out.
+    /// After this, room returns 0 until the bytes so far are out.
     fn flush(&mut self) {}
 }
 

@@ -110,7 +110,7 @@ impl Exchange {
             }
             None => {
                 self.stage = Stage::Waiting;
-                Call::start(Lane::Http, REQUEST, &self.head, &core::mem::take(&mut body.unsent).waiting(), timeout)
+                Call::start(Lane::Http, REQUEST, &self.head, core::mem::take(&mut body.unsent).waiting(), timeout)
             }
         });
         Ok(true)

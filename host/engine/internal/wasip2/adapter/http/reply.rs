@@ -207,7 +207,7 @@ extern "C" fn set(
     reply.advance();
 }
 
-/// Nobody waits for an early response, so a valid one has no effect.
+/// The host has no use for an early response, so a valid one has no effect.
 #[export_name = "wasi:http/types#[method]response-outparam.send-informational"]
 extern "C" fn send_informational(this: Handle, status: u32, headers: Handle, out: Out<Result<(), Error>>) {
     table::get::<Shared<Reply>>(this);

@@ -72,7 +72,16 @@ fn connect(remote: SocketAddr, number: u64) -> Shared<dyn Peer> {
     };
     if let Some(name) = database.filter(|_| !is_listed(&host, port)) {
         let mut database = Database::new(text!(name, "/", number));
-        if port == POSTGRES_PORT || matches!(database.connected(), Some(Ok(()))) {
+        let is_granted = matches!(database.connected(), Some(Ok(())));
+        if !is_granted && port == POSTGRES_PORT {
+            // The host explains this refusal only in an error text with its own words, which no socket's error has.
+            host::warn(&text!(
+                "database connection refused: the handler has no database at the host ",
+                host,
+                "; set sql = \"NAME\" and connect to the host NAME, or list the server in tcp.allow",
+            ));
+        }
+        if is_granted || port == POSTGRES_PORT {
             return running(database);
         }
     }
