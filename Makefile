@@ -82,6 +82,9 @@ test-wasm: ## run large WebAssembly packages in a script, and fuzz inner modules
 	go test -run '^$$' -fuzz FuzzSection -fuzztime 1m ./host/engine/internal/inner
 	go test -run '^$$' -fuzz FuzzLower -fuzztime 1m ./host/engine/rewrite
 
+test-flatten: ## fuzz the flattener of components for T=10m
+	go test -run '^$$' -fuzz FuzzFlatten -fuzztime $(or $(T),10m) -fuzzminimizetime 1x ./host/engine/rewrite
+
 test-npm: ## install popular packages from npm, and compare their results in a handler with those in Node
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \

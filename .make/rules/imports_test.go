@@ -129,10 +129,12 @@ func TestHostNamesNoDriver(t *testing.T) {
 	if len(names) < 7 {
 		t.Fatalf("found only the drivers %q", names)
 	}
+	// The refusals of components know other platforms' interfaces, which are named after the same servers.
+	allowed := []string{sqlCapability, builders, "host/bundle", "host/engine/rewrite/component_refusals.go", "host/engine/rewrite/component_test.go"}
 	named := regexp.MustCompile(`\b(` + strings.Join(names, "|") + `)\b`)
 	for _, s := range sources(t) {
 		for _, text := range s.strings {
-			if inHost(s.file) && !underAny(s.file, []string{sqlCapability, builders, "host/bundle"}) && named.MatchString(text) {
+			if inHost(s.file) && !underAny(s.file, allowed) && named.MatchString(text) {
 				t.Errorf("%s names a driver: %s", s.file, text)
 			}
 		}

@@ -1,8 +1,9 @@
 // Package rewrite is kept only for compatibility: it is public, but it is an inner part of the host.
 //
 // The package reads core WebAssembly modules, and edits them before they are compiled. It is the only
-// package that reads WebAssembly's binary format. The edits have four purposes:
+// package that reads WebAssembly's binary format. The edits have five purposes:
 //
+//   - Flatten makes a core module of a component.
 //   - Custom sections are removed.
 //   - Optimize makes the code faster under wazero, above all that of Go.
 //   - Counters are added, so that a host can stop a guest that never returns. Compiled guest code cannot be
