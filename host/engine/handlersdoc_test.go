@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// capabilities are what the table in docs/languages.md compares. Each has the row of the conformance table that
+// capabilities are the basics that docs/languages.md compares. Each has the row of the conformance table that
 // demonstrates it.
 var capabilities = []struct{ name, row string }{
 	{"outcomes", "retry-after"},
@@ -66,11 +66,11 @@ func TestHandlersMatrix(t *testing.T) {
 		}
 		dialects[l] = append(dialects[l], string(g.dialect))
 	}
-	want := []string{"| language | dialects | lacks |"}
+	want := []string{"| language | dialects | lacks of the basics |"}
 	for _, l := range lines {
 		want = append(want, "| "+l.language+" | "+strings.Join(dialects[l], ", ")+" | "+l.lacks+" |")
 	}
-	compareTable(t, "../../docs/languages.md", "What works where", want)
+	compareTable(t, "../../docs/languages.md", "Dialects", want)
 }
 
 // TestConformanceExceptions checks that the README of the conformance handler lists all rows that a language
@@ -113,7 +113,7 @@ func compareTable(t *testing.T, file, section string, want []string) {
 	for i := range max(len(got), len(want)) {
 		line := func(lines []string) string { return append(lines, make([]string, i+1)...)[i] }
 		if line(got) != line(want) {
-			t.Errorf("%s, row %d of the table\n%s\nand the conformance table shows\n%s", file, i, line(got), line(want))
+			t.Errorf("%s, row %d of the table\n%s\nand the code shows\n%s", file, i, line(got), line(want))
 		}
 	}
 }

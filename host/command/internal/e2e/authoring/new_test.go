@@ -123,7 +123,7 @@ func manualPage(t *testing.T, name string) string {
 // handlersSection returns the text below a heading of the pages for authors, up to the next section.
 func handlersSection(t *testing.T, title string) string {
 	t.Helper()
-	for _, name := range []string{"handlers", "requests", "go", "javascript", "python", "languages"} {
+	for _, name := range []string{"handlers", "requests", "go", "javascript", "python", "rust", "languages"} {
 		if _, section, ok := strings.Cut(manualPage(t, name), "# "+title+"\n"); ok {
 			section, _, _ = strings.Cut(section, "\n## ")
 			return section
