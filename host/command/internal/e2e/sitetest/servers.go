@@ -96,6 +96,7 @@ func (s *Site) StartMariaDB() string {
 	return port
 }
 
+// StartSMTP returns the port of a mail server. After Certify, it requires STARTTLS.
 func (s *Site) StartSMTP() string {
 	port := VacantPort(s.T)
 	c := exec.Command("python3", filepath.Join(hosttest.Root(), "cmd/guesthand/testdata/tcp/smtpd.py"), port, TCPPassword)

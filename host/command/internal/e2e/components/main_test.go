@@ -1,0 +1,11 @@
+// These tests run the whole program: components that real toolchains build, with ordinary libraries.
+package components_test
+
+import (
+	"testing"
+
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) { sitetest.Main(loopbacktest.Confine(m)) }

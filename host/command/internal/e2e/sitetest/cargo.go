@@ -1,0 +1,32 @@
+package sitetest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// Cargo returns a command of the toolchain for wasm32-wasip2 that runs in dir, and the folder into which it builds. All
+// tests and .make/crates share that folder, so each crate is built once. Without a toolchain, Cargo skips the test, or
+// fails it in CI.
+func Cargo(t testing.TB, dir string, args ...string) (cargo *exec.Cmd, target string) {
+	t.Helper()
+	toolchain := os.Getenv("GUESTHAND_TEST_RUST")
+	if toolchain == "" {
+		end := t.Skipf
+		if os.Getenv("CI") == "true" {
+			end = t.Fatalf
+		}
+		end("no Rust for wasm32-wasip2: run .make/rust once, and make test finds it")
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	target = filepath.Join(cache, "guesthand", "rust", "target")
+	cargo = exec.CommandContext(t.Context(), filepath.Join(toolchain, "bin", "cargo"), args...)
+	cargo.Dir = dir
+	cargo.Env = append(os.Environ(), "CARGO_TARGET_DIR="+target)
+	return cargo, target
+}
