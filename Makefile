@@ -40,7 +40,7 @@ plugins: build ## build the sample handlers into plugins/
 	@.make/plugins
 
 guests: ## rebuild the committed .wasm files whose toolchain is here
-	@.make/guests
+	@found=$$(.make/rust --find); eval "$$found"; .make/guests
 
 test: ## run the tests, with real brokers and libraries; the last lines say what was skipped and why
 	@.make/test
@@ -113,7 +113,7 @@ test-race race: need-cc
 need-cc:
 	@command -v "$$(go env CC)" >/dev/null || { echo "make: the race detector needs cgo, and there is no C compiler ($$(go env CC)) here" >&2; exit 1; }
 
-check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts ## formatting, linters, go.mod, other systems, rules of the tree, the exported Go names
+check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts check-crates ## formatting, linters, go.mod, other systems, rules of the tree, the exported Go names
 
 check-format:
 	@out=$$(gofmt -l .); [ -z "$$out" ] || { echo "not formatted by gofmt:"; echo "$$out"; exit 1; } >&2
@@ -137,7 +137,10 @@ check-build:
 	@go run ./.make/portable $(filter-out $(shell go env GOOS),linux darwin windows)
 
 check-guests:
-	@.make/guests --check
+	@found=$$(.make/rust --find); eval "$$found"; .make/guests --check
+
+check-crates:
+	@.make/crates --lint
 
 check-tree:
 	go test -count=1 -vet=off -timeout 45m ./.make/rules

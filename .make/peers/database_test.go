@@ -47,6 +47,7 @@ var databaseHandlers = []databaseHandler{
 	{"Go, pgx with `guestdb.Dial` and the mode `exec`", "exec", "pgx", 1000, "",
 		`url = "postgres://main?default_query_exec_mode=exec", dial = "yes"`},
 	{"Go, pgx with only the import", "import", "pgx", 1000, "", `url = "postgres://main"`},
+	rustWithPostgres,
 	{"TypeScript, pg", "pg", "with_pg.ts", 400, "at most 20", ""},
 	{"Python, psycopg", "psycopg", "with_psycopg.py", 400, "at most 20", ""},
 	{"Python, Django", "django", "with_django.py", 150, "", ""},
@@ -61,7 +62,7 @@ var databaseSources = sources{"database", "GUESTHAND_TEST_SQL_NPM", "GUESTHAND_T
 // installed returns the handlers whose libraries are installed, and the names of the others.
 func (s sources) installed(all []databaseHandler) (handlers []databaseHandler, missing []string) {
 	for _, h := range all {
-		variable := map[string]string{".ts": s.npmVariable, ".py": s.pipVariable}[filepath.Ext(h.source)]
+		variable := map[string]string{".ts": s.npmVariable, ".py": s.pipVariable, ".rs": rustVariable}[filepath.Ext(h.source)]
 		if variable != "" && os.Getenv(variable) == "" {
 			missing = append(missing, h.name)
 		} else {
@@ -72,11 +73,11 @@ func (s sources) installed(all []databaseHandler) (handlers []databaseHandler, m
 }
 
 // databaseTable measures the CPU time for a message that uses PostgreSQL.
-func databaseTable(t *testing.T, host *measuredHost, p *page) {
+func databaseTable(t *testing.T, host *measuredHost, p *page, wanted []databaseHandler) {
 	if runtime.GOOS != "linux" {
 		t.Skip("it reads /proc")
 	}
-	handlers, missing := databaseSources.installed(databaseHandlers)
+	handlers, missing := databaseSources.installed(wanted)
 	db, broker := pgtest.Start(t), natstest.Start(t)
 	db.Exec(databaseSchema)
 	plain := newNATSPeer(t, dialNATS(t, broker.URL))
@@ -106,8 +107,8 @@ func databaseTable(t *testing.T, host *measuredHost, p *page) {
 	g.measure()
 	p.heading("Handlers with a database", fmt.Sprintf(`
 Each message makes one SELECT and one INSERT, with `+"`transaction = true`"+`. The figure is the CPU time of the whole host for
-each message, without that of PostgreSQL and nats-server. %d messages run at the same time. pgx, pg, psycopg and Django
-connect at the top level. The Go program does the same in a transaction, with a row in an inbox, and without isolation.`,
+each message, without that of PostgreSQL and nats-server. %d messages run at the same time. pgx, postgres, pg, psycopg and
+Django connect at the top level. The Go program does the same in a transaction, with a row in an inbox, and without isolation.`,
 		databasePool))
 	p.table("handler", "CPU time", "against", "CPU time", "ratio", "target")
 	for _, h := range handlers {
@@ -264,6 +265,10 @@ func (s sources) build(t *testing.T, host *measuredHost, handlers []databaseHand
 	}
 	for _, h := range handlers {
 		out := filepath.Join(dir, "plugins", h.job+".wasm")
+		if h == rustWithPostgres {
+			buildOrders(t, out)
+			continue
+		}
 		c := host.command(dir, "build", h.source, "-o", out)
 		c.Env = append(c.Env, "PYTHONPATH="+os.Getenv(s.pipVariable))
 		if filepath.Ext(h.source) == "" {

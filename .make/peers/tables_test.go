@@ -80,7 +80,8 @@ leases for each message. For SQS the server is an emulator, for Cloudflare a par
 	part("sqs", func(t *testing.T) { sqsTable(t, host, &p) })
 	part("cloudflare", func(t *testing.T) { cloudflareTable(t, host, &p) })
 	part("durable", func(t *testing.T) { durableTable(t, &p) })
-	part("database", func(t *testing.T) { databaseTable(t, host, &p) })
+	part("database", func(t *testing.T) { databaseTable(t, host, &p, databaseHandlers) })
+	part("components", func(t *testing.T) { componentTable(t, host, &p) })
 	part("webassembly", func(t *testing.T) { webAssemblyTable(t, host, &p) })
 	part("redis command", func(t *testing.T) { redisCommandTable(t, host, &p) })
 	if len(skipped) > 0 {
@@ -102,7 +103,7 @@ func TestDatabaseTable(t *testing.T) {
 		t.Skip(outputVariable + " is not set: .make/bench runs this")
 	}
 	var p page
-	databaseTable(t, newHost(t), &p)
+	databaseTable(t, newHost(t), &p, databaseHandlers)
 	fmt.Print(p.String())
 }
 

@@ -55,7 +55,7 @@ func TestPostgresWithSQLGrant(t *testing.T) {
 			s.Put("program.wasm", component)
 			s.Start()
 			s.AwaitLoaded("program")
-			if got := s.SendAndWait("program", "postgres://main"); got != want {
+			if got := s.SendAndWait("program", "postgres://handler@main"); got != want {
 				t.Fatalf("the result is\n%s\nbut in wasmtime\n%s", got, want)
 			}
 			if got, want := db.Query(notesQuery), reference.traces(); got != want {

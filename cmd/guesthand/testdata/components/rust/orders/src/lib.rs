@@ -1,9 +1,23 @@
-//! Reads a price and writes an order, like the handlers in the benchmark of databases.
+//! Reads a price and writes an order, for the test with kills and for the benchmark of databases.
 
 #[path = "../../../../../../../abi/guest/rust/guesthand.rs"]
 mod guesthand;
 
-use postgres::{types::Type, Client, NoTls};
+use std::sync::Mutex;
+
+use postgres::{Client, NoTls};
+
+static DATABASE: Mutex<Option<Client>> = Mutex::new(None);
+
+#[no_mangle]
+pub extern "C" fn _initialize() {
+    guesthand::start(connect)
+}
+
+fn connect() -> guesthand::Result {
+    *DATABASE.lock()? = Some(Client::connect("postgres://handler@main", NoTls)?);
+    Ok(())
+}
 
 #[no_mangle]
 pub extern "C" fn handle() -> i64 {
@@ -11,14 +25,11 @@ pub extern "C" fn handle() -> i64 {
 }
 
 fn order(message: &guesthand::Message) -> guesthand::Result {
-    let mut database = Client::connect("postgres://main", NoTls)?;
-    let products = database.query_typed("SELECT name, price FROM products WHERE id = $1", &[(&7, Type::INT4)])?;
-    let product = products.first().ok_or("there is no product 7")?;
-    let name: String = product.try_get("name")?;
+    let mut database = DATABASE.lock()?;
+    let database = database.as_mut().ok_or("not connected")?;
+    let product = database.query_one("SELECT name, price FROM products WHERE id = $1", &[&7])?;
+    let name: &str = product.try_get("name")?;
     let total = 2 * product.try_get::<_, i32>("price")?;
-    database.query_typed(
-        "INSERT INTO orders (ref, name, total) VALUES ($1, $2, $3)",
-        &[(&message.id(), Type::TEXT), (&name, Type::TEXT), (&total, Type::INT4)],
-    )?;
+    database.execute("INSERT INTO orders (ref, name, total) VALUES ($1, $2, $3)", &[&message.id(), &name, &total])?;
     Ok(())
 }
