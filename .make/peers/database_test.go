@@ -107,8 +107,8 @@ func databaseTable(t *testing.T, host *measuredHost, p *page, wanted []databaseH
 	g.measure()
 	p.heading("Handlers with a database", fmt.Sprintf(`
 Each message makes one SELECT and one INSERT, with `+"`transaction = true`"+`. The figure is the CPU time of the whole host for
-each message, without that of PostgreSQL and nats-server. %d messages run at the same time. pgx, postgres, pg, psycopg and
-Django connect at the top level. The Go program does the same in a transaction, with a row in an inbox, and without isolation.`,
+each message, without that of PostgreSQL and nats-server. %d messages run at the same time. pgx, pg, psycopg and Django
+connect at the top level. The Go program does the same in a transaction, with a row in an inbox, and without isolation.`,
 		databasePool))
 	p.table("handler", "CPU time", "against", "CPU time", "ratio", "target")
 	for _, h := range handlers {

@@ -20,7 +20,7 @@ import (
 // recorder is a server that notes each request, and lets a handler answer it.
 type recorder struct {
 	*httptest.Server
-	// ignored are the headers that it does not note.
+	// ignored are the headers that it does not note, as "Name" or as "Name: value".
 	ignored []string
 
 	mu       sync.Mutex
@@ -46,7 +46,7 @@ func newRecorder(t *testing.T, handler http.Handler, ignored ...string) *recorde
 func (r *recorder) note(request *http.Request, body []byte) {
 	line := request.Method + " " + request.RequestURI
 	for _, name := range slices.Sorted(maps.Keys(request.Header)) {
-		if !slices.Contains(r.ignored, name) {
+		if !slices.Contains(r.ignored, name) && !slices.Contains(r.ignored, name+": "+request.Header.Get(name)) {
 			line += fmt.Sprintf(" %s=%q", name, request.Header[name])
 		}
 	}
@@ -127,7 +127,7 @@ func webOverSockets(t *testing.T) scene {
 }
 
 // clientHeaders are those that the client behind wasi:http chooses, not the program.
-var clientHeaders = []string{"Content-Length"}
+var clientHeaders = []string{"Content-Length", "Accept-Encoding: identity", "User-Agent: guesthand"}
 
 // webOverWASI is the scene of a program that uses wasi:http.
 func webOverWASI(t *testing.T) scene {

@@ -34,7 +34,8 @@ pub async fn make(server: &str) -> Result<String, Error> {
         writeln!(report, "parallel: {}", task.await?)?;
     }
 
-    let broken = client.send(Request::get(format!("{server}/hang-up")).body(Body::empty())?).await;
+    // A client may repeat a GET whose connection breaks, but no POST.
+    let broken = client.send(Request::post(format!("{server}/hang-up")).body("once")?).await;
     writeln!(report, "hang-up fails: {}", broken.is_err())?;
     Ok(report)
 }

@@ -3,21 +3,7 @@
 #[path = "../../../../../../../abi/guest/rust/guesthand.rs"]
 mod guesthand;
 
-use std::sync::Mutex;
-
 use postgres::{Client, NoTls};
-
-static DATABASE: Mutex<Option<Client>> = Mutex::new(None);
-
-#[no_mangle]
-pub extern "C" fn _initialize() {
-    guesthand::start(connect)
-}
-
-fn connect() -> guesthand::Result {
-    *DATABASE.lock()? = Some(Client::connect("postgres://handler@main", NoTls)?);
-    Ok(())
-}
 
 #[no_mangle]
 pub extern "C" fn handle() -> i64 {
@@ -25,8 +11,7 @@ pub extern "C" fn handle() -> i64 {
 }
 
 fn order(message: &guesthand::Message) -> guesthand::Result {
-    let mut database = DATABASE.lock()?;
-    let database = database.as_mut().ok_or("not connected")?;
+    let mut database = Client::connect("postgres://handler@main", NoTls)?;
     let product = database.query_one("SELECT name, price FROM products WHERE id = $1", &[&7])?;
     let name: &str = product.try_get("name")?;
     let total = 2 * product.try_get::<_, i32>("price")?;
