@@ -47,7 +47,10 @@ func TestPostgresWithSQLGrant(t *testing.T) {
 	t.Parallel()
 	component := rustProgram(t, "with_postgres")
 	reference := postgresOverTCP(t)
-	want := inWasmtime(t, component, reference.input)
+	want := expected(t, "with_postgres")
+	if got := inWasmtime(t, component, reference.input); got != want {
+		t.Fatalf("wasmtime printed\n%s\nwant\n%s", got, want)
+	}
 	for _, transaction := range []bool{false, true} {
 		t.Run(fmt.Sprint("transaction=", transaction), func(t *testing.T) {
 			s, db := sitetest.NewDatabaseSite(t, notesSchema,
@@ -120,9 +123,9 @@ func queueService(t *testing.T) scene {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The signature depends on the time, on the port and on the random id.
+	// These headers depend on the time, on the port or on a random id.
 	server := newRecorder(t, httputil.NewSingleHostReverseProxy(address),
-		append([]string{"Authorization", "X-Amz-Date", "Amz-Sdk-Invocation-Id"}, clientHeaders...)...)
+		append([]string{"Authorization", "X-Amz-Date", "Amz-Sdk-Request", "Amz-Sdk-Invocation-Id"}, clientHeaders...)...)
 	return scene{server.URL, sitetest.Allowing(server.Server), func() string {
 		bodies, attributes := sqs.Bodies("orders")
 		return fmt.Sprint(server.traces(), "\n", attributes, bodies)

@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
-// worldWith returns a folder with a world of WASI 0.2. The interfaces are those that come with jco.
+// worldWith returns a folder with a world of WASI 0.2. Its interfaces come with jco.
 func worldWith(t *testing.T, world string) string {
 	dir := t.TempDir()
 	interfaces := filepath.Join(sitetest.Provided(t, "GUESTHAND_TEST_JCO"), "node_modules/@bytecodealliance/jco/lib/wit/builtin/0.2.12")
@@ -53,7 +53,7 @@ func TestWstdServer(t *testing.T) {
 }
 
 // servesRequests checks a wasi:http/incoming-handler: the body of its answer is the result, and the status the outcome.
-// wasmtime's package cannot call such a handler, so there is no reference.
+// wasmtime's package cannot call such a handler, so nothing is compared with wasmtime.
 func servesRequests(t *testing.T, component []byte, want string) {
 	server := webOverWASI(t)
 	s, host := hostWith(t, component, "record = { share = 1 }\n"+server.grant)

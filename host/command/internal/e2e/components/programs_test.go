@@ -12,7 +12,10 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
-const sources = "testdata/components"
+const (
+	sources          = "testdata/components"
+	wasmtimeVariable = "GUESTHAND_TEST_WASMTIME"
+)
 
 // output runs a command that must succeed.
 func output(t *testing.T, c *exec.Cmd) string {
@@ -42,10 +45,10 @@ func rustProgram(t *testing.T, name string) []byte {
 	return read(t, filepath.Join(target, "wasm32-wasip2", "debug", name+".wasm"))
 }
 
-// inWasmtime runs a command component in the reference, and returns what it has printed.
+// inWasmtime runs a command component in the reference, and returns what it has printed, and what went wrong.
 func inWasmtime(t *testing.T, component []byte, input string) string {
 	t.Helper()
-	python := filepath.Join(sitetest.Provided(t, "GUESTHAND_TEST_WASMTIME"), "bin", "python")
+	python := filepath.Join(sitetest.Provided(t, wasmtimeVariable), "bin", "python")
 	file := filepath.Join(t.TempDir(), "component.wasm")
 	if err := os.WriteFile(file, component, 0o600); err != nil {
 		t.Fatal(err)
@@ -54,7 +57,11 @@ func inWasmtime(t *testing.T, component []byte, input string) string {
 	defer cancel()
 	c := exec.CommandContext(ctx, python, filepath.Join(sources, "wasmtime", "run.py"), file)
 	c.Stdin = strings.NewReader(input)
-	return output(t, c)
+	printed, err := c.CombinedOutput()
+	if err != nil {
+		return string(printed) + err.Error()
+	}
+	return string(printed)
 }
 
 // handlerConfig ends in the settings of the job "program". The limits leave room for a busy machine.
@@ -80,19 +87,11 @@ type scene struct {
 	traces func() string
 }
 
-// sameAsInWasmtime runs a command component in wasmtime and in a host, each with a server of its own. Both must print
+// sameAsInWasmtime runs a command component in a host and in wasmtime, each with a server of its own. Both must print
 // what is wanted, and leave the same traces. The host must also be able to replay the run from its record.
 func sameAsInWasmtime(t *testing.T, component []byte, prepare func(*testing.T) scene, want string) {
 	t.Helper()
-	reference := prepare(t)
-	if got := inWasmtime(t, component, reference.input); got != want {
-		t.Fatalf("wasmtime printed\n%s\nwant\n%s", got, want)
-	}
-	wantTraces := reference.traces()
-	if wantTraces == "" {
-		t.Fatal("the run in wasmtime has left no traces")
-	}
-
+	sitetest.Provided(t, wasmtimeVariable)
 	own := prepare(t)
 	s, host := hostWith(t, component, "record = { share = 1 }\n"+own.grant)
 	if got := s.SendAndWait("program", own.input); got != want {
@@ -100,7 +99,22 @@ func sameAsInWasmtime(t *testing.T, component []byte, prepare func(*testing.T) s
 	}
 	host.Stop()
 	s.ReplaysAlike("program", 1)
-	if got := own.traces(); got != wantTraces {
-		t.Errorf("the server has\n%.6000s\nbut after wasmtime\n%.6000s", got, wantTraces)
+	traces := own.traces()
+	if traces == "" {
+		t.Fatal("the run has left no traces")
 	}
+
+	// On a busy machine, a request of wstd sometimes ends with "connection reset" in wasmtime. So only the reference gets
+	// further tries.
+	for range 4 {
+		reference := prepare(t)
+		if got := inWasmtime(t, component, reference.input); got != want {
+			t.Logf("wasmtime printed\n%.3000s\nwant\n%s", got, want)
+		} else if wantTraces := reference.traces(); traces != wantTraces {
+			t.Logf("the server has\n%.5000s\nbut after wasmtime\n%.5000s", traces, wantTraces)
+		} else {
+			return
+		}
+	}
+	t.Error("no run in wasmtime was like the one in the host")
 }

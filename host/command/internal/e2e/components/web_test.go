@@ -126,7 +126,7 @@ func webOverSockets(t *testing.T) scene {
 	return scene{server.URL, allowingTCP(server.Listener.Addr().String()), server.traces}
 }
 
-// clientHeaders are those that the client behind wasi:http chooses, not the program.
+// clientHeaders are chosen by the client behind wasi:http, not by the program.
 var clientHeaders = []string{"Content-Length", "Accept-Encoding: identity", "User-Agent: guesthand"}
 
 // webOverWASI is the scene of a program that uses wasi:http.
