@@ -1,24 +1,29 @@
 package components_test
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
-// worldWith returns a folder with a world of WASI 0.2. Its interfaces come with jco.
+// worldWith returns a folder with a world of WASI 0.2. Its interfaces come with jco. They get the version that jco's
+// engine exports, because jco links no other.
 func worldWith(t *testing.T, world string) string {
-	dir := t.TempDir()
-	interfaces := filepath.Join(sitetest.Provided(t, "GUESTHAND_TEST_JCO"), "node_modules/@bytecodealliance/jco/lib/wit/builtin/0.2.12")
-	if err := os.CopyFS(filepath.Join(dir, "deps"), os.DirFS(interfaces)); err != nil {
-		t.Fatal(err)
+	const shipped, version = "0.2.12", "0.2.10"
+	interfaces := filepath.Join(sitetest.Provided(t, "GUESTHAND_TEST_JCO"), "node_modules/@bytecodealliance/jco/lib/wit/builtin", shipped)
+	files := fstest.MapFS{"world.wit": {Data: []byte("package test:program;\nworld program { include " + world + "@" + version + "; }\n")}}
+	for _, name := range []string{"cli", "clocks", "filesystem", "http", "io", "random", "sockets"} {
+		text := read(t, filepath.Join(interfaces, "wasi-"+name, "package.wit"))
+		files["deps/"+name+".wit"] = &fstest.MapFile{Data: bytes.ReplaceAll(text, []byte(shipped), []byte(version))}
 	}
-	text := "package test:program;\nworld program { include " + world + "@0.2.12; }\n"
-	if err := os.WriteFile(filepath.Join(dir, "world.wit"), []byte(text), 0o600); err != nil {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, files); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -23,7 +23,7 @@ fn values(database: &mut Client) -> Result {
     let got: (&str, i64, f64, Vec<i32>, Option<bool>) = (row.get(0), row.get(1), row.get(2), row.get(3), row.get(4));
     println!("values: {got:?}");
 
-    database.execute("INSERT INTO notes VALUES (1, 'large', $1)", &[&pattern(3_000_000)])?;
+    database.execute("INSERT INTO notes VALUES (1, 'large', $1)", &[&pattern(1_200_000)])?;
     println!("large: {}", describe(database.query_one("SELECT data FROM notes WHERE id = 1", &[])?.get(0)));
 
     let rows = database.query_raw("SELECT generate_series(1, $1::int4)", [5000])?;

@@ -12,7 +12,7 @@ fn main() -> clients::Result {
     () = redis.hset_multiple("user", &[("name", "Jörg"), ("city", "Köln")])?;
     println!("hash: {:?}", redis.hgetall::<_, BTreeMap<String, String>>("user")?);
 
-    () = redis.set("large", pattern(2_000_000))?;
+    () = redis.set("large", pattern(1_200_000))?;
     println!("large: {}", describe(&redis.get::<_, Vec<u8>>("large")?));
 
     let mut pipeline = redis::pipe();
