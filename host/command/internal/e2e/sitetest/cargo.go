@@ -7,19 +7,14 @@ import (
 	"testing"
 )
 
+const rustVariable = "GUESTHAND_TEST_RUST"
+
 // Cargo returns a command of the toolchain for wasm32-wasip2 that runs in dir, and the folder into which it builds. All
 // tests and .make/crates share that folder, so each crate is built once. Without a toolchain, Cargo skips the test, or
 // fails it in CI.
 func Cargo(t testing.TB, dir string, args ...string) (cargo *exec.Cmd, target string) {
 	t.Helper()
-	toolchain := os.Getenv("GUESTHAND_TEST_RUST")
-	if toolchain == "" {
-		end := t.Skipf
-		if os.Getenv("CI") == "true" {
-			end = t.Fatalf
-		}
-		end("no Rust for wasm32-wasip2: run .make/rust once, and make test finds it")
-	}
+	toolchain := Provided(t, rustVariable)
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,10 @@ func Provided(t testing.TB, variable string) string {
 	if os.Getenv("CI") == "true" {
 		end = t.Fatalf
 	}
-	end("%s is not set: make test installs real libraries if it finds Node with npm, and Python with pip", variable)
+	advice := "make test installs real libraries if it finds Node with npm, and Python with pip"
+	if variable == rustVariable {
+		advice = "run .make/rust once to get Rust for wasm32-wasip2, and make test finds it"
+	}
+	end("%s is not set: %s", variable, advice)
 	return ""
 }
