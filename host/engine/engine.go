@@ -119,7 +119,7 @@ func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 	default:
 		return info, refused(check.Invalid(err))
 	}
-	return info, refused(check.Complete(wasm))
+	return info, nil
 }
 
 // Load reads, checks, rewrites and compiles a module for one handler. Loads of the same bytes share the
@@ -130,15 +130,7 @@ func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, er
 	if !cfg.NoOptimize {
 		level = rewrite.LevelOf(wasm)
 	}
-	m, err := e.load(ctx, wasm, cfg, level)
-	if err != nil {
-		return nil, err
-	}
-	if err := check.Complete(wasm); err != nil { // only now is it known that reading the module takes little
-		m.Close()
-		return nil, refused(err)
-	}
-	return m, nil
+	return e.load(ctx, wasm, cfg, level)
 }
 
 func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrite.Level) (*Module, error) {

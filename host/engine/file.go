@@ -25,9 +25,18 @@ type file struct {
 
 // open flattens a file if it needs that, and splits it. The file can be described also after an error.
 func (e *Engine) open(ctx context.Context, wasm []byte, s compile.Settings) (f file, err error) {
-	if !rewrite.NeedsFlattening(wasm) {
-		return splitFile(wasm)
+	if rewrite.NeedsFlattening(wasm) {
+		f, err = e.flatten(ctx, wasm, s)
+	} else {
+		f, err = splitFile(wasm)
 	}
+	if rewrite.LacksData(wasm) {
+		f.Warning = "the file ends after its code and has no data, so it may be incomplete"
+	}
+	return f, err
+}
+
+func (e *Engine) flatten(ctx context.Context, wasm []byte, s compile.Settings) (f file, err error) {
 	f.Module = &check.Module{}
 	flat, err := e.compilers.Flatten(ctx, wasm, s)
 	if err == nil {

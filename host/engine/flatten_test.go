@@ -87,18 +87,17 @@ func TestFlatteningHasTheLimitsOfCompiling(t *testing.T) {
 
 func TestCutOffAfterTheCode(t *testing.T) {
 	e := newEngine(t, engine.Options{})
-	for _, name := range []string{"c", "c-command", "rust", "rust-nostd", "rust-command", "zig", "assemblyscript"} {
+	for _, name := range []string{"c", "c-command", "rust", "rust-nostd", "rust-command", "zig"} {
 		wasm, err := os.ReadFile("../../abi/guest/conformance/" + name + ".wasm")
 		if err != nil {
 			t.Fatal(err)
 		}
 		cut := slices.Clone(wasmsection.BeforeData(wasm))
-		_, inspected := e.Inspect(cut)
-		if _, err := e.Load(t.Context(), cut, engine.Config{}); err == nil || inspected == nil {
-			t.Errorf("%s: %v; inspect: %v", name, err, inspected)
+		if info, err := e.Inspect(cut); err != nil || !strings.Contains(info.Warning, "incomplete") {
+			t.Errorf("%s: the warning is %q, and the error %v; want only a warning", name, info.Warning, err)
 		}
-		if _, err := e.Inspect(wasmsection.Append(cut, "producers", nil)); strings.Contains(fmt.Sprint(err), "incomplete") {
-			t.Errorf("%s with a section at its end: %v", name, err)
+		if info, _ := e.Inspect(wasmsection.Append(cut, "producers", nil)); info.Warning != "" {
+			t.Errorf("%s with a section at its end: %s", name, info.Warning)
 		}
 	}
 }

@@ -118,10 +118,10 @@ func (d *Directory) loadSource(ctx context.Context, name string, src *source, mo
 	if h.SHA256 != "" && !strings.EqualFold(h.SHA256, digest) {
 		return nil, fmt.Errorf("the file's sha256 is %s, but the configuration requires %s", digest, strings.ToLower(h.SHA256))
 	}
-	if serving != nil && digest != "" && digest == serving.source.digestIfCut {
+	if serving != nil && serving.source.isCutOff(module, digest) {
 		return nil, errCutOff
 	}
-	src.digestIfCut = digestIfCut(module)
+	src.data = dataFactsOf(module)
 	ec := engineConfigOf(r)
 	src.checkKey = checkKey(src.stamp, h, ec)
 	p := &Plugin{handler: h, warnings: r.Warnings, source: src}

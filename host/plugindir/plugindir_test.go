@@ -136,6 +136,27 @@ func TestCutOffModuleDoesNotTakeOver(t *testing.T) {
 	f.serves("job", "version A")
 }
 
+// A stripped program without any text looks like a file that was cut off. It runs unless it follows a module with data.
+func TestModuleThatSeemsCutOff(t *testing.T) {
+	var whole, cut [2][]byte
+	for i, name := range []string{"c-command", "rust-command"} {
+		var err error
+		if whole[i], err = os.ReadFile("../../abi/guest/conformance/" + name + ".wasm"); err != nil {
+			t.Fatal(err)
+		}
+		cut[i] = wasmsection.BeforeData(whole[i])
+	}
+	f := start(t, nil)
+	for _, module := range [][]byte{cut[0], cut[1], whole[0]} {
+		f.write("job.wasm", module)
+		f.await("job", plugindir.Loaded)
+	}
+	f.write("job.wasm", cut[1])
+	if c := f.await("job", plugindir.Refused); !strings.Contains(c.Err.Error(), "without its data") {
+		t.Errorf("refused with %v", c.Err)
+	}
+}
+
 // A file that never worked is Broken, not Absent.
 func TestBrokenFromTheStart(t *testing.T) {
 	f := start(t, nil)

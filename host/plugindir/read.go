@@ -25,10 +25,10 @@ type source struct {
 	sidecar []byte // nil if there is none
 	// foreign: the sidecar is a link to a file outside the directory. Errors must not show its
 	// content.
-	foreign     bool
-	digest      string // of the module; "" if it is not one
-	checkKey    string
-	digestIfCut string // see cutoff.go
+	foreign  bool
+	digest   string // of the module; "" if it is not one
+	checkKey string
+	data     dataFacts
 }
 
 // linksOut reports whether path leads to a file outside the directory. Links within it are fine;

@@ -76,16 +76,6 @@ func (m *Module) Check(s Settings) (err error) {
 	return err
 }
 
-// Complete refuses a file that was cut off, but is still a valid module. It needs the file itself: Core ends with its code
-// also if a custom section follows in the file.
-func Complete(wasm []byte) error {
-	if rewrite.LacksData(wasm) {
-		return Refuse("the file ends after its code, without the data that the code needs, so it is incomplete: copy it again. " +
-			"If the module really has no data, leave any custom section at its end, as the linker does without --strip-all")
-	}
-	return nil
-}
-
 func checkMemory(m *Module, s Settings) error {
 	ex := m.Outline.Export(memoryExport)
 	switch {
