@@ -158,12 +158,13 @@ func TestRefused(t *testing.T) {
 		{"cut in a section", echo[:len(echo)-30], "the file is incomplete or damaged: section 10: offset 0x97: count 62 is larger than the section: malformed module"},
 		{"text", []byte("  (module (memory 1))"), "this is WebAssembly text: translate it first, with wat2wasm for example"},
 		{"five bytes", echo[:5], "the file ends after 5 bytes: it is incomplete"},
-		{"component", []byte("\x00asm\x0d\x00\x01\x00"), "the component exports nothing, so the file may be incomplete; it must export wasi:cli/run, " +
-			"which reads the message from standard input, or wasi:http/incoming-handler, which gets it as a POST"},
+		{"component", []byte("\x00asm\x0d\x00\x01\x00"), "the component exports nothing, so it has no main function or the file is incomplete; " +
+			"it must export wasi:cli/run, which reads the message from standard input, or wasi:http/incoming-handler, which gets it as a POST"},
 		{"version 2", []byte("\x00asm\x02\x00\x00\x00"), "the module's format version is unknown: it must be a core module of version 1, or a component for WASI 0.2"},
 		{"header only", echo[:8], "the module exports neither handle nor _start: a native module must export handle: () -> i64, and a command _start: () -> ()"},
 		{"no_entry", nil, "the module exports neither handle nor _start: a native module must export handle: () -> i64, and a command _start: () -> (); " +
 			`if run takes the messages, write function = "run" under [handlers.JOB]`},
+		{"unwrapped", nil, "the module is only the core of a component: wrap it with wasm-tools component new"},
 		{"program_handle", nil, "the module is built as a program, and handle cannot be called in one: build a library, " +
 			"in Go and TinyGo with -buildmode=c-shared, in C with -mexec-model=reactor, in Rust as a cdylib"},
 		{"no_memory", nil, "the module has no memory: export one under the name memory"},

@@ -31,8 +31,10 @@ const (
 	errNameOptions refusalError = "the component's imports or exports have options, which came after WASI 0.2: " + buildFor02
 	errProgram     refusalError = "the module is built as a program, and handle cannot be called in one: " +
 		"build a library, in Rust as a cdylib, in C with -mexec-model=reactor"
-	errUTF16  refusalError = "the component passes strings as UTF-16: generate its bindings with --string-encoding utf8"
-	errValues refusalError = "the component has values or a start function, which are not part of WASI 0.2: " + buildFor02
+	errUTF16   refusalError = "the component passes strings as UTF-16: generate its bindings with --string-encoding utf8"
+	errValues  refusalError = "the component has values or a start function, which are not part of WASI 0.2: " + buildFor02
+	errWrapped refusalError = "the linker has wrapped the module into a component, which hides its function handle: " +
+		"link with --skip-wit-component, in Rust with -C link-arg=--skip-wit-component"
 )
 
 // checkVersion refuses an interface of another WASI than 0.2. A draft is refused later, if one of its functions is used.
@@ -113,7 +115,10 @@ func noEntry(exported string) error {
 	const use = "export " + runInterface + ", which reads the message from standard input, or " + serveInterface +
 		", which gets it as a POST"
 	if exported == "" {
-		return refusef("the component exports nothing, so the file may be incomplete; it must %s", use)
+		return refusef("the component exports nothing, so it has no main function or the file is incomplete; it must %s", use)
+	}
+	if isWASI(exported) {
+		return refusef("the component exports %.200s, which cannot take a message: %s", exported, use)
 	}
 	return refusef("the component exports %.200s, which %s: %s", exported, belongsTo(exported), use)
 }

@@ -86,6 +86,8 @@ var componentRefusals = []struct {
 	{"other signature", bare("wasi:cli/exit@0.2.0", "exit"), []string{"wasi:cli/exit#exit is declared as () -> ()", "(i32) -> ()"}},
 	{"other entry", componentOf(exporting("wasi:cli/run@0.2.0", asm(typeVoid, oneFunc, []byte{7, 1, 3, 'r', 'u', 'n', 0, 0}, oneBody))), []string{"wasi:cli/run has the type () -> ()"}},
 	{"no exports", componentOf(), []string{"exports nothing", "incomplete"}},
+	{"other export of WASI", componentOf(exporting("wasi:cli/exit@0.2.0", runs)), []string{"wasi:cli/exit@0.2.0, which cannot take a message"}},
+	{"wrapped handle", componentOf(part(1, bytes.Replace(runs, []byte("\x07\x07\x01\x03run"), []byte("\x07\x0a\x01\x06handle"), 1)), instantiate), []string{"--skip-wit-component"}},
 	{"cut", componentOf(part(1, runs))[:20], []string{"incomplete"}},
 	{"all memory", componentOf(part(1, asm([]byte{5, 1, 0, 0x80, 0x80, 4}))), []string{"no room for the adapter"}},
 	{"missing argument", componentOf(part(1, bare("a", "b")), instantiate), []string{"nothing is given for the import a.b"}},

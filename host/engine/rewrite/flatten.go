@@ -1,6 +1,7 @@
 package rewrite
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -24,20 +25,32 @@ const preview1 = "wasi_snapshot_preview1"
 
 // NeedsFlattening reports whether a file is a component, or a core module that imports interfaces of WASI 0.2 or later.
 func NeedsFlattening(wasm []byte) bool {
-	if isComponent(wasm) {
-		return true
-	}
 	secs, _ := split(wasm) // a damaged module has none, and is refused later
-	m := &module{}
-	for _, s := range secs {
-		switch s.id {
-		case secType:
-			m.types = make([]funcType, s.reader().count(2))
-		case secImport:
-			m.readImports(s.reader())
+	return isComponent(wasm) || slices.ContainsFunc(secs, func(s section) bool { return s.id == secImport && importsWASI(s.reader()) })
+}
+
+// importsWASI searches an import section. It keeps no import, because it runs before the limits for compiling apply.
+func importsWASI(r *reader) bool {
+	var m module
+	for n := r.count(4); n > 0 && r.err == nil; n-- {
+		if bytes.HasPrefix(r.bytes(r.count(1)), []byte("wasi:")) {
+			return true
+		}
+		r.bytes(r.count(1))
+		switch Kind(r.byte()) {
+		case KindFunction:
+			r.u32()
+		case KindTable:
+			m.table(r)
+		case KindMemory:
+			m.limits(r)
+		case KindGlobal:
+			r.globalType()
+		default: // it is refused in any case
+			return false
 		}
 	}
-	return slices.ContainsFunc(m.imports, func(im Import) bool { return strings.HasPrefix(im.Module, "wasi:") })
+	return false
 }
 
 // Flatten links such a file and an adapter into one core module, which imports only what the adapter imports. The adapter is
@@ -96,6 +109,7 @@ type flattener struct {
 	adapter
 	items    int             // of a component, so far
 	imported map[string]bool // for FlattenedSection
+	native   bool            // one of the core modules exports handleExport
 }
 
 // guest is what the adapter and the host call in a guest.
@@ -174,6 +188,7 @@ func (f *flattener) instantiateGuest(wasm []byte, resolve resolver) (map[string]
 	exports, err := in.exported()
 	if err == nil {
 		f.keepExitCodes(in, exports)
+		f.native = f.native || exports[handleExport] != nil
 	}
 	return exports, err
 }
@@ -191,6 +206,9 @@ func (f *flattener) addComponent(secs []section) (guest, error) {
 				return guest{entryName: entry[0], entry: it.core, postReturn: it.postReturn}, nil
 			}
 		}
+	}
+	if f.native && len(names) == 0 {
+		return guest{}, errWrapped
 	}
 	return guest{}, noEntry(append(names, "")[0])
 }

@@ -19,7 +19,7 @@ func (f *flattener) keepExitCodes(in *instance, exports map[string]*entity) {
 	for i := range in.funcs {
 		index := len(in.funcImports) + i
 		switch e := funcs[index]; {
-		case e.typ == exitType && (e.name == "_Exit" || canExit && f.isExit(in, &in.funcs[i])):
+		case e.typ == exitType && (e.name == "_Exit" || (e.name == "" && canExit && f.isExit(in, &in.funcs[i]))):
 			in.prologues[&in.funcs[i]] = keep
 		case e.typ == mainType && (e.name == mainExport || e == exports[mainExport]):
 			funcs[index] = &entity{kind: KindFunction, typ: mainType, body: f.tap(e, keep)}

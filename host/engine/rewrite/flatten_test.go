@@ -77,6 +77,21 @@ func TestFlattenLinksModules(t *testing.T) {
 	}
 }
 
+// The host calls NeedsFlattening in its own process, where no limit would stop it.
+func TestNeedsFlatteningKeepsNoImports(t *testing.T) {
+	others := [][]byte{{0, 0, 0, 0}, {0, 0, 1, 0x70, 0, 1}, {0, 0, 2, 1, 1, 2}, {0, 0, 3, 0x7f, 0}} // one of each kind
+	last := slices.Concat(text("wasi:cli/exit"), text("exit"), []byte{0, 0})
+	wasm := append(asm(typeVoid), list(2, append(slices.Repeat(others, 50_000), last)...)...)
+	allocations := testing.AllocsPerRun(1, func() {
+		if !rewrite.NeedsFlattening(wasm) {
+			t.Error("the last import was not found")
+		}
+	})
+	if allocations > 10 {
+		t.Errorf("it allocates %v times, want at most 10", allocations)
+	}
+}
+
 func TestFlattenKeepsExitCodes(t *testing.T) {
 	flat := flatten(t, read(t, "flatten/exits.wasm"))
 	for export, want := range map[string][]uint32{
@@ -90,6 +105,12 @@ func TestFlattenKeepsExitCodes(t *testing.T) {
 	}
 	if got, want := notesOf(t, flat, "_start"), []uint32{733, 812, 901}; !slices.Equal(got, want) {
 		t.Errorf("a return from main: got %v, want %v", got, want)
+	}
+	// The parameter of a function with another name may be a count of errors.
+	const exit = 4
+	named := wasmsection.Append(read(t, "flatten/exits.wasm"), "name", list(1, append([]byte{exit}, text("finish")...)))
+	if got, want := notesOf(t, flatten(t, named), "exit", 12), []uint32{901}; !slices.Equal(got, want) {
+		t.Errorf("a function that is not named _Exit: got %v, want %v", got, want)
 	}
 }
 

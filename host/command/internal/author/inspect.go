@@ -145,7 +145,7 @@ func printInfo(g *cli.Globals, w io.Writer, m engine.ModuleInfo, wasm []byte, gr
 	}
 	if refused != nil {
 		v.Refused = refused.Reason
-	} else {
+	} else if m.Flattened == "" { // only scripts have these, and a component's sections cannot be read like a module's
 		v.Packages = adaptedPackages(wasm)
 		v.WebAssembly = innerModules(wasm)
 	}

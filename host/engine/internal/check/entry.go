@@ -14,6 +14,8 @@ const (
 	// InitializeExport starts an instance of a library.
 	InitializeExport = "_initialize"
 	memoryExport     = "memory"
+	// unwrappedMemory is the memory's name in a module that follows the component model's build target.
+	unwrappedMemory = "cm32p2_memory"
 )
 
 // Types of functions that the engine calls, as rewrite.Signature writes them.
@@ -44,6 +46,8 @@ func checkDialect(m *Module, s Settings) error {
 		return Refuse("function = %q is only for Extism plug-ins, and this is a native module: remove the line", s.Function)
 	case s.Function != "" && (m.Dialect != Command || s.Function != StartExport):
 		m.Dialect = Extism
+	case m.Dialect == "" && m.Outline.Export(unwrappedMemory) != nil:
+		return Refuse("the module is only the core of a component: wrap it with wasm-tools component new")
 	case m.Dialect == "":
 		text := "the module exports neither handle nor _start: " +
 			"a native module must export handle: () -> i64, and a command _start: () -> ()"
