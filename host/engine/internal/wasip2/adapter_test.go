@@ -60,10 +60,19 @@ func TestCommand(t *testing.T) {
 	h.run("sleep 20").wantResult("true")
 }
 
+func TestUnusualHeadersInTheEnvironment(t *testing.T) {
+	h := load(t, "command", engine.Config{})
+	for value, want := range map[string]string{"": `""`, "Zürich=\n": `"Zürich=\n"`, "a\xffb": "\"a\ufffdb\""} {
+		in := engine.Input{Job: "probe", Payload: []byte("environment GUESTHAND_HEADER_A"), Headers: drivers.Header{"A": {value, "second"}}}
+		h.runInput(in).wantResult(`["probe"] Some(` + want + ")")
+	}
+}
+
 func TestExitCodes(t *testing.T) {
 	h := load(t, "command", engine.Config{})
 	h.run("exit 0").wantResult("")
 	h.run("exit 12").wantOutcome(abi.Permanent)
+	h.run("return 12").wantOutcome(abi.Permanent)
 	h.run("exit 256").wantOutcome(abi.Retry, "delay bits")
 	if r := h.run("exit %d", 10|30<<8).wantOutcome(abi.RetryAfter); r.End.Outcome.Delay != 30*time.Second {
 		t.Errorf("the delay is %v, want 30s", r.End.Outcome.Delay)
@@ -73,6 +82,16 @@ func TestExitCodes(t *testing.T) {
 		t.Errorf("the error text is %q, although main has returned 1", r.End.Text)
 	}
 	h.run("other").wantCause(abi.Trap, "panicked at", "unknown payload")
+}
+
+func TestExitOfANativeHandlerIsAFailure(t *testing.T) {
+	h := load(t, "native", engine.Config{Instances: engine.Reuse})
+	h.run("exit 0").wantCause(abi.Exit, "proc_exit(0)")
+	r := h.run("err")
+	r.wantCause(abi.Exit, "proc_exit(1)")
+	if strings.Contains(r.End.Text, "exit-with-code") {
+		t.Errorf("the error text is %q, want no advice that only helps a command", r.End.Text)
+	}
 }
 
 func TestLimitsEndAComponent(t *testing.T) {
@@ -135,4 +154,14 @@ func TestFiles(t *testing.T) {
 	h.run("read %s/private", other).wantOutcome(abi.Retry, "NotFound")
 	h.run("read /media/../%s/private", filepath.Base(other)).wantOutcome(abi.Retry)
 	load(t, "command", engine.Config{}).run("read %s/b", granted).wantOutcome(abi.Retry, "NotFound")
+}
+
+func TestLinks(t *testing.T) {
+	granted := t.TempDir()
+	if err := os.Symlink("a", filepath.Join(granted, "given")); err != nil {
+		t.Skipf("this machine has no symbolic links: %v", err)
+	}
+	h := load(t, "command", engine.Config{Grants: map[string]drivers.Settings{
+		"folders": {"write": []string{"/media=" + granted}, "written": "1GiB"}}})
+	h.run("links /media").wantResult("Unsupported Unsupported, a true one") // no handler can make a link
 }

@@ -57,6 +57,7 @@ func TestIncompleteResponseIsAFailure(t *testing.T) {
 	h.run("status 200 leave").wantOutcome(abi.Retry, "never finished the body")
 	h.run("status 200 drop").wantOutcome(abi.Retry, "dropped without finish")
 	h.run("status 200 content-length=9").wantOutcome(abi.Retry, "8 bytes for a content-length of 9")
+	h.run("status 200 trailers").wantOutcome(abi.Retry, "cannot send trailers")
 	h.run("large").wantOutcome(abi.Retry, "too large", "the limit of result is 1")
 }
 
@@ -67,6 +68,17 @@ func TestMessageBecomesHeaders(t *testing.T) {
 		"guesthand-attempt: 3\n", "content-length: 7\ntenant: north\n"})
 	if strings.Contains(string(r.Output), "forged") {
 		t.Errorf("the headers are %q, want only the host's guesthand-job", r.Output)
+	}
+}
+
+func TestUnusualHeadersOfAMessage(t *testing.T) {
+	long := strings.Repeat("x", 100_000)
+	r := load(t, "web", engine.Config{}).runInput(engine.Input{Payload: []byte("headers"), Headers: drivers.Header{
+		"Empty": {""}, "Twice": {"first", "second"}, "City": {"Zürich"}, "Binary": {"\x00\x7f"}, "Long": {long},
+		"Two Words": {"dropped"}, "Host": {"dropped"}, "Content-Length": {"dropped"}}})
+	r.wantIn("result", string(r.Output), []string{"\nempty: \n", "\ntwice: first\n", "\ncity: Zürich\n", "\nbinary: %00%7F\n", long})
+	if strings.Contains(string(r.Output), "dropped") {
+		t.Errorf("the headers are %.2000q, want none that a request cannot have", r.Output)
 	}
 }
 
@@ -115,6 +127,8 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/moved":
 		w.Header().Set("Location", "/")
 		w.WriteHeader(http.StatusFound)
+	case "/hangs-up":
+		panic(http.ErrAbortHandler)
 	case "/silent":
 		<-r.Context().Done()
 	case "/stalls":
@@ -136,6 +150,8 @@ func TestRequests(t *testing.T) {
 		"/ 2":                           "200 POST / 8192 ",
 		"/ 100":                         "200 POST / 409600 ",
 		"/ 1 content-length=4096 leave": "200 POST / 4096 ",
+		"/ 2 ask-first":                 "200 POST / 8192 ",
+		"/ 1 get":                       "200 GET / 4096 ",
 		"/moved 0":                      "302 ",
 		"/silent 0 first-byte":          readTimeout,
 		"/stalls 0 between-bytes":       "200 " + readTimeout,
@@ -143,6 +159,35 @@ func TestRequests(t *testing.T) {
 	} {
 		h.run("request %s %s", s.address, request).wantResult(want)
 	}
+}
+
+func TestBrokenConnectionIsInTheLog(t *testing.T) {
+	s := newSite(t)
+	r := load(t, "web", s.cfg).run("request %s /hangs-up 0", s.address).wantResult(internalError)
+	r.wantIn("log", r.log, []string{"EOF"})
+}
+
+func TestTrailersTellWhetherTheBodyWasComplete(t *testing.T) {
+	s := newSite(t)
+	h := load(t, "web", s.cfg)
+	h.run("trailers %s /large?64", s.address).wantResult("trailers 0")
+	h.run("trailers %s /breaks", s.address).wantResult(responseIncomplete)
+}
+
+func TestSplice(t *testing.T) {
+	s := newSite(t)
+	h := load(t, "web", s.cfg)
+	if r := h.run("pass %s /large?12", s.address).wantOutcome(abi.Success); len(r.Output) != 12*64<<10 {
+		t.Errorf("the result has %d bytes, want %d", len(r.Output), 12*64<<10)
+	}
+	h.run("pass %s /large?64", s.address).wantOutcome(abi.Retry, "too large")
+	h.run("pass %s /breaks", s.address).wantOutcome(abi.Retry, "dropped without finish")
+}
+
+// A GET may leave before its body is finished, but then bytes for that body must not vanish in silence.
+func TestLateBodyOfAGetIsAnError(t *testing.T) {
+	s := newSite(t)
+	load(t, "web", s.cfg).run("request %s / 1 get ask-first", s.address).wantCause(abi.Trap, "a write has failed")
 }
 
 func TestBodiesStreamAndMemoryIsFreed(t *testing.T) {
@@ -171,6 +216,7 @@ func TestIncompleteBodyNeverArrivesAsComplete(t *testing.T) {
 	}
 	h.run("request %s / 1 content-length=5000", s.address).wantResult(requestBodySize)
 	h.run("request %s / 2 content-length=5000", s.address).wantResult(requestBodySize)
+	h.run("request %s / 1 trailers", s.address).wantResult(internalError)
 	h.run("request %s / 1 leave", s.address).wantCause(abi.Trap, "cannot happen")
 	h.run("forget %s / leave", s.address).wantOutcome(abi.Retry, "a POST was not sent")
 	s.Close()

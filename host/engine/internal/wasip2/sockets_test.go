@@ -65,6 +65,11 @@ func TestSocketOfIPv6(t *testing.T) {
 	load(t, "command", allowTCP(server)).run("echo %s 10", server).wantResult("10 then 0")
 }
 
+func TestSocketRemembersItsOptions(t *testing.T) {
+	server := listen(t, "127.0.0.1:0", echo)
+	load(t, "command", allowTCP(server)).run("options %s", server).wantResult("64 7 InvalidInput 127.0.0.1:49153 " + server)
+}
+
 func TestConnectionRefused(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

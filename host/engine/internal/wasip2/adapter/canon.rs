@@ -180,6 +180,20 @@ impl Lower for Vec<u8> {
     }
 }
 
+/// A string from bytes that need not be UTF-8.
+pub struct Lossy<'a>(pub &'a [u8]);
+
+impl Lower for Lossy<'_> {
+    const SIZE: usize = 8;
+    const ALIGN: usize = 4;
+    fn store(&self, at: usize) {
+        match self.0.is_ascii() {
+            true => self.0.store(at),
+            false => crate::text::valid(self.0).store(at),
+        }
+    }
+}
+
 /// A list of other things than bytes.
 pub struct List<T>(pub Vec<T>);
 

@@ -3,7 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::canon::{List, Out};
+use crate::canon::{List, Lossy, Out};
 use crate::global::{shared, Global};
 use crate::streams::{self, Error, Failure, Sink, Source, MAX_READ};
 use crate::table::Handle;
@@ -81,32 +81,47 @@ pub fn add_to_last_line(note: &str) {
     }
 }
 
-/// Returns preview 1's arguments or environment.
-fn strings(
-    name: &str,
-    sizes: impl Fn(*mut usize, *mut usize) -> u32,
-    get: impl Fn(*mut usize, *mut u8) -> u32,
-) -> (usize, Text) {
-    let (mut count, mut size) = (0, 0);
-    host::must(name, sizes(&mut count, &mut size));
-    let mut all = vec![0; size];
-    host::must(name, get(vec![0; count].as_mut_ptr(), all.as_mut_ptr()));
-    (count, text::valid(&all))
+/// Preview 1's arguments or environment.
+struct Strings {
+    all: Vec<u8>,
+    addresses: Vec<usize>,
+}
+
+impl Strings {
+    fn read(
+        name: &str,
+        sizes: impl Fn(*mut usize, *mut usize) -> u32,
+        get: impl Fn(*mut usize, *mut u8) -> u32,
+    ) -> Strings {
+        let (mut count, mut size) = (0, 0);
+        host::must(name, sizes(&mut count, &mut size));
+        let (mut all, mut addresses) = (vec![0; size], vec![0; count + 1]);
+        host::must(name, get(addresses.as_mut_ptr(), all.as_mut_ptr()));
+        addresses[count] = all.as_ptr_range().end as usize;
+        Strings { all, addresses }
+    }
+
+    /// The host writes one after the other, each with a NUL at its end.
+    fn each(&self) -> impl Iterator<Item = &[u8]> {
+        let first = self.all.as_ptr() as usize;
+        self.addresses.windows(2).map(move |pair| &self.all[pair[0] - first..pair[1] - first - 1])
+    }
 }
 
 #[export_name = "wasi:cli/environment#get-environment"]
-extern "C" fn environment(out: Out<List<(&[u8], &[u8])>>) {
-    // SAFETY: strings makes room for the sizes that the first function gives.
-    let (_, all) =
-        unsafe { strings("environ_get", |a, b| host::environ_sizes_get(a, b), |a, b| host::environ_get(a, b)) };
-    out.put(List(text::parts(&all, 0).filter_map(|variable| text::cut(variable, b'=')).collect()));
+extern "C" fn environment(out: Out<List<(Lossy, Lossy)>>) {
+    // SAFETY: read makes room for the sizes that the first function gives.
+    let all =
+        unsafe { Strings::read("environ_get", |a, b| host::environ_sizes_get(a, b), |a, b| host::environ_get(a, b)) };
+    let pairs = all.each().filter_map(|variable| text::cut(variable, b'='));
+    out.put(List(pairs.map(|(name, value)| (Lossy(name), Lossy(value))).collect()));
 }
 
 #[export_name = "wasi:cli/environment#get-arguments"]
-extern "C" fn arguments(out: Out<List<&[u8]>>) {
+extern "C" fn arguments(out: Out<List<Lossy>>) {
     // SAFETY: as above.
-    let (count, all) = unsafe { strings("args_get", |a, b| host::args_sizes_get(a, b), |a, b| host::args_get(a, b)) };
-    out.put(List(all.split(|&byte| byte == 0).take(count).collect()));
+    let all = unsafe { Strings::read("args_get", |a, b| host::args_sizes_get(a, b), |a, b| host::args_get(a, b)) };
+    out.put(List(all.each().map(Lossy).collect()));
 }
 
 #[export_name = "wasi:cli/environment#initial-cwd"]

@@ -53,6 +53,7 @@ fn code_of(failed: bool) -> u32 {
     match EXIT_CODE.take() {
         Some(code) if code != 0 => code,
         _ if !failed => 0,
+        _ if !is_command() => RETRY as u32, // no code would help, because any exit of a native handler is a failure
         _ => {
             cli::add_to_last_line(
                 "WASI 0.2 passed no exit code, so this is a retry; for another outcome, \

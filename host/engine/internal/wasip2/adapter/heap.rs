@@ -22,12 +22,16 @@ struct Free {
     size: usize,
 }
 
-#[repr(C, align(16))]
+#[repr(align(16))]
+struct Area([u8; FIRST_AREA]);
+
+/// The area is last, so that a simple handler writes to few pages. The host restores each of them after a message.
+#[repr(C)]
 struct Heap {
-    first_area: [u8; FIRST_AREA],
     first_used: usize,
     small: [*mut Free; SMALL_SIZES],
     large: *mut Free,
+    first_area: Area,
 }
 
 impl Heap {
@@ -45,7 +49,7 @@ impl Heap {
             }
             if size <= FIRST_AREA - self.first_used {
                 self.first_used += size;
-                return (&raw mut self.first_area).cast::<u8>().add(self.first_used - size);
+                return (&raw mut self.first_area.0).cast::<u8>().add(self.first_used - size);
             }
             let pages = size.div_ceil(PAGE);
             match memory_grow(0, pages) {
@@ -125,10 +129,10 @@ unsafe impl GlobalAlloc for Allocator {
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator(UnsafeCell::new(Heap {
-    first_area: [0; FIRST_AREA],
     first_used: 0,
     small: [null_mut(); SMALL_SIZES],
     large: null_mut(),
+    first_area: Area([0; FIRST_AREA]),
 }));
 
 /// The compiler expects this from a C library, which the adapter does not have.

@@ -54,6 +54,52 @@ fn files(dir: &str) -> io::Result<String> {
     Ok(format!("{}, {modified}, {listed}, {}", fs::read_to_string(at("b"))?, errors.join(" ")))
 }
 
+#[allow(deprecated)] // its successor for WASI is not stable
+fn links(dir: &str) -> io::Result<String> {
+    let at = |name: &str| format!("{dir}/{name}");
+    fs::write(at("a"), "one")?;
+    let made = [kind(fs::hard_link(at("a"), at("hard"))), kind(fs::soft_link("a", at("soft")))].join(" ");
+    let (target, is_link) = (fs::read_link(at("given"))?, fs::symlink_metadata(at("given"))?.is_symlink());
+    Ok(format!("{made}, {} {is_link} {}", target.display(), fs::read_to_string(at("given"))?))
+}
+
+fn options(server: &str) -> io::Result<String> {
+    let socket = TcpStream::connect(server)?;
+    let before = socket.ttl()?;
+    socket.set_ttl(7)?;
+    let zero = kind(socket.set_ttl(0));
+    Ok(format!("{before} {} {zero} {} {}", socket.ttl()?, socket.local_addr()?, socket.peer_addr()?))
+}
+
+/// Performs steps on two connections to the database. A step is the number of one, and then a statement to send, `?`
+/// to read an answer, or `.` to close it. The result has the tag of each answer.
+fn sql(steps: &str) -> io::Result<String> {
+    let (mut sockets, mut tags) = ([None, None], Vec::new());
+    for step in steps.split('|') {
+        let place = &mut sockets[usize::from(step.starts_with('2'))];
+        let mut socket = place.take().map_or_else(|| TcpStream::connect("main:5432"), Ok)?;
+        match &step[1..] {
+            "." => continue,
+            "?" => loop {
+                let mut head = [0; 5];
+                socket.read_exact(&mut head)?;
+                let mut body = vec![0; u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize - 4];
+                socket.read_exact(&mut body)?;
+                match head[0] {
+                    b'C' | b'E' => tags.push(String::from_utf8_lossy(&body[..body.len() - 1]).into_owned()),
+                    b'Z' => break,
+                    _ => {}
+                }
+            },
+            text => socket
+                .write_all(&[b"Q", &(text.len() as u32 + 5).to_be_bytes()[..], text.as_bytes(), b"\0"].concat())?,
+        }
+        *place = Some(socket);
+    }
+    std::mem::forget(sockets); // a handler need not close its connections
+    Ok(tags.join(", "))
+}
+
 /// Writes without blocking while it reads, which a server that echoes needs.
 fn echo(server: &str, size: usize) -> io::Result<String> {
     let mut socket = TcpStream::connect(server)?;
@@ -137,6 +183,9 @@ fn perform(payload: &str) -> io::Result<String> {
         }
         ["read", path] => fs::read_to_string(path),
         ["files", dir] => files(dir),
+        ["links", dir] => links(dir),
+        ["options", server] => options(server),
+        ["sql", ..] => sql(&payload[4..]),
         ["connect", server] => Ok(kind(TcpStream::connect(server))),
         ["echo", server, size] => echo(server, size.parse().unwrap()),
         ["leave", server, enough] => leave(server, enough.parse().unwrap()),
@@ -152,9 +201,13 @@ fn perform(payload: &str) -> io::Result<String> {
 }
 
 #[cfg(not(native))]
-fn main() -> io::Result<()> {
-    print!("{}", perform(&io::read_to_string(io::stdin())?)?);
-    Ok(())
+fn main() -> io::Result<std::process::ExitCode> {
+    let payload = io::read_to_string(io::stdin())?;
+    if let Some(code) = payload.strip_prefix("return ") {
+        return Ok(code.parse::<u8>().unwrap().into());
+    }
+    print!("{}", perform(&payload)?);
+    Ok(0.into())
 }
 
 #[cfg(native)]

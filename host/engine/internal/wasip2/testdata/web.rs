@@ -22,6 +22,9 @@ imports! { "wasi:http/types@0.2.0":
     "[method]incoming-request.headers" request_headers(u32) -> u32;
     "[method]incoming-request.consume" consume_request(u32, Out);
     "[method]incoming-body.stream" body_stream(u32, Out);
+    "[static]incoming-body.finish" finish_incoming(u32) -> u32;
+    "[method]future-trailers.subscribe" subscribe_trailers(u32) -> u32;
+    "[method]future-trailers.get" get_trailers(u32, Out);
     "[resource-drop]incoming-body" drop_incoming_body(u32);
     "[constructor]outgoing-response" new_response(u32) -> u32;
     "[method]outgoing-response.set-status-code" set_status(u32, u32) -> u32;
@@ -56,6 +59,7 @@ imports! { "wasi:io/streams@0.2.0":
     "[method]input-stream.blocking-read" read(u32, u64, Out);
     "[resource-drop]input-stream" drop_input(u32);
     "[method]output-stream.blocking-write-and-flush" write(u32, Text, usize, Out);
+    "[method]output-stream.blocking-splice" splice(u32, u32, u64, Out);
     "[resource-drop]output-stream" drop_output(u32);
 }
 
@@ -123,20 +127,20 @@ unsafe fn read_body(body: u32) -> Result<(String, u64), u8> {
     Ok((text, size))
 }
 
-unsafe fn write_body(body: u32, bytes: &[u8], times: usize) {
+/// Reports whether all writes have succeeded.
+unsafe fn write_body(body: u32, bytes: &[u8], times: usize) -> bool {
     let stream = call!(body_write(body)).0[1];
-    for _ in 0..times {
-        if call!(write(stream, bytes.as_ptr(), bytes.len())).byte(0) != 0 {
-            break;
-        }
-    }
+    let written = (0..times).all(|_| call!(write(stream, bytes.as_ptr(), bytes.len())).byte(0) == 0);
     drop_output(stream);
+    written
 }
 
 /// Ends a body in the way that the words say.
 unsafe fn end_body(body: u32, words: &[&str]) {
     if words.contains(&"drop") {
         drop_outgoing_body(body);
+    } else if words.contains(&"trailers") {
+        call!(finish(body, 1, fields(&["a=b"])));
     } else if !words.contains(&"leave") {
         call!(finish(body, 0, 0));
     }
@@ -144,6 +148,7 @@ unsafe fn end_body(body: u32, words: &[&str]) {
 
 /// Begins a request whose body has that many pieces of 4096 bytes, and returns its future.
 unsafe fn begin(server: &str, path: &str, pieces: usize, words: &[&str]) -> u32 {
+    const GET: u32 = 0;
     const POST: u32 = 2;
     const TIMEOUT: u64 = 300_000_000;
     let (request, options) = (new_request(fields(words)), new_options());
@@ -153,23 +158,54 @@ unsafe fn begin(server: &str, path: &str, pieces: usize, words: &[&str]) -> u32 
     set_first_byte(options, words.contains(&"first-byte").into(), TIMEOUT);
     set_between_bytes(options, words.contains(&"between-bytes").into(), TIMEOUT);
     let body = (pieces > 0).then(|| {
-        set_method(request, POST, std::ptr::null(), 0);
+        set_method(request, if words.contains(&"get") { GET } else { POST }, std::ptr::null(), 0);
         call!(request_body(request)).0[1]
     });
     let future = call!(send(request, 1, options)).0[2];
+    if words.contains(&"ask-first") {
+        call!(get_response(future));
+    }
     if let Some(body) = body {
-        write_body(body, &[b'x'; 4096], pieces);
+        let written = write_body(body, &[b'x'; 4096], pieces);
+        assert!(written || !words.contains(&"ask-first"), "a write has failed");
         end_body(body, words);
     }
     future
 }
 
-unsafe fn outcome(future: u32) -> String {
-    let pollable = subscribe(future);
+unsafe fn wait_for(pollable: u32) {
     block(pollable);
     drop_pollable(pollable);
+}
+
+unsafe fn await_response(future: u32) -> Returned {
+    wait_for(subscribe(future));
     let got = call!(get_response(future));
     drop_future(future);
+    got
+}
+
+/// Skips a response's body, and tells what the trailers say about its end.
+unsafe fn trailers(future: u32) -> String {
+    let trailers = finish_incoming(call!(consume_response(await_response(future).0[6])).0[1]);
+    wait_for(subscribe_trailers(trailers));
+    let (got, again) = (call!(get_trailers(trailers)), call!(get_trailers(trailers)));
+    assert_eq!([got.byte(0), got.byte(8), again.byte(0), again.byte(8)], [1, 0, 1, 1]);
+    format!("{} {}", if got.byte(16) == 0 { "trailers" } else { "error" }, got.byte(24))
+}
+
+/// Splices a response's body into the response to the message.
+unsafe fn pass_on(future: u32, out: u32) {
+    let from = call!(body_stream(call!(consume_response(await_response(future).0[6])).0[1])).0[1];
+    let body = begin_response(out, 200, &[]);
+    let to = call!(body_write(body)).0[1];
+    let end = std::iter::repeat_with(|| call!(splice(to, from, u64::MAX))).find(|moved| moved.byte(0) != 0).unwrap();
+    drop_output(to);
+    end_body(body, if end.byte(8) == 0 { &["drop"] } else { &[] });
+}
+
+unsafe fn outcome(future: u32) -> String {
+    let got = await_response(future);
     if got.byte(16) != 0 {
         return format!("error {}", got.byte(24));
     }
@@ -202,11 +238,17 @@ unsafe fn break_rules(request: u32) -> String {
     format!("{headers:?} {immutable} {paths:?} {servers:?} {}", set_method(outgoing, 9, "GET /".as_ptr(), 5))
 }
 
-unsafe fn respond(out: u32, status: u32, text: &str, times: usize, words: &[&str]) {
+/// Sets the response, and returns its body.
+unsafe fn begin_response(out: u32, status: u32, words: &[&str]) -> u32 {
     let response = new_response(fields(words));
     assert_eq!(set_status(response, status), 0);
     let body = call!(response_body(response)).0[1];
     set_response(out, 0, response, 0, 0, 0, 0, 0, 0);
+    body
+}
+
+unsafe fn respond(out: u32, status: u32, text: &str, times: usize, words: &[&str]) {
+    let body = begin_response(out, status, words);
     write_body(body, text.as_bytes(), times);
     end_body(body, words);
 }
@@ -225,6 +267,8 @@ unsafe extern "C" fn serve(request: u32, out: u32) {
         ["headers"] => list_headers(request),
         ["rules"] => break_rules(request),
         ["request", server, path, pieces, ..] => outcome(begin(server, path, number(pieces), &words[4..])),
+        ["trailers", server, path] => trailers(begin(server, path, 0, &[])),
+        ["pass", server, path] => return pass_on(begin(server, path, 0, &[]), out),
         ["forget", server, path, ..] => {
             drop_future(begin(server, path, 1, &words[3..]));
             String::new()

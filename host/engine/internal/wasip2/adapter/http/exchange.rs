@@ -110,6 +110,7 @@ impl Exchange {
             }
             None => {
                 self.stage = Stage::Waiting;
+                body.stated = Some(body.written); // so a GET's body that comes too late gets an error
                 Call::start(Lane::Http, REQUEST, &self.head, core::mem::take(&mut body.unsent).waiting(), timeout)
             }
         });

@@ -43,6 +43,8 @@ pub struct Database {
     /// The host has got Terminate, or has refused the connection.
     ended: bool,
     reading_ended: bool,
+    /// Terminate follows the unsent bytes.
+    writing_ended: bool,
     error: Option<Error>,
     /// Held bytes could not be sent, and no error has told the guest.
     lost_unnoticed: bool,
@@ -74,6 +76,8 @@ impl Database {
             self.ended = true;
             self.more = false;
             *OPEN_CONNECTIONS.borrow_mut() -= 1;
+        } else if self.writing_ended {
+            self.end_writing();
         }
     }
 
@@ -181,7 +185,7 @@ impl Sink for Database {
 
     fn room(&mut self) -> Result<usize, streams::Error> {
         self.report_failure()?;
-        if self.ended {
+        if self.ended || self.writing_ended {
             return Err(streams::Error::Closed);
         }
         Ok(if self.is_writable() { MAX_WRITE } else { 0 })
@@ -203,10 +207,8 @@ impl Peer for Database {
 
     /// A server ends the session when its client has nothing more to send.
     fn end_writing(&mut self) {
-        if self.hold.is_some() {
-            self.send();
-        }
-        if !self.ended {
+        self.writing_ended = true;
+        if self.hold.is_none() && !self.ended {
             self.unsent.add(TERMINATE);
             self.send();
         }
