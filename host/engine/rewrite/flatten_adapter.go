@@ -109,12 +109,24 @@ func (f *flattener) addAdapter(wasm []byte, guestPages uint32) (pages uint32, er
 	if relocate := f.served["__wasm_apply_data_relocs"]; relocate != nil {
 		f.starts = append(f.starts, relocate)
 	}
+	// The adapter's start needs no message. In the start section it is part of the image, also of a command's.
+	f.start, f.starts = f.sequence("start of the adapter", f.starts), nil
 	return pages, nil
 }
 
 // function makes a function without locals.
 func (l *linker) function(name string, t funcType, instrs func(d []byte) []byte) *entity {
 	return &entity{kind: KindFunction, name: name, typ: l.intern(t), body: bodyOf(instrs)}
+}
+
+// sequence makes a function that calls others, which have no parameters and results.
+func (l *linker) sequence(name string, called []*entity) *entity {
+	return l.function(name, funcType{}, func(d []byte) []byte {
+		for _, f := range called {
+			d = l.call(d, f)
+		}
+		return d
+	})
 }
 
 func bodyOf(instrs func(d []byte) []byte) func([]byte) []byte {
@@ -215,12 +227,7 @@ func (f *flattener) join(g guest) (map[string]*entity, error) {
 			start, starts = startExport, append(starts, f.served[entry.caller])
 		}
 	}
-	exports[start] = f.function(start, funcType{}, func(d []byte) []byte {
-		for _, s := range starts {
-			d = f.call(d, s)
-		}
-		return d
-	})
+	exports[start] = f.sequence(start, starts)
 	return exports, nil
 }
 

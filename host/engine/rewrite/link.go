@@ -17,7 +17,8 @@ type linker struct {
 	instances []*instance
 	tables    []table
 	globals   []*entity
-	starts    []*entity
+	starts    []*entity // the start functions of the instances
+	start     *entity   // that of the merged module
 	memory    *entity
 	elems     uint32
 	segments  uint32

@@ -10,6 +10,7 @@ import (
 // the second time has their indices.
 func (l *linker) encode(pages uint32, exports map[string]*entity) ([]byte, error) {
 	l.exportSection(exports)
+	l.use(l.start)
 	l.globalSection()
 	l.elementSection()
 	var scratch []byte
@@ -51,6 +52,7 @@ func (l *linker) encode(pages uint32, exports map[string]*entity) ([]byte, error
 	out = appendSection(out, secMemory, 1, appendU32([]byte{0}, pages))
 	out = appendSection(out, secGlobal, len(l.globals), l.globalSection())
 	out = appendSection(out, secExport, len(exports), l.exportSection(exports))
+	out = appendBytes(append(out, secStart), appendU32(nil, l.start.index))
 	out = appendSection(out, secElement, int(l.elems)+1, l.elementSection())
 	out = appendSection(out, secDataCount, int(l.segments), nil)
 	out = appendSection(out, secCode, len(defined), code)

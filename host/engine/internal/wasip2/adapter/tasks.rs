@@ -105,6 +105,9 @@ fn sleep(timer: Option<u64>) {
 /// Waits until all accepted bytes are delivered. The error says which are not.
 pub fn deliver() -> Result<(), Text> {
     let mut outcome = Ok(());
+    if TASKS.borrow().is_empty() {
+        return outcome;
+    }
     block_until(None, &mut || {
         let mut pending = false;
         for task in TASKS.borrow().iter() {
