@@ -114,7 +114,7 @@ type flattener struct {
 
 // guest is what the adapter and the host call in a guest.
 type guest struct {
-	entryName  string // runInterface, serveInterface or handleExport; "" if there is no entry
+	entryName  string // runInterface, serveInterface or handleExport; "" if nothing takes the messages
 	entry      *entity
 	postReturn *entity            // follows each call of the entry, or nil
 	exports    map[string]*entity // the other exports of a core module

@@ -19,6 +19,8 @@ import (
 	"sync"
 
 	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/api"
+	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -159,7 +161,8 @@ func lower(wasm []byte) (rewrite.Lowered, error) {
 		return lowered, err
 	}
 	ctx := context.Background()
-	r := wazero.NewRuntimeWithConfig(ctx, wazero.NewRuntimeConfigInterpreter())
+	const features = api.CoreFeaturesV2 | experimental.CoreFeaturesExtendedConst // Lower has worked those constants out
+	r := wazero.NewRuntimeWithConfig(ctx, wazero.NewRuntimeConfigInterpreter().WithCoreFeatures(features))
 	_, err = r.CompileModule(ctx, core)
 	return lowered, errors.Join(err, r.Close(ctx))
 }

@@ -128,6 +128,13 @@ func TestModulesInTheCode(t *testing.T) {
 	equal(t, "the modules of a package that is left out", describe(t, finderIn(t.TempDir(), "!p"), scriptOf(p, "WebAssembly"+inBase64(one))), "undefined 0")
 }
 
+func TestExtendedConstants(t *testing.T) {
+	const sum = rewrite.Header + "\x06\x09\x01\x7f\x00\x41\x01\x41\x02\x6a\x0b" // a global that is 1 + 2
+	if _, err := lower([]byte(sum)); err != nil {
+		t.Errorf("lower() = %v, want no error", err)
+	}
+}
+
 func TestNumberOfModules(t *testing.T) {
 	code := "WebAssembly"
 	for i := range rewrite.MaxInner + 1 {
