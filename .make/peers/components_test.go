@@ -13,14 +13,23 @@ import (
 // rustVariable names the toolchain that .make/rust provides.
 const rustVariable = "GUESTHAND_TEST_RUST"
 
-// rustWithPostgres has its source among the programs of the tests.
-var rustWithPostgres = databaseHandler{"Rust, postgres", "rust", "orders/src/lib.rs", 1000, "at most 4", ""}
+// ordersSource is among the programs of the tests.
+const ordersSource = "orders/src/lib.rs"
+
+// reusingJob has instances = "reuse".
+const reusingJob = "reusing"
+
+var rustWithPostgres = []databaseHandler{
+	{"Rust, postgres", "rust", ordersSource, 1000, "at most 4", ""},
+	{"Rust, postgres with `query_typed`", "typed", ordersSource, 1000, "", `typed = "yes"`},
+	{"Rust, postgres with `query_typed` and reused instances", reusingJob, ordersSource, 1000, "", `typed = "yes"`},
+}
 
 func rustTool(name string, args ...string) *exec.Cmd {
 	return exec.Command(filepath.Join(os.Getenv(rustVariable), "bin", name), args...)
 }
 
-// buildOrders writes a release build of rustWithPostgres to a file.
+// buildOrders writes a release build of ordersSource to a file.
 func buildOrders(t *testing.T, file string) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -71,6 +80,6 @@ func TestComponentTables(t *testing.T) {
 	var p page
 	host := newHost(t)
 	componentTable(t, host, &p)
-	databaseTable(t, host, &p, []databaseHandler{rustWithPostgres})
+	databaseTable(t, host, &p, rustWithPostgres)
 	fmt.Print(p.String())
 }

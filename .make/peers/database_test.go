@@ -41,18 +41,17 @@ type databaseHandler struct {
 	config            string // the content of its key config
 }
 
-var databaseHandlers = []databaseHandler{
+var databaseHandlers = append([]databaseHandler{
 	{"Go, guestsql", "sql", "sql", 2000, "at most 4", ""},
 	{"Go, pgx with `guestdb.Dial`", "dial", "pgx", 1000, "at most 6", `url = "postgres://main", dial = "yes"`},
 	{"Go, pgx with `guestdb.Dial` and the mode `exec`", "exec", "pgx", 1000, "",
 		`url = "postgres://main?default_query_exec_mode=exec", dial = "yes"`},
 	{"Go, pgx with only the import", "import", "pgx", 1000, "", `url = "postgres://main"`},
-	rustWithPostgres,
 	{"TypeScript, pg", "pg", "with_pg.ts", 400, "at most 20", ""},
 	{"Python, psycopg", "psycopg", "with_psycopg.py", 400, "at most 20", ""},
 	{"Python, Django", "django", "with_django.py", 150, "", ""},
 	{"Python, SQLAlchemy", "sqlalchemy", "with_sqlalchemy.py", 50, "", ""},
-}
+}, rustWithPostgres...)
 
 // sources is a folder of testdata with handlers. The variables name the folders with their libraries.
 type sources struct{ folder, npmVariable, pipVariable string }
@@ -215,6 +214,9 @@ pool = %[2]d
 `, brokerURL, databasePool, foreignStream, foreignConsumer, databaseURL)
 	for _, h := range handlers {
 		config += fmt.Sprintf("[handlers.%s]\nsql = { database = \"main\", transaction = true }\nconfig = { %s }\n", h.job, h.config)
+		if h.job == reusingJob {
+			config += "instances = \"reuse\"\n"
+		}
 	}
 	if err := os.WriteFile(filepath.Join(dir, "config.toml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
@@ -265,7 +267,7 @@ func (s sources) build(t *testing.T, host *measuredHost, handlers []databaseHand
 	}
 	for _, h := range handlers {
 		out := filepath.Join(dir, "plugins", h.job+".wasm")
-		if h == rustWithPostgres {
+		if h.source == ordersSource {
 			buildOrders(t, out)
 			continue
 		}

@@ -104,17 +104,10 @@ func sameAsInWasmtime(t *testing.T, component []byte, prepare func(*testing.T) s
 		t.Fatal("the run has left no traces")
 	}
 
-	// On a busy machine, a request of wstd sometimes ends with "connection reset" in wasmtime. So only the reference gets
-	// further tries.
-	for range 4 {
-		reference := prepare(t)
-		if got := inWasmtime(t, component, reference.input); got != want {
-			t.Logf("wasmtime printed\n%.3000s\nwant\n%s", got, want)
-		} else if wantTraces := reference.traces(); traces != wantTraces {
-			t.Logf("the server has\n%.5000s\nbut after wasmtime\n%.5000s", traces, wantTraces)
-		} else {
-			return
-		}
+	reference := prepare(t)
+	if got := inWasmtime(t, component, reference.input); got != want {
+		t.Errorf("wasmtime printed\n%.3000s\nwant\n%s", got, want)
+	} else if wantTraces := reference.traces(); traces != wantTraces {
+		t.Errorf("the server has\n%.5000s\nbut after wasmtime\n%.5000s", traces, wantTraces)
 	}
-	t.Error("no run in wasmtime was like the one in the host")
 }
