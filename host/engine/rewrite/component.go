@@ -86,7 +86,7 @@ func splitComponent(wasm []byte, base int) ([]section, error) {
 		off := base + r.pos
 		body := r.bytes(size)
 		if len(secs) == maxItems {
-			r.beyond("more than %d sections", maxItems)
+			return nil, beyondError(fmt.Sprintf("a component may have %d sections", maxItems))
 		}
 		secs = append(secs, section{id: id, raw: wasm[start:r.pos], body: body, off: off})
 	}

@@ -3,6 +3,7 @@ package rewrite_test
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -136,7 +137,7 @@ func TestComponentBounds(t *testing.T) {
 			t.Errorf("%d %s: got %v", test.most, test.name, got)
 		}
 		_, err := rewrite.Flatten(test.make(test.most+1), testAdapter(t))
-		if err == nil || !strings.Contains(rewrite.Explain(err), "000 "+test.name) {
+		if err == nil || !strings.Contains(rewrite.Explain(err), fmt.Sprint("may have ", test.most, " ", test.name)) {
 			t.Errorf("one more than %d %s: got %v", test.most, test.name, err)
 		}
 	}
