@@ -19,7 +19,7 @@ import (
 )
 
 func TestComponentIsFlattenedOnce(t *testing.T) {
-	dir, wasm := t.TempDir(), wat(t, "component")
+	dir, wasm := t.TempDir(), wat(t, "components/flat")
 	works := func(start func() *exec.Cmd) {
 		t.Helper()
 		m := load(t, newEngine(t, engine.Options{CacheDir: dir, Compiler: start}), wasm, engine.Config{})
@@ -68,7 +68,7 @@ func TestComponentIsFlattenedOnce(t *testing.T) {
 func TestFlatteningHasTheLimitsOfCompiling(t *testing.T) {
 	const resources = 900_000
 	items := append(binary.AppendUvarint(nil, resources), bytes.Repeat([]byte{2, 0}, resources)...)
-	wasm := slices.Concat(wat(t, "component"), binary.AppendUvarint([]byte{8}, uint64(len(items))), items)
+	wasm := slices.Concat(wat(t, "components/flat"), binary.AppendUvarint([]byte{8}, uint64(len(items))), items)
 	started := 0
 	e := newEngine(t, engine.Options{CacheDir: t.TempDir(), Compiler: func() *exec.Cmd {
 		started++

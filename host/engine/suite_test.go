@@ -297,6 +297,9 @@ func TestSuite(t *testing.T) {
 	}
 }
 
+// readOwnGlobals are the modules whose constants read a global of their own. That is invalid in WebAssembly 2.0, and valid since 3.0.
+var readOwnGlobals = []string{"data.9.wasm", "data.10.wasm", "elem.10.wasm", "elem.11.wasm", "global.18.wasm", "global.19.wasm", "global.20.wasm"}
+
 func runSuite(t *testing.T, dir string, commands []suiteCommand, plain, ours *suiteWorld) {
 	type pair [2]api.Module
 	var current pair
@@ -314,7 +317,7 @@ func runSuite(t *testing.T, dir string, commands []suiteCommand, plain, ours *su
 			name := registeredAs(commands[i:])
 			want, wantErr := plain.load(wasm, name)
 			got, err := ours.load(wasm, name)
-			if (err == nil) != (wantErr == nil) {
+			if (err == nil) != (wantErr == nil || slices.Contains(readOwnGlobals, c.Filename)) {
 				t.Errorf("line %d: %s %s: %v, plain wazero: %v", c.Line, c.Type, c.Filename, err, wantErr)
 			}
 			if c.Type == "module" {

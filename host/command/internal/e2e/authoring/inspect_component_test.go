@@ -17,7 +17,7 @@ func TestInspectFlattenedFiles(t *testing.T) {
 		file, entry string
 		mayNeed     []string
 	}{
-		{"testdata/component.wasm", "wasi:cli/run", nil},
+		{"testdata/components/flat.wasm", "wasi:cli/run", nil},
 		{"internal/wasip2/testdata/command.wasm", "wasi:cli/run", []string{"sql", "tcp"}},
 		{"internal/wasip2/testdata/web.wasm", "wasi:http/incoming-handler", []string{"http"}},
 	} {
