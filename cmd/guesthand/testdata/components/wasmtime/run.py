@@ -1,4 +1,4 @@
-"""Runs a component's wasi:cli/run in wasmtime, with the network and this process's standard streams: run.py COMPONENT."""
+"""Runs a component's wasi:cli/run in wasmtime, with the network and the standard streams: run.py COMPONENT."""
 
 import sys
 
