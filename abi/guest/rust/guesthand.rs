@@ -83,7 +83,7 @@ pub fn run<E: Cause>(handle: fn(&Message) -> core::result::Result<(), E>) -> i64
 }
 
 /// Runs the module's constructors, and then `prepare`. Call it in the exported function `_initialize` of a native
-/// module. Each message then begins with a copy of the memory that `prepare` has left. There is no message yet, so
+/// module. Each message then begins with a copy of the memory that `prepare` has left. No message has arrived yet, so
 /// only [`config`], [`log`] and connecting to the database work. After an error, the host refuses the module.
 ///
 /// ```ignore
@@ -1750,7 +1750,7 @@ pub(crate) mod json {
             }
         }
 
-        /// The host escapes only characters below U+10000, so there are no surrogates.
+        /// The host escapes only characters below U+10000, so the text never has a surrogate.
         fn escaped(&mut self) -> Option<char> {
             let (c, length) = match *self.0.as_bytes().first()? {
                 b'b' => ('\u{8}', 1),

@@ -130,7 +130,7 @@ func (l *linker) dataSection() (d []byte) {
 				d = number{opI32Const, int64(int32(s.offset))}.appendTo(append(d, 0))
 			default:
 				r := &reader{}
-				r.malformed("the offset of a data segment is no i32")
+				r.malformed("the offset of a data segment is not an i32")
 				in.note(r)
 			}
 			d = appendBytes(d, s.init)

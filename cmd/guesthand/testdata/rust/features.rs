@@ -117,7 +117,7 @@ fn redirect(url: &str) -> Result<String> {
     Ok(format!("{} {}, {} {}", followed.status, location.unwrap_or_default(), manual.status, peer.unwrap_or_default()))
 }
 
-/// Uploads that many bytes, and counts those that come back.
+/// Uploads that many bytes, and counts the bytes that come back.
 fn stream(url: &str, size: u64) -> Result<String> {
     let request = Request { method: "POST", ..get(url) };
     let (response, mut body) = fetch_stream(&request, &[], Some(&mut std::io::repeat(b'x').take(size)))?;

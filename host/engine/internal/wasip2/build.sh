@@ -34,7 +34,7 @@ build() {
 
 core=(-C linker=rust-lld -C linker-flavor=wasm-ld) # links a core module, and no component
 
-# The adapter is a shared library without a C library. -Bsymbolic keeps it from importing its own functions.
+# The adapter is a shared library without a C library. With -Bsymbolic, it does not import its own functions.
 build adapter.wasm adapter/lib.rs --crate-name adapter --crate-type cdylib "${core[@]}" \
 	-C link-self-contained=no -C "link-args=-shared -Bsymbolic --experimental-pic"
 build testdata/command.wasm testdata/probe.rs -C linker=wasm-component-ld
