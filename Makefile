@@ -90,7 +90,7 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
 	. .make/moto; GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^Test(PopularPackages|PlatformInNode|IntlAsInNode)$$' -v $(E2E)/authoring
 
-test-newest: ## try the packages of docs/packages.md at their newest versions, and write those into it (needs Python 3.13)
+test-newest: ## try the packages of docs/languages/packages.md at their newest versions, and write those into it (needs Python 3.13)
 	@.make/test-newest
 
 test-pip: ## compare the results of popular Python packages in a handler with those in CPython (needs micromamba)
@@ -156,7 +156,7 @@ cover: ## run all tests and show what they cover; details in coverage.html
 	@go tool cover -html=coverage.out -o coverage.html
 	@go tool cover -func=coverage.out | tail -n 1
 
-bench: ## compare with other programs and write docs/benchmarks.md (38 minutes, an idle machine)
+bench: ## compare with other programs and write docs/reference/benchmarks.md (38 minutes, an idle machine)
 	@.make/bench
 
 soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs on one queue, then N=1000000 messages; fails on a leak or a lost message

@@ -13,7 +13,7 @@
 # listen = "0.0.0.0:7070" with token = "env:GUESTHAND_TOKEN".
 #
 # For `guesthand deploy`, add deploy = true there, and under [store] handlers = true with
-# key = "env:STORE_KEY". The host then needs no /plugins. See docs/shipping.md.
+# key = "env:STORE_KEY". The host then needs no /plugins. See docs/shipping/deploys.md.
 
 FROM golang:1.26 AS build
 WORKDIR /src

@@ -3,7 +3,7 @@
 # compiled plug-ins on its volume.
 #
 # Ship handlers with `guesthand deploy --host URL`. They are kept at the broker, so they reach all
-# replicas, also later ones. See docs/shipping.md.
+# replicas, also later ones. See docs/shipping/deploys.md.
 #
 # A job that was never deployed can also come from an image of yours that holds it under /plugins
 # (FROM scratch, COPY *.wasm /plugins/): replace registry.example.com/guesthand-plugins, or remove

@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cohort"
 )
 
-// The fields of these types are those of /v1/cohorts in docs/api.md.
+// The fields of these types are those of /v1/cohorts in docs/reference/api.md.
 type (
 	// Cohort describes messages that are counted together.
 	Cohort = cohort.Status

@@ -18,7 +18,7 @@ type (
 	Selection = dead.Selection
 	// Verb says what a batch does with dead letters.
 	Verb = dead.Verb
-	// Batch is a replay or drop of many dead letters. Its fields are those of /v1/batches in docs/api.md.
+	// Batch is a replay or drop of many dead letters. Its fields are those of /v1/batches in docs/reference/api.md.
 	Batch = dead.Batch
 	// BatchState says how far a batch is.
 	BatchState = dead.BatchState

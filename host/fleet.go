@@ -22,7 +22,7 @@ import (
 )
 
 type (
-	// HostStatus is one line of `guesthand hosts`. Its fields are those of /v1/hosts in docs/api.md.
+	// HostStatus is one line of `guesthand hosts`. Its fields are those of /v1/hosts in docs/reference/api.md.
 	HostStatus = peers.HostStatus
 	// HostQueue is what a host has run of a Queue since its start: the runs that are Running, and the totals of its Jobs.
 	HostQueue = peers.HostQueue

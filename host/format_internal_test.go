@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/schedule"
 )
 
-// The names and values in these tests are stored. A change that makes them fail needs a new format (docs/compatibility.md).
+// The names and values in these tests are stored. A change that makes them fail needs a new format (docs/reference/compatibility.md).
 
 func TestBucketNamesStay(t *testing.T) {
 	got := strings.Join([]string{fleet.Bucket, journal.BucketName, limitsBucket, schedule.Bucket}, " ")

@@ -11,7 +11,7 @@ import (
 )
 
 type (
-	// Problem is something that a person should look at. Its fields are those of /v1/problems in docs/api.md.
+	// Problem is something that a person should look at. Its fields are those of /v1/problems in docs/reference/api.md.
 	Problem = problems.Problem
 	// ProblemKind says what is wrong.
 	ProblemKind = problems.ProblemKind

@@ -112,6 +112,6 @@ const (
 	CancelledNow Cancelled = "cancelled"
 	// CancelledLater: the broker cannot find the message. A host that runs it stops it within a second or two.
 	// Otherwise it ends unrun at its next delivery, if that comes within 30 days. On RabbitMQ, a message without a
-	// timestamp can be mistaken for an earlier or a later one with its id; docs/control.md has the rule.
+	// timestamp can be mistaken for an earlier or a later one with its id; docs/operating/pausing-and-cancelling.md has the rule.
 	CancelledLater Cancelled = "at-next-delivery"
 )

@@ -1,4 +1,4 @@
-// Command compute prints the table of computing in docs/benchmarks.md. Run it from the root of the tree, with
+// Command compute prints the table of computing in docs/reference/benchmarks.md. Run it from the root of the tree, with
 // `.make/bench compute`. Arguments choose languages and jobs, such as `python sha256 gzip`.
 package main
 

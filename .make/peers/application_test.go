@@ -21,7 +21,7 @@ var applicationModes = []struct{ mode, name, target string }{
 }
 
 // TestApplicationTable runs the race's job as a task of a whole Django project. It writes its own part of
-// docs/benchmarks.md, if all rows were measured. `.make/bench application` runs it.
+// docs/reference/benchmarks.md, if all rows were measured. `.make/bench application` runs it.
 func TestApplicationTable(t *testing.T) {
 	r := newRace(t, applicationSlots)
 	dir := r.folder(t)

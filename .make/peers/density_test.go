@@ -39,7 +39,7 @@ type dense struct {
 }
 
 // TestDensityTable runs thousands of small scripts on one host, and the same scripts in workerd. It writes its own part of
-// docs/benchmarks.md. `.make/bench density` runs it.
+// docs/reference/benchmarks.md. `.make/bench density` runs it.
 func TestDensityTable(t *testing.T) {
 	if os.Getenv(outputVariable) == "" || os.Getenv(densityVariable) == "" || runtime.GOOS != "linux" {
 		t.Skip("it needs Linux, " + outputVariable + " and " + densityVariable + ": .make/bench runs this")

@@ -77,7 +77,7 @@ func number(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
-// page is the generated part of docs/benchmarks.md.
+// page is the generated part of docs/reference/benchmarks.md.
 type page struct{ strings.Builder }
 
 func (p *page) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }

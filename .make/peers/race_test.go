@@ -62,7 +62,7 @@ type race struct {
 // raceFigures are in ms for each message, MiB, and messages a second.
 type raceFigures struct{ cpu, memory, rate float64 }
 
-// TestRaceTable writes its own part of docs/benchmarks.md, if all rows were measured. `.make/bench race` runs it.
+// TestRaceTable writes its own part of docs/reference/benchmarks.md, if all rows were measured. `.make/bench race` runs it.
 func TestRaceTable(t *testing.T) {
 	r := newRace(t, scaled(2500)/50)
 	var p page

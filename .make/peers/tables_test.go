@@ -35,7 +35,7 @@ func scaled(n int) int {
 	return max(100, n*percent/100)
 }
 
-// TestTables runs all benchmarks and writes the generated part of docs/benchmarks.md. `make bench`
+// TestTables runs all benchmarks and writes the generated part of docs/reference/benchmarks.md. `make bench`
 // runs it; a plain `go test` skips it.
 func TestTables(t *testing.T) {
 	file := os.Getenv(outputVariable)

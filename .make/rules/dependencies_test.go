@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// dependency is one row of docs/dependencies.md.
+// dependency is one row of docs/reference/dependencies.md.
 type dependency struct {
 	module, reason, licence string
 	users                   []string // folders such as host/engine, or "tests"
@@ -23,7 +23,7 @@ type dependency struct {
 
 var requirement = regexp.MustCompile(`(?m)^(?:require)?\s+([a-z0-9.-]+\.[a-z]+(?:/\S+)?) v\S+`)
 
-// docs/dependencies.md lists every module that the code imports, with the reason and the folders that
+// docs/reference/dependencies.md lists every module that the code imports, with the reason and the folders that
 // use it.
 func TestDependencies(t *testing.T) {
 	listed := dependencies(t)
@@ -32,17 +32,17 @@ func TestDependencies(t *testing.T) {
 		row, ok := listed[module]
 		switch {
 		case !ok:
-			t.Errorf("docs/dependencies.md does not list %s, which is imported in %s", module, strings.Join(users, ", "))
+			t.Errorf("docs/reference/dependencies.md does not list %s, which is imported in %s", module, strings.Join(users, ", "))
 		case row.reason == "":
-			t.Errorf("docs/dependencies.md gives no reason for %s", module)
+			t.Errorf("docs/reference/dependencies.md gives no reason for %s", module)
 		case !covers(row.users, users):
-			t.Errorf("docs/dependencies.md says %s is used by %s; the imports say %s",
+			t.Errorf("docs/reference/dependencies.md says %s is used by %s; the imports say %s",
 				module, strings.Join(row.users, ", "), strings.Join(users, ", "))
 		}
 	}
 	for module := range listed {
 		if used[module] == nil {
-			t.Errorf("docs/dependencies.md lists %s, which nothing imports", module)
+			t.Errorf("docs/reference/dependencies.md lists %s, which nothing imports", module)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func covers(folders, users []string) bool {
 func dependencies(t *testing.T) map[string]dependency {
 	t.Helper()
 	rows := make(map[string]dependency)
-	for line := range strings.Lines(read(t, "docs/dependencies.md")) {
+	for line := range strings.Lines(read(t, "docs/reference/dependencies.md")) {
 		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), "|")
 		if !strings.HasPrefix(line, "| `") || len(cells) != 4 {
 			continue
@@ -73,7 +73,7 @@ func dependencies(t *testing.T) map[string]dependency {
 		}
 		slices.Sort(d.users)
 		if _, twice := rows[d.module]; twice {
-			t.Errorf("docs/dependencies.md lists %s twice", d.module)
+			t.Errorf("docs/reference/dependencies.md lists %s twice", d.module)
 		}
 		rows[d.module] = d
 	}
@@ -147,7 +147,7 @@ var licences = []struct{ name, words string }{
 }
 
 // Every module of the binary and the tests has a licence that we accept. For direct dependencies it is
-// the one in docs/dependencies.md.
+// the one in docs/reference/dependencies.md.
 func TestLicences(t *testing.T) {
 	listed := dependencies(t)
 	mods := linkedModules(t)
@@ -160,7 +160,7 @@ func TestLicences(t *testing.T) {
 			t.Errorf("%s has no licence that we accept", module)
 		}
 		if row, ok := listed[module]; ok && row.licence != name {
-			t.Errorf("docs/dependencies.md says %s is under %s, its own file says %q", module, row.licence, name)
+			t.Errorf("docs/reference/dependencies.md says %s is under %s, its own file says %q", module, row.licence, name)
 		}
 	}
 	if name := classify(read(t, "LICENSE")); name != "Apache-2.0" {

@@ -58,7 +58,7 @@ var (
 	alertName  = regexp.MustCompile(`(?m)^ *- alert: (\S+)$`)
 )
 
-// The host has every metric that the alerts use, and docs/monitoring.md says what to do about each
+// The host has every metric that the alerts use, and docs/operating/monitoring.md says what to do about each
 // alert.
 func TestAlertsAreExplained(t *testing.T) {
 	rules := read(t, deploy+"alerts.yaml")
@@ -68,14 +68,14 @@ func TestAlertsAreExplained(t *testing.T) {
 			t.Errorf("alerts.yaml uses %s, which the host does not have", m[0])
 		}
 	}
-	guide := read(t, "docs/monitoring.md")
+	guide := read(t, "docs/operating/monitoring.md")
 	alerts := alertName.FindAllStringSubmatch(rules, -1)
 	if len(alerts) == 0 {
 		t.Fatal("no alert found")
 	}
 	for _, m := range alerts {
 		if !strings.Contains(guide, "| `"+m[1]+"` |") {
-			t.Errorf("docs/monitoring.md does not say what to do about %s", m[1])
+			t.Errorf("docs/operating/monitoring.md does not say what to do about %s", m[1])
 		}
 	}
 }

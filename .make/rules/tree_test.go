@@ -78,7 +78,7 @@ func exists(file string) bool {
 func TestFiles(t *testing.T) {
 	for _, file := range []string{
 		"README.md", "ARCHITECTURE.md", "CHANGELOG.md", "LICENSE", "Makefile", "config.toml", "go.mod",
-		"abi/ABI.md", "docs/dependencies.md", "SECURITY.md", "CONTRIBUTING.md",
+		"abi/ABI.md", "docs/reference/dependencies.md", "SECURITY.md", "CONTRIBUTING.md",
 	} {
 		if !exists(file) {
 			t.Errorf("%s is missing", file)

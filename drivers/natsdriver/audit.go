@@ -227,7 +227,7 @@ func (au *auditor) permissionFindings(ctx context.Context) {
 			au.addFinding(false, "could not test the permission to %s messages: %v", probe.verb, err)
 		case denied:
 			au.addFinding(true, "the user may not publish to %s, so hosts cannot %s messages: "+
-				"grant the permissions in docs/drivers/nats.md", probe.subject, probe.verb)
+				"grant the permissions in docs/brokers/nats.md", probe.subject, probe.verb)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (d *Driver) denialOf(err error) *denial {
 func (d *Driver) withDenial(err error) error {
 	last := d.denialOf(err)
 	if last != nil {
-		return fmt.Errorf("%w; the user lacks a permission, see docs/drivers/nats.md: %s", err, last.text)
+		return fmt.Errorf("%w; the user lacks a permission, see docs/brokers/nats.md: %s", err, last.text)
 	}
 	return err
 }

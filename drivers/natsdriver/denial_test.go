@@ -32,7 +32,7 @@ func TestMissingPermissionIsNamed(t *testing.T) {
 
 func TestDocumentedPermissions(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/drivers/nats.md")
+	page, err := os.ReadFile("../../docs/brokers/nats.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -216,7 +216,7 @@ func TestDocumentedAccounts(t *testing.T) {
 	if _, err := pgdriver.Migrate(t.Context(), pgdriver.Options{URL: s.URL}); err != nil {
 		t.Fatal(err)
 	}
-	doc, err := os.ReadFile("../../docs/drivers/postgres.md")
+	doc, err := os.ReadFile("../../docs/brokers/postgresql.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,5 +17,5 @@ const NamePrefix = "prefix"
 
 // ReplyPrefix is the beginning of the keys that the driver writes replies to.
 //
-// Deprecated: docs/drivers/redis.md describes the keys.
+// Deprecated: docs/brokers/redis.md describes the keys.
 const ReplyPrefix = replyPrefix

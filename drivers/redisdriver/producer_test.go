@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 )
 
-// The commands for redis-cli in docs/drivers/redis.md work as they are written there.
+// The commands for redis-cli in docs/brokers/redis.md work as they are written there.
 func TestProducer(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)

@@ -193,7 +193,7 @@ func TestNarrowUser(t *testing.T) {
 // logged.
 func TestDocumentedUser(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/drivers/redis.md")
+	doc, err := os.ReadFile("../../docs/brokers/redis.md")
 	if err != nil {
 		t.Fatal(err)
 	}

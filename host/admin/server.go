@@ -134,7 +134,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) {
 	}
 	refused := statusOnly{ResponseWriter: w, status: http.StatusNotFound}
 	refuse.ServeHTTP(&refused, r)
-	s.fail(w, refused.status, fmt.Errorf("the API has no %s %s; see docs/api.md", r.Method, r.URL.Path))
+	s.fail(w, refused.status, fmt.Errorf("the API has no %s %s; see docs/reference/api.md", r.Method, r.URL.Path))
 }
 
 // pathName returns a name in the path. A browser cannot send "." or ".." there, not even escaped. So it sends "-", and

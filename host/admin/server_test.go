@@ -379,7 +379,7 @@ func TestEnqueueRefuses(t *testing.T) {
 		text             string
 	}{
 		{"unknown queue", "/v1/queues/nosuch/jobs/j", "x", nil, 404, "nosuch"},
-		{"an address misspelt", "/v1/queue/q/jobs/j", "x", nil, 404, "docs/api.md"},
+		{"an address misspelt", "/v1/queue/q/jobs/j", "x", nil, 404, "docs/reference/api.md"},
 		{"an address to read", "/v1/queues", "x", nil, 405, "POST /v1/queues"},
 		{"a delay that is none", "/v1/queues/q/jobs/j?delay=soon", "x", nil, 400, "soon"},
 		{"a negative delay", "/v1/queues/q/jobs/j?delay=-1s", "x", nil, 400, "-1s"},

@@ -12,24 +12,24 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 )
 
-// abilities are the rows of the table of capabilities in docs/languages.md. Each call of the host must be in one.
+// abilities are the rows of the table of capabilities in docs/languages/others.md. Each call of the host must be in one.
 var abilities = []struct{ name, calls string }{
-	{"[requests](requests.md)", "http_start"},
-	{"[bodies in pieces](requests.md#large-bodies-and-streams)", "http_read http_upload http_write http_close"},
+	{"[requests](../handlers/http.md)", "http_start"},
+	{"[bodies in pieces](../handlers/http.md#large-bodies-and-streams)", "http_read http_upload http_write http_close"},
 	{"the rest of a body at once", "http_read_all"},
-	{"[values](kv.md)", "kv_get kv_put kv_create kv_delete"},
-	{"[changes after the verdict](../abi/ABI.md#values)", "kv_put_after kv_expire_after"},
-	{"[follow-up messages](sends.md)", "message_send"},
+	{"[values](../handlers/stored-values.md)", "kv_get kv_put kv_create kv_delete"},
+	{"[changes after the verdict](../../abi/ABI.md#values)", "kv_put_after kv_expire_after"},
+	{"[follow-up messages](../handlers/follow-ups.md)", "message_send"},
 	{"sending at once", "message_flush"},
-	{"[cohorts](cohorts.md)", "cohort_open cohort_members"},
-	{"[progress](messages.md#progress)", "run_progress"},
-	{"[signals](durable.md)", "signal_await"},
-	{"[SQL](database.md)", "sql_send"},
+	{"[cohorts](../sending/cohorts.md)", "cohort_open cohort_members"},
+	{"[progress](../sending/messages.md#progress)", "run_progress"},
+	{"[signals](../handlers/durable-runs.md)", "signal_await"},
+	{"[SQL](../handlers/postgresql.md)", "sql_send"},
 	{"turns of several SQL connections", "sql_turn"},
-	{"[TCP](tcp.md)", "tcp_connect tcp_read tcp_write tcp_shutdown tcp_close tcp_error"},
+	{"[TCP](../handlers/tcp.md)", "tcp_connect tcp_read tcp_write tcp_shutdown tcp_close tcp_error"},
 	{"TLS by the host for TCP", "tcp_tls"},
 	{"the list of TCP servers", "tcp_allowed"},
-	{"[lookups](http.md#lookups)", "dns_lookup"},
+	{"[lookups](../handlers/http.md#lookups)", "dns_lookup"},
 }
 
 // notedOnly are the names under which the host notes the parts of sql_send. No guest calls them.
@@ -109,7 +109,7 @@ func TestHandlersTableHasEveryCall(t *testing.T) {
 			}
 			has = append(has, name)
 			if !slices.Contains(listed, name) {
-				t.Errorf("docs/languages.md does not say which languages have %s: add it to abilities", name)
+				t.Errorf("docs/languages/others.md does not say which languages have %s: add it to abilities", name)
 			}
 		}
 	}
@@ -137,5 +137,5 @@ func TestHandlersTableOfCapabilities(t *testing.T) {
 			want[i+1] += " " + reach(words, strings.Fields(a.calls)) + " |"
 		}
 	}
-	compareTable(t, "../../docs/languages.md", "What works where", want)
+	compareTable(t, "../../docs/languages/others.md", "What works where", want)
 }

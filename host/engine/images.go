@@ -84,12 +84,12 @@ func (im *images) reportNoImage(err error, startTook time.Duration) {
 	m := im.m
 	reason := err.Error()
 	if m.kind.SharesMemory {
-		m.engine.logger.Info("each reused instance starts for itself, see docs/random.md", logkey.Job, m.cfg.Job, logkey.Reason, reason)
+		m.engine.logger.Info("each reused instance starts for itself, see docs/handlers/random-numbers.md", logkey.Job, m.cfg.Job, logkey.Reason, reason)
 		m.report.updateInfo(func(info *ModuleInfo) { info.InstancesWhy += "; each instance starts for itself: " + reason })
 		return
 	}
 	if startTook >= slowStart || m.base.Load() != nil { // even from a base, a script's start takes much longer than a small run
-		m.report.warn("every message must start an instance, see docs/instances.md", logkey.Duration, startTook, logkey.Reason, reason)
+		m.report.warn("every message must start an instance, see docs/handlers/instances.md", logkey.Duration, startTook, logkey.Reason, reason)
 	}
 	m.report.updateInfo(func(info *ModuleInfo) {
 		info.NoImage = reason

@@ -53,12 +53,12 @@ func TestImagesReportThatThereIsNone(t *testing.T) {
 	r.images.reportNoImage(errors.New("a reason"), slowStart-1)
 	r.wantLog()
 	r.images.reportNoImage(errors.New("a reason"), slowStart)
-	r.wantLog("every message must start an instance, see docs/instances.md job=rig")
+	r.wantLog("every message must start an instance, see docs/handlers/instances.md job=rig")
 	rigWant(t, "InstancesWhy", r.Info().InstancesWhy, "every message starts an instance, which takes 1ms: a reason")
 
 	r = newModuleRig(t, "noop", Config{Instances: Reuse})
 	r.images.reportNoImage(errors.New("a reason"), slowStart)
-	r.wantLog("each reused instance starts for itself, see docs/random.md job=rig reason=a reason")
+	r.wantLog("each reused instance starts for itself, see docs/handlers/random-numbers.md job=rig reason=a reason")
 	rigWant(t, "InstancesWhy", r.Info().InstancesWhy, kindNamed(Reuse).Why+"; each instance starts for itself: a reason")
 	rigWant(t, "NoImage", r.Info().NoImage, "")
 }
@@ -101,7 +101,7 @@ func TestReporterWarnsSparingly(t *testing.T) {
 			r.report.warnOnce("once", "why", why)
 			time.Sleep(replacedEvery / 2)
 		}
-		const replaced = "an instance is replaced, see docs/instances.md job=rig reason="
+		const replaced = "an instance is replaced, see docs/handlers/instances.md job=rig reason="
 		r.wantLog(replaced+"a", "once job=rig why=a", replaced+"c")
 	})
 }

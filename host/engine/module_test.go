@@ -71,7 +71,7 @@ func TestResultSeparatesTheStart(t *testing.T) {
 		if got := s.Info().Start; got.Took != start || !got.ReadClock || got.DrewRandom {
 			t.Errorf("Info().Start = %+v, want a start of %s that reads only the clock", got, start)
 		}
-		s.wantLog("every message must start an instance, see docs/instances.md: " + s.Info().NoImage)
+		s.wantLog("every message must start an instance, see docs/handlers/instances.md: " + s.Info().NoImage)
 		for range 200 {
 			began := time.Now()
 			r := run(s.Module, "")

@@ -64,7 +64,7 @@ func (r *reporter) warnOnce(text string, attrs ...any) {
 // instanceReplaced reports why an instance that messages share cannot serve another message.
 func (r *reporter) instanceReplaced(why string) {
 	r.lastReplaced.Store(&why)
-	r.replacedWarning.Do(func() { r.warn("an instance is replaced, see docs/instances.md", logkey.Reason, why) })
+	r.replacedWarning.Do(func() { r.warn("an instance is replaced, see docs/handlers/instances.md", logkey.Reason, why) })
 }
 
 // workerLost reports why a worker instance has ended without an orderly stop.

@@ -203,7 +203,7 @@ func TestWorkerIsReplaced(t *testing.T) {
 		{"after a trap in the background", "t", "success", []string{"idle 0", lost + "in the background: trap: unreachable in guesthand_background"}},
 		{"if it does not return for a message", "d", "success", []string{"idle 0", lost + "its background work has not paused for 5s"}},
 		{"near its memory limit", " g", "success",
-			append([]string{"an instance is replaced, see docs/instances.md: its memory has grown to 1 MiB of 1 MiB (memory)"}, stopRounds...)},
+			append([]string{"an instance is replaced, see docs/handlers/instances.md: its memory has grown to 1 MiB of 1 MiB (memory)"}, stopRounds...)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			withWorker(t, engine.Config{Timeout: 5 * time.Second, Memory: 1 << 20}, func(t *testing.T, s *site) {

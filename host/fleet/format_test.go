@@ -16,7 +16,7 @@ import (
 )
 
 // The keys and values in these tests are format 1. A change that makes them fail needs a new format
-// (docs/compatibility.md).
+// (docs/reference/compatibility.md).
 
 func putAll(t *testing.T, b drivers.Bucket, pairs ...string) {
 	t.Helper()

@@ -19,7 +19,7 @@ import (
 )
 
 // testdata/formatN.json has the keys and values that the code of format N wrote. Never write these files again: a change
-// that needs it needs a new format (docs/compatibility.md).
+// that needs it needs a new format (docs/reference/compatibility.md).
 
 // Keys in those files.
 const (

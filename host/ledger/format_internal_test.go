@@ -16,7 +16,7 @@ import (
 )
 
 // testdata/versionN.db.gz is a file that the code of version N wrote, with one plain row and a block of 64. Never write
-// these files again: a change that needs it needs a new version (docs/compatibility.md).
+// these files again: a change that needs it needs a new version (docs/reference/compatibility.md).
 
 // storedFile unpacks the file of a version, and returns its path.
 func storedFile(t *testing.T, version int) string {

@@ -11,7 +11,7 @@ import (
 )
 
 // The keys and values in these tests are format 1. A change that makes them fail needs a new format
-// (docs/compatibility.md).
+// (docs/reference/compatibility.md).
 const (
 	slotsKey = "job running header:Tenant=a"
 	rateKey  = "job rate 1h0m0s header:Tenant=a"

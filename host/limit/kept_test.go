@@ -67,7 +67,7 @@ func TestFastRatesAndSlotsNeedNoFile(t *testing.T) {
 	})
 }
 
-// The first text is stored. A change that makes it fail needs a new format (docs/compatibility.md).
+// The first text is stored. A change that makes it fail needs a new format (docs/reference/compatibility.md).
 func TestFilesOfRates(t *testing.T) {
 	for _, tt := range []struct {
 		text          string

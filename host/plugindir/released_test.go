@@ -98,7 +98,7 @@ func TestSidecarOverACeiling(t *testing.T) {
 	}
 }
 
-// A kept version is the module's own bytes in JOB/DIGEST.wasm. Another place needs a new format (docs/compatibility.md).
+// A kept version is the module's own bytes in JOB/DIGEST.wasm. Another place needs a new format (docs/reference/compatibility.md).
 func TestStoredEarlierVersion(t *testing.T) {
 	f := setUp(t)
 	f.configure("[handlers.job]\ndurable = true\n")

@@ -17,7 +17,7 @@ import (
 )
 
 // storedRun is the run in testdata/format1.jsonl. Never write that file again: a change that needs it needs a new format
-// (docs/compatibility.md).
+// (docs/reference/compatibility.md).
 var storedRun = Run{Version: 1, RunID: "0102", Redacted: []string{"card"}, Record: engine.Record{
 	ID: "m", Job: "job", Queue: "q", Digest: "ab12", Tally: drivers.Tally{Failures: 1, Delays: 2, Stalls: 3, Interruptions: 4, Prior: 5},
 	MaxAttempts: 3, EnqueuedAt: time.UnixMilli(1).UTC(), Headers: drivers.Header{"A": {"b"}}, Payload: []byte{0, 255}, State: []byte("1"),

@@ -31,7 +31,7 @@ func stepFrom(t *testing.T, b *broker, state string, now time.Time) string {
 	return string(after)
 }
 
-// These states are format 1. A change that makes this test fail needs a new format (docs/compatibility.md).
+// These states are format 1. A change that makes this test fail needs a new format (docs/reference/compatibility.md).
 func TestStoredState(t *testing.T) {
 	const (
 		definition = `"times":"every 1h0m0s","digest":"1483d161b2e6d196"`

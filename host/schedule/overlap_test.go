@@ -105,7 +105,7 @@ func TestSkipDoesNotWaitForAMessageFromBefore(t *testing.T) {
 	s.want(1, 1, 2, 3)
 }
 
-// These bytes are format 1 (docs/compatibility.md).
+// These bytes are format 1 (docs/reference/compatibility.md).
 func TestStoredSkips(t *testing.T) {
 	s := newSkipping(t)
 	const state = `{"last":"2026-01-01T12:02:00Z","sent":"2026-01-01T12:01:00Z","awaited":true,"skipped":1,` +

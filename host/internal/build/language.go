@@ -88,7 +88,7 @@ func Choose(languages []Language, r Request) (Language, error) {
 	i := slices.IndexFunc(languages, func(l Language) bool { return slices.Contains(l.Extensions, filepath.Ext(r.File)) })
 	if i < 0 {
 		return Language{}, &Error{fmt.Errorf("%s is not a .js, .ts or .py file", r.File),
-			"for other languages, use their compilers; see docs/languages.md"}
+			"for other languages, use their compilers; see docs/languages/others.md"}
 	}
 	if _, err := os.Stat(r.File); err != nil {
 		return Language{}, &Error{Err: err}

@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Versions describes the versions of a job. Its fields are those of /v1/handlers/JOB/versions in docs/api.md.
+// Versions describes the versions of a job. Its fields are those of /v1/handlers/JOB/versions in docs/reference/api.md.
 type Versions struct {
 	Job string `json:"job"`
 	// Shared is true if the store decides what serves the job on all hosts, and false if this host's files do.

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 )
 
-// storedPauses is format 1. A change that makes the test fail needs a new format (docs/compatibility.md).
+// storedPauses is format 1. A change that makes the test fail needs a new format (docs/reference/compatibility.md).
 const storedPauses = `[
   {
     "queue": "q",

@@ -9,7 +9,7 @@
 #   ./product.sh runs acme
 #   ./product.sh leave acme
 #
-# Each command with --host is a call of the API in docs/api.md, which a real backend would make itself.
+# Each command with --host is a call of the API in docs/reference/api.md, which a real backend would make itself.
 set -euo pipefail
 
 host=${HOST_URL:-http://127.0.0.1:7070}

@@ -80,10 +80,10 @@
     const texts = all.map((e) => {
       if (!(e instanceof Error)) return thrown(e);
       if (e instanceof ReferenceError && e.message === "'WebAssembly' is not defined") {
-        return `${e.name}: ${e.message}, because the build found no module that can run, or the host is too old (see docs/webassembly.md)`;
+        return `${e.name}: ${e.message}, because the build found no module that can run, or the host is too old (see docs/languages/webassembly-in-scripts.md)`;
       }
       if (e instanceof ReferenceError && lacking.test(e.message)) {
-        return `${e.name}: ${e.message}, because handlers do not have it (see docs/packages.md)`;
+        return `${e.name}: ${e.message}, because handlers do not have it (see docs/languages/packages.md)`;
       }
       if (plain.some((c) => e instanceof c) || e.name === "Error") return e.message;
       return e.message ? `${e.name}: ${e.message}` : e.name;

@@ -1,5 +1,5 @@
 // What happens between a handler's return and the end of its run. A worker in Node lives on, and jobs rely on that. So
-// the run finishes the work that was begun, and reports what it drops. docs/javascript.md has the rules.
+// the run finishes the work that was begun, and reports what it drops. docs/languages/javascript.md has the rules.
 
 /**
  * @typedef {object} Claim Says whether the end of a run waits for an answer of the host.

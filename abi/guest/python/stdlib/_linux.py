@@ -1,5 +1,5 @@
 """The names that standard modules have on Linux but not in WASI: those that work here, and those that are refused.
-docs/python-names.md shows the result, and a test compares that page with CPython."""
+docs/languages/python-differences.md shows the result, and a test compares that page with CPython."""
 
 import errno
 import os

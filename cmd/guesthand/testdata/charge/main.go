@@ -1,6 +1,6 @@
 //go:build wasip1
 
-// Charge is the example in docs/kv.md. It charges an order once, even if there are several messages for it, and
+// Charge is the example in docs/handlers/stored-values.md. It charges an order once, even if there are several messages for it, and
 // each is delivered several times. The payload is the order's number, and config.url is the address of the
 // payment service. It logs each step, so that the test can kill its host there.
 package main

@@ -79,7 +79,7 @@ export default function () {
   } catch (e) {
     error = e.message;
   }
-  equal(error, "Intl has no data for th in a handler (see docs/javascript.md)");
+  equal(error, "Intl has no data for th in a handler (see docs/languages/javascript.md)");
   equal(new Intl.DateTimeFormat().resolvedOptions().timeZone, "UTC");
   if (failures.length) throw guesthand.permanent(failures.join("\n"));
   return `${checks} checks`;

@@ -39,7 +39,7 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 			"function handle. The module contains the script, the files and packages that it imports, and the runtime\n" +
 			"of its language. It is started once, so that errors in the script show up now.\n\n" +
 			"It also takes a job as it was written for AWS Lambda and SQS (in Go too), for Cloudflare Queues, for Celery\n" +
-			"or for BullMQ, and a Go program with workers of River or asynq: see docs/moving.md.",
+			"or for BullMQ, and a Go program with workers of River or asynq: see docs/moving/applications.md.",
 		Example: "  guesthand build resize.ts -o plugins/resize.wasm",
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {

@@ -82,7 +82,7 @@ func TestOutputAndStatusOfBuild(t *testing.T) {
 		t.Errorf("the build of a broken script ends with %d and prints the error %q, want 1 and the missing import", status, b.Error)
 	}
 	_, err = buildJSON(t, "", "h.rb")
-	if status, hint := cli.Classify(err); status != cli.ExitUsage || !strings.Contains(hint, "docs/languages.md") {
+	if status, hint := cli.Classify(err); status != cli.ExitUsage || !strings.Contains(hint, "docs/languages/others.md") {
 		t.Errorf("the build of Ruby ends with %d and the hint %q, want 2 and the page on languages", status, hint)
 	}
 }

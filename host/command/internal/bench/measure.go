@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/operate"
 )
 
-// Report is what bench --json prints. docs/measuring.md explains the keys.
+// Report is what bench --json prints. docs/handlers/speed.md explains the keys.
 type Report struct {
 	Version     string      `json:"version"`
 	Broker      string      `json:"broker"`

@@ -83,7 +83,7 @@ func NewProject(name, lang, dialect string) (*Project, error) {
 	}
 	p := &Project{name: name, lang: Languages[i], dialect: engine.Dialect(dialect)}
 	if p.dialect == engine.Extism {
-		return nil, cli.Fail(cli.ExitUsage, "use one of Extism's own kits; see docs/extism.md",
+		return nil, cli.Fail(cli.ExitUsage, "use one of Extism's own kits; see docs/languages/extism.md",
 			errors.New("guesthand has no SDK for Extism plug-ins"))
 	}
 	if !slices.Contains([]engine.Dialect{engine.Native, engine.Command}, p.dialect) {
@@ -97,7 +97,7 @@ func NewProject(name, lang, dialect string) (*Project, error) {
 
 func unknownLanguage(lang string) error {
 	known := "one of " + strings.Join(languageNames(), ", ") +
-		"; for other languages with a WASI compiler, see docs/languages.md"
+		"; for other languages with a WASI compiler, see docs/languages/others.md"
 	near := config.Nearest(lang, languageNames())
 	switch {
 	case lang == "":

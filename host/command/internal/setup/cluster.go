@@ -52,7 +52,7 @@ func clusterOptions(g *cli.Globals, name string) (o embeddeddriver.Options, err 
 	b, found := clusters[name]
 	switch {
 	case len(names) == 0:
-		return o, cli.Fail(cli.ExitUsage, "docs/growing.md says how to set up a cluster",
+		return o, cli.Fail(cli.ExitUsage, "docs/operating/several-hosts.md says how to set up a cluster",
 			errors.New("the configuration has no embedded broker with peers"))
 	case name == "":
 		return o, cli.Fail(cli.ExitUsage, "name one with --broker", fmt.Errorf("several brokers have peers: %s", strings.Join(names, ", ")))

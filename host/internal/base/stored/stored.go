@@ -1,5 +1,5 @@
 // Package stored recognises data that a newer guesthand has written, so that a host neither misreads nor overwrites it.
-// docs/compatibility.md lists the formats.
+// docs/reference/compatibility.md lists the formats.
 package stored
 
 import (

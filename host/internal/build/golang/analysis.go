@@ -50,7 +50,7 @@ var limitations = []struct {
 		"a job can run again after JobCompleteTx", "set transaction = true in the handler's sql"},
 	{regexp.MustCompile(`^exec\.Command(Context)?$`), "a handler cannot run programs", "use a Go package, or call a service"},
 	{regexp.MustCompile(`^(http)?\.ListenAndServe(TLS)?$`),
-		"a handler's servers cannot be reached", "use the host's health checks and metrics: see docs/monitoring.md"},
+		"a handler's servers cannot be reached", "use the host's health checks and metrics: see docs/operating/monitoring.md"},
 	{regexp.MustCompile(`^(\.WaitForNotification|pq\.NewListener)$`), "LISTEN is refused", "poll, or send a message"},
 	{regexp.MustCompile(`^(os\.(Open|OpenFile|Create|ReadFile|WriteFile)|(template)?\.Parse(Files|Glob))$`),
 		"a handler has no files outside /tmp", "grant the folder with folders, or use go:embed"},
@@ -96,7 +96,7 @@ func (b *builder) findSQLProducers() error {
 		}
 		if text, err := fs.ReadFile(root, name); err == nil && insertsJob.Match(text) {
 			b.addPlace(name, "SQL inserts into river_job, which the host does not read",
-				"insert into guesthand.messages there: see docs/drivers/postgres.md")
+				"insert into guesthand.messages there: see docs/brokers/postgresql.md")
 		}
 		return nil
 	})

@@ -167,7 +167,7 @@ func (b *builder) addStart(_ context.Context, packages []*pkg) error {
 	}
 	b.workers = program.workers()
 	if len(b.workers) == 0 {
-		return fmt.Errorf("the program in %s does not start River, asynq or %s, and exports no handle; see docs/go.md", b.dir, awsLambda)
+		return fmt.Errorf("the program in %s does not start River, asynq or %s, and exports no handle; see docs/languages/go.md", b.dir, awsLambda)
 	}
 	if err := b.analyze(program, packages); err != nil {
 		return err

@@ -47,7 +47,7 @@ var (
 
 const (
 	ownStore    = " works on the library's own store, which does not have the host's messages; " + useTheAPI
-	useTheAPI   = "use the host's API instead: see docs/api.md"
+	useTheAPI   = "use the host's API instead: see docs/reference/api.md"
 	patchPrefix = "guesthand_"
 )
 

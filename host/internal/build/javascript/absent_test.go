@@ -18,7 +18,7 @@ import (
 
 const (
 	stdlibData = "../../../../abi/guest/javascript/stdlib/src/data/"
-	nodeManual = "../../../../docs/node.md"
+	nodeManual = "../../../../docs/languages/node-differences.md"
 )
 
 func mustRead(t *testing.T, file string) string {

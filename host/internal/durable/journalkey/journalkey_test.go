@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
-// This file is stored. A change that makes the test fail needs a new format (docs/compatibility.md).
+// This file is stored. A change that makes the test fail needs a new format (docs/reference/compatibility.md).
 func TestStoredJournalKey(t *testing.T) {
 	c := &config.Config{Data: t.TempDir()}
 	read := func(text string) ([]byte, error) {

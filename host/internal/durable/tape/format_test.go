@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 )
 
-// Journals and records have these values in them. A change needs a new format of both (docs/compatibility.md).
+// Journals and records have these values in them. A change needs a new format of both (docs/reference/compatibility.md).
 func TestStoredValuesStay(t *testing.T) {
 	sum := sumOf(&capability.Call{Name: "kv_put", Target: "key", Body: []byte("value"), TTL: time.Nanosecond})
 	if got := hex.EncodeToString(sum[:]); got != "fd4d1c569369240aede37cb3d68ef89a" {

@@ -4,14 +4,14 @@ import { unsupported } from "../../platforms/runtime.js";
 
 /** @typedef {Record<string, any>} Options */
 
-export const useSchedule = "add a schedule to the configuration (docs/schedules.md)";
-const useDebounce = "set debounce for the handler (docs/merging.md)";
+export const useSchedule = "add a schedule to the configuration (docs/sending/schedules.md)";
+const useDebounce = "set debounce for the handler (docs/sending/unique-and-debounced.md)";
 
 const remedies = {
   repeat: useSchedule,
   parent: "there are no flows",
   lifo: "use priorities",
-  group: "use a fair queue (docs/fair.md)",
+  group: "use a fair queue (docs/sending/fair-queues.md)",
   "deduplication.extend": useDebounce,
   "deduplication.replace": useDebounce,
   "deduplication.keepLastIfActive": useDebounce,

@@ -26,7 +26,7 @@ class AddedJob {
   }
 }
 refuseMethods(AddedJob, "Job", {
-  "a handler cannot follow an added job; use the host's API (docs/api.md)": `waitUntilFinished getState isCompleted isFailed isActive isDelayed isWaiting
+  "a handler cannot follow an added job; use the host's API (docs/reference/api.md)": `waitUntilFinished getState isCompleted isFailed isActive isDelayed isWaiting
     remove promote retry changeDelay changePriority updateData updateProgress log`,
 });
 
@@ -123,9 +123,9 @@ export class Queue extends QueueBase {
 }
 addSchedulerMethods(Queue);
 refuseMethods(Queue, "Queue", {
-  "set limits for the handler (docs/limits.md)": `setGlobalConcurrency getGlobalConcurrency removeGlobalConcurrency
+  "set limits for the handler (docs/sending/shared-limits.md)": `setGlobalConcurrency getGlobalConcurrency removeGlobalConcurrency
     setGlobalRateLimit getGlobalRateLimit removeGlobalRateLimit getRateLimitTtl removeRateLimitKey isMaxed`,
-  "a handler can only add to a queue; use the host's API (docs/api.md)": `getJob getJobs getJobState getJobLogs getJobCounts
+  "a handler can only add to a queue; use the host's API (docs/reference/api.md)": `getJob getJobs getJobState getJobLogs getJobCounts
     getJobCountByTypes getCountsPerPriority count getActive getActiveCount getWaiting getWaitingCount getDelayed
     getDelayedCount getPrioritized getPrioritizedCount getCompleted getCompletedCount getFailed getFailedCount
     getWaitingChildren getWaitingChildrenCount getDependencies getRanges getWorkers getWorkersCount getQueueEvents getMeta

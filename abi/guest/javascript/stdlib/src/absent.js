@@ -1,5 +1,5 @@
 // Everything that Node has and a handler lacks ends here. A job may catch the error and go on without a part of its work,
-// so the host is told. data/absent.json lists the names, and docs/node.md has the rules.
+// so the host is told. data/absent.json lists the names, and docs/languages/node-differences.md has the rules.
 const { host, shared } = require("./runtime.cjs");
 
 /** Marks the functions that only refuse. */
@@ -35,7 +35,7 @@ function report(error) {
 }
 
 /** Returns the reported error for a name, such as "fs.statfs". */
-function errorFor(what, advice = "see docs/node.md") {
+function errorFor(what, advice = "see docs/languages/node-differences.md") {
   const error = new Error(`${what} is not available in a handler (${advice})`);
   error.code = "ERR_FEATURE_UNAVAILABLE_ON_PLATFORM";
   return report(error);

@@ -29,7 +29,7 @@ const coded = (code, text, Type = Error) => Object.assign(new Type(text), { code
 
 /** @param {string} what @returns {never} */
 function lacks(what) {
-  throw report(new DOMException(`${what} is not available in handlers (see docs/crypto.md)`, "NotSupportedError"));
+  throw report(new DOMException(`${what} is not available in handlers (see docs/languages/cryptography.md)`, "NotSupportedError"));
 }
 
 /** Returns the same memory as bytes. @param {unknown} data @returns {Uint8Array} */

@@ -34,7 +34,7 @@ function pid() {
   // A draw would shift the random numbers of stored runs. The hash is also the same each time a durable run goes on.
   const message = attribute("id");
   if (message) return idFrom(host.digest("sha256", `${attribute("queue")} ${message}`, undefined));
-  // All runs would find what the top level keeps. A draw makes the host start each run for itself (docs/random.md).
+  // All runs would find what the top level keeps. A draw makes the host start each run for itself (docs/handlers/random-numbers.md).
   const sharesFolder = /^write /m.test(attribute("folders"));
   if (sharesFolder && !loggers.includes(shared.origin().package)) return (drawn ??= draw());
   return 1;

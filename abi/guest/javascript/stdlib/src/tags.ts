@@ -3,7 +3,7 @@ import absent from "./absent.js";
 
 /** Throws the error for something that Node's Intl can do, and this one cannot. */
 export function lacks(what: string): never {
-  throw absent.report(new RangeError(`Intl has no data for ${what} in a handler (see docs/javascript.md)`));
+  throw absent.report(new RangeError(`Intl has no data for ${what} in a handler (see docs/languages/javascript.md)`));
 }
 
 /** Returns an option, or its default. It must be one of the allowed values. */

@@ -55,7 +55,7 @@ func tryCrash(s *sitetest.Site, l scaffold.Language, env []string) {
 	}
 }
 
-// tryAPI follows the section "Call an API" of docs/requests.md, if it shows the language. The host is already running.
+// tryAPI follows the section "Call an API" of docs/handlers/http.md, if it shows the language. The host is already running.
 func tryAPI(s *sitetest.Site, l scaffold.Language, env []string, host *sitetest.Process) {
 	block := func(kind string) string {
 		_, text, _ := strings.Cut(handlersSection(s.T.(*testing.T), "Call an API"), "```"+kind+"\n")

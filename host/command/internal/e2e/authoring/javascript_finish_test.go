@@ -144,9 +144,9 @@ func TestDecompressionStreamWaitsForItsReader(t *testing.T) {
 
 func TestRecipeForLongIDs(t *testing.T) {
 	t.Parallel()
-	recipe := regexp.MustCompile("(?s)64-bit ids.*?```js\n(.*?)```").FindSubmatch(sitetest.Testdata(t, "docs/javascript.md"))
+	recipe := regexp.MustCompile("(?s)64-bit ids.*?```js\n(.*?)```").FindSubmatch(sitetest.Testdata(t, "docs/languages/javascript.md"))
 	if recipe == nil {
-		t.Fatal("docs/javascript.md has no recipe for 64-bit ids")
+		t.Fatal("docs/languages/javascript.md has no recipe for 64-bit ids")
 	}
 	const same = `{"note":"\"card: 4111111111111111, thanks\\","part":0.1234567890123456,"n":7,"ids":`
 	script := fmt.Sprintf("const message = { text: %q };\n%s\nexport default () => order;",

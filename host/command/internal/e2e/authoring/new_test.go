@@ -85,13 +85,13 @@ func toolchain(t *testing.T, lang string) (env []string) {
 	return env
 }
 
-// tutorial returns the commands in docs/handlers.md that create a project and deploy its module, changed to another
+// tutorial returns the commands in docs/handlers/developing.md that create a project and deploy its module, changed to another
 // language and dialect.
 func tutorial(t *testing.T, l scaffold.Language, dialect engine.Dialect) string {
 	t.Helper()
 	command, ok := strings.CutSuffix(indented(manualPage(t, "handlers"))[0], " --lang go\n")
 	if !ok {
-		t.Fatal("docs/handlers.md has no commands to make a project")
+		t.Fatal("docs/handlers/developing.md has no commands to make a project")
 	}
 	command += " --lang " + l.Name
 	if dialect != engine.Native {
@@ -251,7 +251,7 @@ func TestNewRefuses(t *testing.T) {
 		{[]string{"a", "--lang", "cobol"}, "hint: one of go, rust, c, "},
 		{[]string{"a"}, "--lang is missing"},
 		{[]string{"a", "--lang", "wat", "--dialect", "command"}, "WebAssembly text has no command form"},
-		{[]string{"a", "--lang", "go", "--dialect", "extism"}, "see docs/extism.md"},
+		{[]string{"a", "--lang", "go", "--dialect", "extism"}, "see docs/languages/extism.md"},
 		{[]string{"a", "--lang", "go", "--dialect", "wasi"}, `unknown dialect "wasi"`},
 		{[]string{"a", "--lang", "go", "--example", "db"}, `unknown example "db"` + "\nhint: one of database"},
 		{[]string{"a", "--lang", "wat", "--example", "database"}, "no example database in WebAssembly text\nhint: use --lang with one of go"},
@@ -296,7 +296,7 @@ func TestHandlersShown(t *testing.T) {
 	}
 }
 
-// TestHandlersWithoutSDK compiles the program in the last section of docs/languages.md.
+// TestHandlersWithoutSDK compiles the program in the last section of docs/languages/others.md.
 func TestHandlersWithoutSDK(t *testing.T) {
 	_, source, _ := strings.Cut(handlersSection(t, "Any other language"), "```c\n")
 	source, _, _ = strings.Cut(source, "```")

@@ -31,11 +31,11 @@ var (
 	recipeProject = map[string]string{"handler.py": "python", "handler.ts": "typescript", "main.go": "go"}
 )
 
-// The examples in docs/recipes.md are the files in testdata/recipes. Their handlers can be built, and do what the page
+// The examples in docs/handlers/recipes.md are the files in testdata/recipes. Their handlers can be built, and do what the page
 // shows, with a server in this test in place of the servers on the page.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/recipes.md")
+	page, err := os.ReadFile("../../docs/handlers/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func tryRecipe(s *sitetest.Site, intro string, files [][]string, recipe string) 
 	for _, file := range files {
 		source, err := os.ReadFile(filepath.Join("testdata", "recipes", name, file[2]))
 		if err != nil || string(source) != file[3] {
-			s.T.Errorf("docs/recipes.md does not show testdata/recipes/%s/%s (%v)", name, file[2], err)
+			s.T.Errorf("docs/handlers/recipes.md does not show testdata/recipes/%s/%s (%v)", name, file[2], err)
 		}
 		s.Write(filepath.Join(name, file[2]), string(source))
 	}
@@ -99,7 +99,7 @@ func tryRecipe(s *sitetest.Site, intro string, files [][]string, recipe string) 
 	for _, block := range sitetest.ConsoleBlock.FindAllStringSubmatch(recipe, -1) {
 		command, want, _ := strings.Cut(strings.ReplaceAll(block[1], "\\\n", ""), "\n")
 		if got := s.Shell(strings.TrimPrefix(command, "$ ")); strings.TrimSpace(got) != strings.TrimSpace(want) {
-			s.T.Errorf("%s\nprints\n%s\nbut docs/recipes.md shows\n%s", command, got, want)
+			s.T.Errorf("%s\nprints\n%s\nbut docs/handlers/recipes.md shows\n%s", command, got, want)
 		}
 	}
 }

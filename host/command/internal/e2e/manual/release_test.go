@@ -56,7 +56,7 @@ func TestRelease(t *testing.T) {
 		}
 	}
 	for _, manual := range []string{"guesthand-linux-*/", "deb/usr/share/doc/guesthand"} {
-		sh("cd " + manual + ` && ls docs/handlers.md $(grep -oP '\]\(\K[^):#]+(?=[#)])' README.md)`)
+		sh("cd " + manual + ` && ls docs/handlers/developing.md $(grep -oP '\]\(\K[^):#]+(?=[#)])' README.md)`)
 		sh("cd " + manual + ` && grep -q call_depth $(grep -oP '\]\(\K\w+\.toml' README.md) /dev/null`)
 	}
 	sh("grep -q ^ExecStart=/usr/bin/guesthand deb/usr/lib/systemd/system/guesthand.service")

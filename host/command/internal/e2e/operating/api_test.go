@@ -17,13 +17,13 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// documented is a route in docs/api.md.
+// documented is a route in docs/reference/api.md.
 type documented struct {
 	route    string
 	examples []apiExample
 }
 
-// apiExample is a request in docs/api.md, with its answer if the page shows one.
+// apiExample is a request in docs/reference/api.md, with its answer if the page shows one.
 type apiExample struct {
 	method, path, body string
 	header             http.Header
@@ -39,7 +39,7 @@ var (
 
 func documentedRoutes(t *testing.T) (all []documented) {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/api.md")
+	b, err := os.ReadFile("../../docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func parseExample(t *testing.T, block string) apiExample {
 	return e
 }
 
-// docs/api.md has all routes, and no others.
+// docs/reference/api.md has all routes, and no others.
 func TestAPIPageHasEveryRoute(t *testing.T) {
 	code, err := os.ReadFile("../../host/admin/routes.go")
 	if err != nil {
@@ -101,14 +101,14 @@ func TestAPIPageHasEveryRoute(t *testing.T) {
 	slices.Sort(routes)
 	slices.Sort(names)
 	if !slices.Equal(routes, names) || len(routes) == 0 {
-		t.Errorf("docs/api.md has %q\nthe server has %q", names, routes)
+		t.Errorf("docs/reference/api.md has %q\nthe server has %q", names, routes)
 	}
 }
 
-// pageEntry is the entry of the dead letter in docs/api.md.
+// pageEntry is the entry of the dead letter in docs/reference/api.md.
 const pageEntry = "1.dn92zv8ocylq"
 
-// The examples in docs/api.md work, in the order of the page.
+// The examples in docs/reference/api.md work, in the order of the page.
 func TestAPIExamples(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)

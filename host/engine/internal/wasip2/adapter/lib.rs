@@ -1,4 +1,4 @@
-//! WASI 0.2 inside the guest, on top of WASI preview 1 and guesthand_v1. docs/components.md says how it behaves.
+//! WASI 0.2 inside the guest, on top of WASI preview 1 and guesthand_v1. docs/languages/components.md says how it behaves.
 //!
 //! The host links this shared library into each component. Every export `INTERFACE#FUNCTION` serves the guest's import
 //! of that name, with the core signature of the canonical ABI. The adapter has no more rights than the guest: all that

@@ -100,7 +100,7 @@ func (c *code) absentCalls(bundle []byte) (all []report.Obstacle) {
 		}
 		seen[binding{m.file, name}] = true
 		all = append(all, report.Obstacle{What: strings.TrimPrefix(name, "globalThis.") + " is not available in a handler",
-			Remedy: "do without it, or move that work into a service (docs/node.md)", Where: m.String()})
+			Remedy: "do without it, or move that work into a service (docs/languages/node-differences.md)", Where: m.String()})
 	}
 	return all
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	useSchedule      = "add a schedule to the configuration (docs/schedules.md)"
+	useSchedule      = "add a schedule to the configuration (docs/sending/schedules.md)"
 	printedSchedules = "add the [schedules] that guesthand check prints"
 )
 
@@ -20,11 +20,11 @@ var obstacles = []struct{ pattern, what, remedy string }{
 	{`\brepeat: \{`, "BullMQ's option repeat schedules nothing, and is refused in a job", printedSchedules},
 	{`\blifo: !0`, "BullMQ's option lifo is refused", "use priorities"},
 	{`\bdeduplication: \{[^;]{0,200}?\b(extend|replace|keepLastIfActive): !0`, "BullMQ's option deduplication.$1 is refused",
-		"set debounce for the handler (docs/merging.md)"},
+		"set debounce for the handler (docs/sending/unique-and-debounced.md)"},
 	{`(FlowProducer)\d*\)?\(|\.(moveToWaitingChildren|getChildrenValues)\(`, "BullMQ's flows are refused: $1",
 		"let each job add the next one"},
 	{`(QueueEvents)(?:Listener)?\d*\)?\(|\.(waitUntilFinished)\(`, "BullMQ's $1 is refused", "listen to the Worker, or use the host's events"},
-	{`\blimiter: \{`, "a Worker's limiter has no effect", "set limits for the handler (docs/limits.md)"},
+	{`\blimiter: \{`, "a Worker's limiter has no effect", "set limits for the handler (docs/sending/shared-limits.md)"},
 	{`\bnew (?:[\w$]+\.)?Worker\d*\([^,]+,\s*(?:["\x60]|new URL|[\w$.]*(?:[pP]ath|File\b))`, "a processor in its own process is refused",
 		"import its file, and pass its function"},
 	{`\bimport_schedule\d*\.(Cron|Interval)\)`, "@$1 runs in every instance", useSchedule},
@@ -49,7 +49,7 @@ func (c *code) reportObstacles(r *report.Report) {
 	// Ordinary methods have the following names too, so each match needs a second look.
 	for _, m := range c.find(queueMethod) {
 		if receiver, method, _ := strings.Cut(m.group, "."); c.isCallOfBullMQ(m.file, receiver, method) {
-			add(m, "reading or changing a queue is refused", "use the host's API (docs/api.md)")
+			add(m, "reading or changing a queue is refused", "use the host's API (docs/reference/api.md)")
 		}
 	}
 	if !c.definesMethod("listen") {
