@@ -50,14 +50,13 @@ const maxRounds = 21
 const heading = `
 ## Computing
 
-Each figure is the CPU time for one job, the median of up to %d alternating rounds. All ways to run a job must give the
-same checksum. *Native* is the same source in Go, Node, CPython or Rust. *V8* is the same module on Node's
-WebAssembly, without deadlines or fresh memory. The means are geometric, and leave out the jobs that the host can take
-over.
+Each figure is the CPU time for one job, as the median of up to %d rounds. *Native* runs the same source in Go, Node,
+CPython or Rust. *V8* runs the same module in Node, without deadlines or fresh memory, if the module can run there. All
+three must produce the same checksum. The means are geometric, and leave out the jobs that the host computes for a handler.
 
-The first three jobs work on 100 order items. *image* encodes and decodes a JPEG of 128 by 128 pixels in Go, and
-halves such a picture elsewhere. *gzip* packs and unpacks 1 MiB, and *sha256* hashes it. *signature* reads an RSA key
-of 2048 bits and signs. Python and Rust do only the jobs that their standard libraries can do.
+The first three jobs work on 100 order items. In Go, *image* encodes and decodes a JPEG of 128 by 128 pixels. In the other
+languages, it scales such a picture to half its size. *gzip* compresses and decompresses 1 MiB, and *sha256* hashes 1 MiB.
+*signature* parses a private RSA key of 2048 bits and signs with it. Python and Rust use only their standard libraries.
 
 | language | job | time | last release | gain | native | ratio | V8 | ratio |
 | --- | --- | --- | --- | --- | --- | --- | --- | --- |

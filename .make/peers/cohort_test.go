@@ -36,8 +36,9 @@ func cohortTable(t *testing.T, host *measuredHost, p *page) {
 	}
 	n := scaled(100_000)
 	p.heading("Cohorts", fmt.Sprintf(`
-%s messages from `+"`send --lines`"+` wait in a paused queue. The C handler then drains them, with the ledger. CPU time and
-the largest memory are the host's, for sending and draining. The embedded broker is a part of that process.`, number(float64(n))))
+%s messages from `+"`send --lines`"+` wait in a paused queue. The C handler then drains them, with the ledger. The CPU time
+and the peak memory are the host's, for sending and draining, and include the embedded broker. "A tenth" is a cohort with a
+tenth of the members.`, number(float64(n))))
 	p.table("broker", "as a cohort", "without one", "ratio", "CPU time against a tenth of the members", "memory", "with a tenth", "without a cohort")
 	for _, driver := range []string{"embedded", "redis", "postgres"} {
 		t.Run(driver, func(t *testing.T) {

@@ -67,7 +67,7 @@ func componentTable(t *testing.T, host *measuredHost, p *page) {
 	add(module, "wasip1")
 	g.measure()
 	p.heading("Components", `
-A Rust command adds up its payload. The figure is the CPU time of the whole host for each message, on the memory broker.`)
+A Rust program adds up its payload. The figure is the host's CPU time for each message, on the memory broker.`)
 	p.table("handler", "CPU time", "against", "CPU time", "ratio", "target")
 	p.row(g, component, module, "us", false, "at most 1.3")
 }

@@ -83,8 +83,8 @@ driver = "memory"
 	}
 	g.measure()
 	p.heading("Large bodies", fmt.Sprintf(`
-One message copies %d MiB from one server to another, both on the same machine and without TLS. The handler passes the
-body of its GET to a PUT, with the default limit of memory.`, mibs))
+One message copies %d MiB from one local server to another, without TLS. The handler streams the body of a GET into a
+PUT, within the default memory limit.`, mibs))
 	p.table("copy", "rate", "against", "rate", "ratio", "target", "the handler's memory")
 	for _, name := range g.names[1:] {
 		p.row(g, name, peer, "MiB/s", false, "at least 0.5 | "+number(memory.median(name))+" MiB")

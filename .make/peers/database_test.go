@@ -105,9 +105,9 @@ func databaseTable(t *testing.T, host *measuredHost, p *page, wanted []databaseH
 	}
 	g.measure()
 	p.heading("Handlers with a database", fmt.Sprintf(`
-Each message makes one SELECT and one INSERT, with `+"`transaction = true`"+`. The figure is the CPU time of the whole host for
-each message, without that of PostgreSQL and nats-server. %d messages run at the same time. pgx, pg, psycopg and Django
-connect at the top level. The Go program does the same in a transaction, with a row in an inbox, and without isolation.`,
+Each message makes one SELECT and one INSERT, with `+"`transaction = true`"+`. The figure is the host's CPU time for each
+message. %d messages run at once. pgx, pg, psycopg and Django connect at the top level. The Go program runs the same
+statements in a transaction, without a sandbox. Like the host, it also writes a row that detects duplicate messages.`,
 		databasePool))
 	p.table("handler", "CPU time", "against", "CPU time", "ratio", "target")
 	for _, h := range handlers {

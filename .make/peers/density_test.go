@@ -70,7 +70,7 @@ func TestDensityTable(t *testing.T) {
 	p.line("| CPU time until the last script has answered | %s s | %s s | %s | 0.1 |", number(peerFirst), number(first), number(first/peerFirst))
 	p.line("| memory at rest | %.0f MiB | %.0f MiB | %s | 0.1 |", peerMemory, memory, number(memory/peerMemory))
 	peerLoad := peerFirst / float64(scripts)
-	p.line("| CPU time to load a script; for guesthand with its message | %s ms | %s ms | %s | 3 |",
+	p.line("| CPU time to load a script (guesthand also runs a message) | %s ms | %s ms | %s | 3 |",
 		number(1000*peerLoad), number(1000*coldMessage), number(coldMessage/peerLoad))
 	p.line("| CPU time for a message to a loaded script, through the API | | %s ms | | |", number(1000*warmMessage))
 	p.line("| CPU time to check and keep a new script, once | | %s ms | | |", number(1000*check))
@@ -95,7 +95,7 @@ func TestDensityTable(t *testing.T) {
 	p.line("")
 	p.table(fmt.Sprintf("%d scripts", most), "guesthand", "target")
 	p.line("| CPU time of a restart, until all are ready | %s s | |", number(restart))
-	p.line("| CPU when idle, of one core | %s %% | |", number(100*idle))
+	p.line("| share of one core when idle | %s %% | |", number(100*idle))
 	p.line("| memory with %d in use | %.0f MiB | 1024 |", inUse, memory)
 	p.line("| CPU time of a reload | %s s | 1 |", number(reload))
 	p.line("| series in `/metrics` | %d | |", series)

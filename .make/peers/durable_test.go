@@ -59,13 +59,13 @@ func durableTable(t *testing.T, p *page) {
 	}
 
 	p.heading("Durable runs", `
-One run follows the other, each in fresh memory. Requests are answered at once, without a network. The journals are on
-an embedded broker, and the times include releasing them. Handlers that are not durable are those of the other tables.`)
+Each row compares a durable run with an ordinary run, one message at a time and with fresh memory. Requests are answered
+at once, without a network. A durable run keeps its journal on an embedded broker, and the time includes releasing it.`)
 	p.table("run", "time", "against", "time", "ratio", "target")
 	p.row(g, idle, plainIdle, "us", false, "at most 1.1")
 	p.row(g, one, plainOne, "us", false, "at most 300 us more")
 	p.row(g, many, plainMany, "us", false, "under 500 us")
-	p.line("\nBefore that last run, reading its journal from the broker took %s ms.", number(reading.Seconds()*1000))
+	p.line("\nFor the last row, reading the journal from the broker took another %s ms.", number(reading.Seconds()*1000))
 }
 
 // durableRuns runs messages as a worker does, but without a queue.

@@ -205,9 +205,9 @@ func engineTables(t *testing.T, p *page) {
 	}
 	g.measure()
 	p.heading("One message through the engine", `
-The handler adds up a payload of 1 KiB. One core runs one message after another. The engine enforces a
-deadline; bare wazero and a process have none. *C* stands for a module of 258 bytes, like one that a C
-compiler produces. The Extism plug-in is written in AssemblyScript.`)
+The engine is the part of the host that runs modules, on the WebAssembly runtime wazero. On one core, a handler adds up
+the bytes of one payload after another. The engine enforces a deadline, which bare wazero and the process do not. *C* is
+a module of 258 bytes, like the output of a C compiler. The Extism plug-in is written in AssemblyScript.`)
 	p.table("run", "time", "against", "time", "ratio", "target")
 	p.row(g, reuseC, callC, "us", false, "at most 2")
 	p.row(g, reuseGo, callGo, "us", false, "")

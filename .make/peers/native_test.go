@@ -71,8 +71,8 @@ func nativeTable(t *testing.T, host *measuredHost, p *page) {
 		"--include", filepath.Join(dir, "files")))
 	running := runHost(t, host, dir, 1)
 	p.heading("Python's packages in C and Rust", `
-One message repeats a job many times. The figure is the CPU time of the whole host for one job, without that of
-PostgreSQL. CPython has the wheels of the same versions.`)
+One message repeats a job many times. The figure is the host's CPU time for one repetition. CPython uses the same
+versions of the packages.`)
 	p.table("job", "CPU time", "against", "CPU time", "ratio", "target")
 	peer := "C" + cpython("--version")
 	for _, job := range nativeJobs {

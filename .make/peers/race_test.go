@@ -126,7 +126,8 @@ func (r *race) run(t *testing.T, job raceJob, p *page) {
 	for _, mode := range raceModes {
 		t.Run(mode, func(t *testing.T) {
 			f := r.measure(t, r.guesthand(t, dir, job, mode))
-			p.line("| | %s | %s ms | %s | %.0f MiB | %s | %s /s | %s | %s |", mode, number(f.cpu), ratioText(f.cpu, peer.cpu),
+			name := strings.Replace(mode, "samples", "fresh, warm image", 1)
+			p.line("| | %s | %s ms | %s | %.0f MiB | %s | %s /s | %s | %s |", name, number(f.cpu), ratioText(f.cpu, peer.cpu),
 				f.memory, ratioText(f.memory, peer.memory), number(f.rate), ratioText(f.rate, peer.rate), job.targets[mode])
 		})
 	}

@@ -79,8 +79,8 @@ func redisCommandTable(t *testing.T, host *measuredHost, p *page) {
 	}
 	g.measure()
 	p.heading("A Redis command", `
-One message makes thousands of INCR commands on one connection without TLS, each after the answer to the last.
-The figure is the CPU time of the whole host for a command, without that of Redis.`)
+One message sends thousands of INCR commands, one at a time, on a connection without TLS. The figure is the host's CPU
+time for one command.`)
 	p.table("handler", "CPU time", "against", "CPU time", "ratio", "target")
 	for _, h := range handlers {
 		p.row(g, h.name, peer, "us", false, "")

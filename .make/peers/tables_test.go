@@ -70,9 +70,9 @@ func TestTables(t *testing.T) {
 	part("copy", func(t *testing.T) { copyTable(t, host, &p) })
 	part("servers", func(t *testing.T) { serversTable(t, host, &p) })
 	p.heading("The other brokers", `
-The whole host is compared with the broker's plain client, which only receives and acknowledges. Both use
-the same server. The host also runs a handler that adds up the payload, with fresh memory, a deadline and
-leases for each message. For SQS the server is an emulator, for Cloudflare a part of the test.`)
+The host and the broker's plain client drain the same server. The client only receives and acknowledges. The host also
+runs a handler that adds up the payload, with fresh memory, a deadline and a lease for each message. The servers for SQS
+and Cloudflare are emulators.`)
 	p.table("drain", "rate", "against", "rate", "ratio", "target")
 	part("rabbitmq", func(t *testing.T) { rabbitTable(t, host, &p) })
 	part("redis", func(t *testing.T) { redisTable(t, host, &p) })
@@ -184,9 +184,9 @@ func backlogTable(host *measuredHost, p *page, plain *natsPeer, url string, queu
 	g.measure()
 	cpu.results[own], cpu.results[foreign] = ownCPU, foreignCPU
 	p.heading("A backlog, with everything on", fmt.Sprintf(`
-The C handler drains %s messages with a deadline, fresh memory and the ledger. These are medians of %d rounds. The
-stream of other programs existed before the host started. There the server's counts show when the first and the last
-message were acknowledged, and the CPU time includes the start of the host.`, number(float64(n)), g.rounds))
+The C handler drains %s messages from NATS, with a deadline, fresh memory and the ledger. The figures are medians of
+%d rounds. In the second row, another program has filled the stream before the host starts. That row's rate comes from
+the server's counts of acknowledgements, and its CPU time includes the host's start.`, number(float64(n)), g.rounds))
 	p.table("stream", "host", "nats.go, `Consume` and `Ack`", "ratio", "CPU time for each message", "best and worst round",
 		"nats.go", "ratio")
 	for _, pair := range [][2]string{{own, ownPlain}, {foreign, foreignPlain}} {
@@ -199,8 +199,8 @@ message were acknowledged, and the CPU time includes the start of the host.`, nu
 	}
 	p.line("| target | | | at least 0.75 | under 12 us | | | |")
 	p.line(`
-Bento drains the same stream of other programs, and its module adds up the same bytes. It has no deadline, no fresh
-memory and no ledger, and the server does not confirm its acknowledgements. It takes %s us of CPU time for each message.
+The stream processor Bento drains the stream of the second row, with a module that does the same work. Bento has no
+deadline, fresh memory or ledger, and does not wait for the server to confirm acknowledgements. It takes %s us of CPU time for each message.
 `, number(median(bentoCPU)))
 	p.table("drain", "rate", "against", "rate", "ratio", "target")
 	p.line("| host | %s /s | %s | %s /s | %s | above 1 |", number(g.median(foreign)), bentoName,

@@ -108,11 +108,10 @@ func waitingRows(t *testing.T, host *measuredHost, p *page, handlers ...waitingH
 	}
 	g.measure()
 	p.heading("Handlers that wait", fmt.Sprintf(`
-Each message makes the handler post 1 KiB to a server on the same machine, which answers after %s. %d run at
-the same time. The Go program does the same with a goroutine for each message, without isolation or deadlines.
-%s messages wait on a separate nats-server. Both begin without connections, and the host without instances.
-*Go with a timer* sets a timeout of its own. *Go with net/http* uses an http.Client with a Timeout instead of the SDK's
-Fetch, as most client libraries do.`,
+For each message, the handler posts 1 KiB to a local server, which answers after %s. %d messages run at once, from a
+backlog of %s on a separate nats-server. The Go program does the same with a goroutine for each message, without
+isolation or deadlines. Both start without open connections, and the host starts without instances. *Go with a timer*
+sets its own timeout. *Go with net/http* uses an http.Client with a Timeout, as most client libraries do.`,
 		waits, waitingRuns, number(float64(n))))
 	p.table("messages", "rate", "against", "rate", "ratio", "target")
 	for _, h := range handlers {

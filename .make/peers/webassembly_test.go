@@ -74,8 +74,8 @@ func webAssemblyTable(t *testing.T, host *measuredHost, p *page) {
 		t.Fatalf("dead letters: %.2000s, %v", dead, err)
 	}
 	p.heading("WebAssembly in scripts", `
-The figure is the CPU time of the whole host for each message, with fresh instances. A warm Node process calls the same file,
-without a queue. The Prisma job reads five users with their posts, creates a post, and makes two updates in a transaction.`)
+The figure is the host's CPU time for each message, with fresh memory. A warmed-up Node process runs the same file, without
+a queue. The Prisma job reads five users with their posts, creates a post, and makes two updates in a transaction.`)
 	p.table("handler", "CPU time", "against", "CPU time", "ratio", "target")
 	for _, h := range wasmHandlers {
 		p.row(g, h.name, h.job+" in Node", "us", false, h.target)
