@@ -25,6 +25,8 @@ import (
 
 var (
 	recipeFile    = regexp.MustCompile("(?s)`(\\w+)/([\\w.]+)`:\n\n```\\w+\n(.*?)```\n")
+	recipeSource  = regexp.MustCompile("\\[`(\\w+/[\\w.]+)`\\]\\(\\S+\\)")
+	recipeLink    = regexp.MustCompile(`testdata/recipes/((\w+)/[\w.]+)\)`)
 	recipeConfig  = regexp.MustCompile("(?s)```toml\n(.*?)```\n")
 	recipeTables  = regexp.MustCompile("(?s)```sql\n(.*?)```\n")
 	recipeServer  = regexp.MustCompile(`https://[a-z]+\.(example|openai)\.com`)
@@ -39,6 +41,10 @@ func TestRecipes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	page = recipeSource.ReplaceAllFunc(page, func(link []byte) []byte {
+		return []byte(showRecipeFile(t, string(recipeSource.FindSubmatch(link)[1])))
+	})
+	page = append(page, linkedRecipes(t, string(page))...)
 	remote := &recipesServer{t: t, asked: map[string]int{}}
 	web := httptest.NewServer(remote)
 	t.Cleanup(web.Close)
@@ -80,6 +86,31 @@ func TestRecipes(t *testing.T) {
 	if want := map[string]int{"/v1/chat/completions": 2, "/exports/7": 2, "/hooks": 2, "/cat.png": 1, "/small/cat.jpg": 1}; !maps.Equal(remote.asked, want) {
 		t.Errorf("the server was asked for %v", remote.asked)
 	}
+}
+
+// showRecipeFile returns a file of testdata/recipes in the form in which the page shows its other files.
+func showRecipeFile(t *testing.T, file string) string {
+	t.Helper()
+	source, err := os.ReadFile(filepath.Join("testdata", "recipes", file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprintf("`%s`:\n\n```text\n%s```\n", file, source)
+}
+
+// linkedRecipes returns a section for each translation to which the page's last recipe only links. The section is that recipe,
+// with the translation's name and source.
+func linkedRecipes(t *testing.T, page string) (sections string) {
+	t.Helper()
+	last := page[strings.LastIndex(page, "\n## "):]
+	shown := recipeFile.FindStringSubmatch(last)
+	_, usage, _ := strings.Cut(last, shown[0])
+	for _, link := range recipeLink.FindAllStringSubmatch(last, -1) {
+		name := link[2]
+		rename := strings.NewReplacer("handlers."+shown[1], "handlers."+name, "default "+shown[1], "default "+name)
+		sections += "\n## " + name + "\n\n" + showRecipeFile(t, link[1]) + rename.Replace(usage)
+	}
+	return sections
 }
 
 // tryRecipe follows the commands at the top of the page for one recipe, and then those in its own section.
