@@ -6,14 +6,10 @@
 # and run it with a read-only root; only /data is written to:
 #
 #   docker run --read-only --cap-drop=ALL --security-opt=no-new-privileges --stop-timeout=90 \
-#     -v guesthand-data:/data -v $PWD/plugins:/plugins:ro -v $PWD/config.toml:/etc/guesthand/config.toml:ro \
-#     -p 127.0.0.1:7070:7070 -e GUESTHAND_TOKEN -e STORE_KEY guesthand
+#     -v guesthand-data:/data -p 127.0.0.1:7070:7070 -e GUESTHAND_TOKEN -e STORE_KEY guesthand
 #
-# The configuration then says data = "/data", plugins = "/plugins" and, under [admin],
-# listen = "0.0.0.0:7070" with token = "env:GUESTHAND_TOKEN".
-#
-# For `guesthand deploy`, add deploy = true there, and under [store] handlers = true with
-# key = "env:STORE_KEY". The host then needs no /plugins. See docs/shipping/deploys.md.
+# The image has docker.toml as its configuration, which accepts `guesthand deploy`. For your own, add
+# -v $PWD/config.toml:/etc/guesthand/config.toml:ro. See docs/operating/containers.md.
 
 FROM golang:1.26 AS build
 WORKDIR /src
@@ -23,12 +19,14 @@ COPY . .
 ARG VERSION=""
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/guesthand ./cmd/guesthand \
  && mkdir /out/data /out/licences \
+ && install -m 644 .packaging/docker.toml /out/config.toml \
  && .make/licences >/out/licences/LICENSES.go-modules \
  && find LICENSE abi/guest -name "LICENSE*" -not -path "*/node_modules/*" -exec cp --parents -t /out/licences {} +
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/guesthand /guesthand
+COPY --from=build /out/config.toml /etc/guesthand/config.toml
 COPY --from=build /out/licences /licences
 # A new volume takes the owner of what it covers.
 COPY --from=build --chown=65532:65532 /out/data /data

@@ -2,13 +2,13 @@
 # [brokers], and `replicas` may be any number: each host then keeps only its ledger and its
 # compiled plug-ins on its volume.
 #
+# Replace registry.example.com/guesthand with your build of the Dockerfile, and create the secret below.
 # Ship handlers with `guesthand deploy --host URL`. They are kept at the broker, so they reach all
-# replicas, also later ones. See docs/shipping/deploys.md.
+# replicas, also later ones. See docs/operating/containers.md.
 #
 # A job that was never deployed can also come from an image of yours that holds it under /plugins
-# (FROM scratch, COPY *.wasm /plugins/): replace registry.example.com/guesthand-plugins, or remove
-# the volume `plugins` and its mount. An image as a volume needs Kubernetes 1.35 or newer, or its
-# ImageVolume feature.
+# (FROM scratch, COPY *.wasm /plugins/). For that, uncomment the volume `plugins` and its mount. An image
+# as a volume needs Kubernetes 1.35 or newer, or its ImageVolume feature.
 #
 # A StatefulSet does not replace a pod that has never become ready. So after you have corrected a bad
 # tag, also run: kubectl delete pod guesthand-0
@@ -130,13 +130,13 @@ spec:
             limits: { memory: 1Gi }
           volumeMounts:
             - { name: data, mountPath: /data }
-            - { name: plugins, mountPath: /plugins, subPath: plugins, readOnly: true }
             - { name: config, mountPath: /etc/guesthand, readOnly: true }
+            # - { name: plugins, mountPath: /plugins, subPath: plugins, readOnly: true }
       volumes:
         - name: config
           configMap: { name: guesthand }
-        - name: plugins
-          image: { reference: registry.example.com/guesthand-plugins:1.0.0, pullPolicy: IfNotPresent }
+        # - name: plugins
+        #   image: { reference: registry.example.com/guesthand-plugins:1.0.0, pullPolicy: IfNotPresent }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,5 +1,5 @@
-// Package check_test decodes .packaging/kubernetes.yaml into the types of Kubernetes' API. It is a
-// separate module, so that no other package depends on these types.
+// Package check_test decodes .packaging/kubernetes.yaml into the types of Kubernetes' API, and loads
+// .packaging/compose.yaml with Compose's own loader. It is a separate module, so that no other package depends on these.
 package check_test
 
 import (
@@ -120,9 +120,6 @@ func TestReferences(t *testing.T) {
 func TestConfiguration(t *testing.T) {
 	m := load(t)
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, "plugins"), 0o700); err != nil {
-		t.Fatal(err)
-	}
 	text := m.config.Data["config.toml"]
 	for _, path := range []string{"/data", "/plugins"} {
 		if !strings.Contains(text, fmt.Sprintf("%q", path)) {
