@@ -101,8 +101,8 @@ func newRoot(o Options) *cobra.Command {
 		return cli.Fail(cli.ExitUsage, "see: "+c.CommandPath()+" --help", err)
 	})
 	f := root.PersistentFlags()
-	f.StringVarP(&g.Config, "config", "c", "", "configuration `file` (default $GUESTHAND_CONFIG, else ./config.toml, "+
-		"else that of the Debian package)")
+	f.StringVarP(&g.Config, "config", "c", "", "configuration `file` (default $GUESTHAND_CONFIG, else config.toml in this folder "+
+		"or the nearest one above, else that of the Debian package)")
 	f.BoolVar(&g.JSON, "json", false, "print JSON lines")
 	f.StringVar(&g.Host, "host", "", "`URL` of a running host (default the host that uses the configured data directory); "+
 		"$GUESTHAND_TOKEN is its token")
@@ -122,7 +122,7 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		root.AddCommand(commands...)
 	}
 	group("Run a host", setup.NewInit(g), serve.NewRun(g), operate.NewReload(g),
-		setup.NewCheck(g), setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
+		setup.NewCheck(g), setup.NewSchema(g), setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
 	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
 		author.NewProfile(g), author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g),
 		author.NewCompare(g), scaffold.NewSDK(g))

@@ -44,6 +44,10 @@ func readBroker(n node) Broker {
 		n.fail("is not a broker name; %s", queueNameRule)
 	}
 	known := fields{"driver": oneOf(&b.Driver, kindNames(n.kinds)...)}
+	if n.shape != nil {
+		n.accepts(n.brokerShape(known["driver"]))
+		return b
+	}
 	table, _ := n.v.(map[string]any)
 	if written, ok := table["driver"]; ok {
 		known["driver"](n.child("driver", written))

@@ -20,6 +20,7 @@ type Durable struct {
 // durability reads durable = true or durable = { ... }.
 func durability(p **Durable) setter {
 	return func(n node) {
+		n.accepts(booleanShape)
 		d := &Durable{Keep: 30 * day, Max: 4 << 20}
 		switch v := n.v.(type) {
 		case bool:

@@ -16,6 +16,11 @@ import (
 // maxSecretFile is the largest size of a secret's file, in bytes. Any key or certificate fits.
 const maxSecretFile = 64 << 10
 
+var (
+	errUnset         = errors.New("is not set")
+	errLiteralSecret = errors.New("a secret must not be in this file; write env:NAME or file:PATH")
+)
+
 // expandEnv replaces ${NAME} with the environment variable and $$ with a dollar sign.
 func expandEnv(s string, lookup func(string) (variable, bool)) (string, error) {
 	var b strings.Builder
@@ -36,7 +41,7 @@ func expandEnv(s string, lookup func(string) (variable, bool)) (string, error) {
 		}
 		v, ok := lookup(name)
 		if !ok {
-			return "", fmt.Errorf("the environment variable %s is not set; set it, or write $${%[1]s} for the text itself", name)
+			return "", fmt.Errorf("the environment variable %s %w; set it, or write $${%[1]s} for the text itself", name, errUnset)
 		}
 		b.WriteString(v.value)
 		s = rest
@@ -86,7 +91,7 @@ func (n node) resolveSecret(ref string) (v variable, err error) {
 			v.doubt = name + " " + v.doubt
 		}
 	default:
-		return v, errors.New("a secret must not be in this file; write env:NAME or file:PATH")
+		return v, errLiteralSecret
 	}
 	if v.value == "" {
 		return v, fmt.Errorf("%s is empty", ref)

@@ -68,6 +68,10 @@ func (n node) folder(entry string) (f folders.Folder, named string, err error) {
 	if err == nil {
 		host, err = filepath.EvalSymlinks(named)
 	}
+	if err != nil && !n.needed() {
+		n.lack("%v", err)
+		return folders.Folder{Guest: guest, Host: named}, named, nil
+	}
 	if err != nil {
 		return f, "", fmt.Errorf("cannot be used: %w; make the folder first", err)
 	}

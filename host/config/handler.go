@@ -3,7 +3,6 @@ package config
 import (
 	"cmp"
 	"math"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -106,6 +105,10 @@ func handlerFields(h *Handler) fields {
 // grant reads KEY = true or KEY = { ... } of a capability, or KEY = "NAME" of its resource.
 func (h *Handler) grant(k *capability.Kind) setter {
 	return func(n node) {
+		n.accepts(booleanShape)
+		if k.Resources != nil {
+			n.accepts(stringShape)
+		}
 		settings := drivers.Settings{}
 		if on, short := n.v.(bool); short && !on {
 			settings = nil
@@ -117,6 +120,7 @@ func (h *Handler) grant(k *capability.Kind) setter {
 			}
 			before := len(n.issues)
 			readSettings(n, fields{}, k.Name, k.Settings, settings)
+			n.checkFiles(k.Settings, settings)
 			if k.Prepare != nil && len(n.issues) == before {
 				if key, err := k.Prepare(settings); err != nil {
 					n.key(key).fail("%v", err)
@@ -242,15 +246,12 @@ type Sidecar struct {
 // ParseSidecar reads a sidecar. The file's name is the job's. Keys that only config.toml may set are issues.
 // If the sidecar is not trusted, so are keys that grant access, and it cannot use environment variables.
 func ParseSidecar(file string, data []byte, trusted bool) (*Sidecar, error) {
-	env := environment{getenv: os.LookupEnv, dirs: []string{filepath.Dir(file)}}
-	s, err := parseSidecar(file, data, trusted, &env)
-	return s, cmp.Or(env.err, err)
+	return new(Config).ParseSidecar(file, data, trusted)
 }
 
-func parseSidecar(file string, data []byte, trusted bool, env *environment) (*Sidecar, error) {
-	s := &Sidecar{File: file, Job: strings.TrimSuffix(filepath.Base(file), ".toml")}
+func (r *reader) sidecar(data []byte, trusted bool) (*Sidecar, error) {
+	s := &Sidecar{File: r.file, Job: strings.TrimSuffix(filepath.Base(r.file), ".toml")}
 	s.handler.Job = s.Job
-	r := &reader{file: file, dir: filepath.Dir(file), env: env, noEnv: !trusted}
 	root, ok := r.decode(data)
 	if !ok {
 		return nil, r.result()
@@ -277,7 +278,7 @@ func parseSidecar(file string, data []byte, trusted bool, env *environment) (*Si
 	if err := r.result(); err != nil {
 		return nil, err
 	}
-	s.warnings = r.warnings
+	s.warnings = slices.Concat(r.warnings, r.unchecked)
 	return s, nil
 }
 

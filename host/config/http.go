@@ -107,7 +107,11 @@ func httpGrants(p **HTTP) setter {
 		if _, table := n.v.(map[string]any); table && !given["allow"] && !given["aws"] {
 			n.fail(`has no allow, so it allows nothing; write allow = ["api.example.com"], or remove it`)
 		}
+		*p = &h
 		h.limitStreams(given)
+		if n.incomplete() {
+			return
+		}
 		h.checkLiterals(n.key("allow"), h.Allow...)
 		if h.AWS != nil && h.AWS.Endpoint != nil {
 			h.checkLiterals(n.key("aws", "endpoint"), *h.AWS.Endpoint)
@@ -115,7 +119,6 @@ func httpGrants(p **HTTP) setter {
 		h.checkWildcards(n)
 		h.checkNamed(n.key("inject"), maps.Keys(h.Inject))
 		h.checkNamed(n.key("certificates"), maps.Keys(h.Certificates))
-		*p = &h
 	}
 }
 
@@ -216,6 +219,7 @@ func clientCertificate(n node) Certificate {
 	case len(n.issues) > before:
 	case chain == "" || key == "":
 		n.fail(`needs cert and key; write { cert = "client.pem", key = "file:client.key" }`)
+	case !n.needed(): // the key is a placeholder
 	case err != nil && strings.Contains(key, "ENCRYPTED"):
 		n.key("key").fail("has a passphrase; remove it with openssl pkey")
 	case err != nil:
@@ -228,6 +232,7 @@ func clientCertificate(n node) Certificate {
 
 // proxy reads proxy = "URL" or proxy = { url = "URL", ... }.
 func (h *HTTP) proxy(n node) {
+	n.accepts(stringShape)
 	p := new(Proxy)
 	h.Proxy = p
 	server := func(n node) {
@@ -367,7 +372,7 @@ func certificateFile(name, content *string, example string) setter {
 		}
 		data, err := readSmall(*name, maxRoots)
 		if err != nil {
-			n.fail("%v", err)
+			n.lack("%v", err)
 			return
 		}
 		switch data, err := saved.PEM(data); {

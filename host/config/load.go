@@ -47,6 +47,10 @@ func Find(flag string) (file string, err error) {
 // Load reads a configuration file. For "" it returns Defaults. Mistakes in the file are an *Error.
 // Variables come from the environment, else from a DotEnv file in one of envDirs, else from the one beside the file.
 func Load(file string, kinds []*drivers.Kind, envDirs ...string) (*Config, error) {
+	return load(file, kinds, envDirs, nil)
+}
+
+func load(file string, kinds []*drivers.Kind, envDirs []string, needed *part) (*Config, error) {
 	if file == "" {
 		return Defaults(), nil
 	}
@@ -55,7 +59,7 @@ func Load(file string, kinds []*drivers.Kind, envDirs ...string) (*Config, error
 		return nil, err
 	}
 	env := environment{getenv: os.LookupEnv, dirs: append(slices.Clip(envDirs), filepath.Dir(file))}
-	c, err := parse(file, data, &env, kinds)
+	c, err := parse(file, data, &env, kinds, needed)
 	return c, cmp.Or(env.err, err)
 }
 
@@ -108,12 +112,12 @@ func dataDir(file string, text []byte, env *environment) (string, error) {
 // directory. kinds are the known drivers; error texts suggest the first one. The error is an *Error with all
 // mistakes.
 func Parse(file string, data []byte, getenv func(string) (string, bool), kinds []*drivers.Kind) (*Config, error) {
-	return parse(file, data, &environment{getenv: getenv}, kinds)
+	return parse(file, data, &environment{getenv: getenv}, kinds, nil)
 }
 
-func parse(file string, data []byte, env *environment, kinds []*drivers.Kind) (*Config, error) {
+func parse(file string, data []byte, env *environment, kinds []*drivers.Kind, needed *part) (*Config, error) {
 	c := defaults(file)
-	r := &reader{file: file, dir: c.Dir, env: env, kinds: kinds}
+	r := &reader{file: file, dir: c.Dir, env: env, kinds: kinds, part: needed}
 	if root, ok := r.decode(data); ok {
 		c.read(root)
 	}
@@ -121,6 +125,8 @@ func parse(file string, data []byte, env *environment, kinds []*drivers.Kind) (*
 		return nil, err
 	}
 	c.Warnings = r.warnings
+	c.Unchecked = r.unchecked
+	c.part = needed
 	return c, nil
 }
 

@@ -31,9 +31,12 @@ type reader struct {
 	noEnv    bool // refuse ${NAME}, because the file's author must not see the environment
 	kinds    []*drivers.Kind
 	named    []string // the files and folders that the document names for the host
+	part     *part    // nil if everything that the document refers to must exist
 	lines    lines
 	issues   []Issue
 	warnings []Issue
+	// unchecked are the issues that only say what this machine lacks outside of part.
+	unchecked []Issue
 }
 
 // keys are the keys that a table of the document has.
@@ -48,8 +51,9 @@ type fields map[string]setter
 // node is one value of the document.
 type node struct {
 	*reader
-	path toml.Key
-	v    any
+	path  toml.Key
+	v     any
+	shape *shape // nil unless the node is a probe; see jsonschema.go
 }
 
 // decode parses TOML. After a syntax error or a duplicate key it returns false, and that is the only issue.
@@ -115,7 +119,9 @@ func syntaxLine(err error, found lines) int {
 
 // result returns the issues as an *Error, or nil if there are none.
 func (r *reader) result() error {
+	r.issues = slices.DeleteFunc(r.issues, func(i Issue) bool { return slices.Contains(r.unchecked, i) })
 	sortIssues(r.issues)
+	sortIssues(r.unchecked)
 	sortIssues(r.warnings)
 	r.warnings = slices.Compact(r.warnings) // a value may be read twice
 	if len(r.issues) == 0 {
@@ -161,6 +167,11 @@ func (n node) name() string { return n.path[len(n.path)-1] }
 
 // children returns the nodes of a table in the order of their names. It reports a node that is not a table.
 func (n node) children() []node {
+	if n.shape != nil {
+		child := n.key(probeName).probe()
+		n.accepts(shape{Type: "object", Others: child.shape})
+		return []node{child}
+	}
 	m, ok := n.v.(map[string]any)
 	if !ok {
 		n.fail("is %s; write a table, [%s] or { ... }", typeOf(n.v), n.path)
@@ -176,6 +187,10 @@ func (n node) children() []node {
 // table reads a table of known keys, and returns the keys that it has.
 func (n node) table(known fields) keys {
 	given := keys{}
+	if n.shape != nil {
+		n.accepts(n.tableShape(known))
+		return given
+	}
 	for _, child := range n.children() {
 		set, ok := known[child.name()]
 		if !ok {
@@ -191,6 +206,7 @@ func (n node) table(known fields) keys {
 // text returns the node's string with environment variables replaced. It reports another type and suggests the
 // example; "" suggests the value itself in quotes.
 func (n node) text(example string) (string, bool) {
+	n.accepts(stringShape)
 	s, ok := n.v.(string)
 	if !ok {
 		if example == "" {
@@ -207,11 +223,13 @@ func (n node) text(example string) (string, bool) {
 		return s, true
 	}
 	s, err := expandEnv(s, n.variable)
-	if err != nil {
+	switch {
+	case errors.Is(err, errUnset):
+		n.lack("%v", err)
+	case err != nil:
 		n.fail("%v", err)
-		return "", false
 	}
-	return s, true
+	return s, err == nil
 }
 
 // quote returns the value as it was written. Environment variables are not replaced, so that no issue shows

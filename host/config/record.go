@@ -20,6 +20,7 @@ func DefaultRecord() *Record { return &Record{Keep: 7 * day, Max: 256 << 20} }
 // recording reads record = "failures" or record = { ... }.
 func recording(p **Record) setter {
 	return func(n node) {
+		n.accepts(wordsShape("failures"), variableShape)
 		r := DefaultRecord()
 		if _, word := n.v.(string); word {
 			var which string

@@ -308,6 +308,7 @@ func longest(p *time.Duration, set setter) setter {
 // jitter reads true, false or "full".
 func jitter(p *policy.Jitter) setter {
 	return func(n node) {
+		n.accepts(booleanShape, wordsShape(string(policy.FullJitter)))
 		switch n.v {
 		case true:
 			*p = policy.HalfJitter

@@ -18,6 +18,10 @@ const maxLimits = 8
 // sharedLimits reads limits = [{ running = 5, key = "header:Tenant" }, { rate = "100/m" }, { cpu = "10m/h" }].
 func sharedLimits(p *[]limit.Limit) setter {
 	return func(n node) {
+		if n.shape != nil {
+			n.accepts(shape{Type: "array", Items: n.shapeOf(func(entry node) { readLimit(entry) })})
+			return
+		}
 		entries, ok := n.tables()
 		switch {
 		case !ok:
@@ -136,6 +140,7 @@ type Merge struct {
 // unique reads unique = true, unique = "json:/id" or unique = { key = "json:/id" }.
 func unique(p **Merge) setter {
 	return func(n node) {
+		n.accepts(booleanShape, stringShape)
 		m := &Merge{}
 		key := parsed(&m.Key, "json:/id", limit.ParseKey)
 		switch v := n.v.(type) {

@@ -47,6 +47,10 @@ type Config struct {
 
 	// Warnings are about keys that are valid but probably not meant, such as a queue without retries.
 	Warnings []Issue
+	// Unchecked names the keys that LoadOffline has left out, because this machine lacks their variable, file or folder.
+	Unchecked []Issue
+
+	part *part // nil unless the file was read offline
 }
 
 // Queue is [queues.NAME].

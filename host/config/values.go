@@ -91,6 +91,7 @@ func parseText[T any](n node, example string, parse parser[T]) (v T, ok bool) {
 // list reads a list of different strings that parse accepts.
 func list[T comparable](p *[]T, example string, parse parser[T]) setter {
 	return func(n node) {
+		n.accepts(shape{Type: "array", Items: new(stringShape)})
 		values, ok := n.v.([]any)
 		if !ok {
 			n.fail("%s is %s; write a list such as [%q]", n.quote(), typeOf(n.v), example)
@@ -168,14 +169,20 @@ func keyOfHosts(p *string) setter {
 			n.warn("is saved with a byte order mark, as UTF-16, or with extra spaces, lines or a comment, and these are part " +
 				"of the key; give all hosts exactly the same bytes, and do not tidy them while the key is in use")
 		}
-		keepPrivate(n)
+		if n.needed() {
+			keepPrivate(n)
+		}
 	}
 }
 
 func (n node) secret() (v variable, ok bool) {
+	n.accepts(secretShape)
 	if _, ok := n.v.(string); !ok {
 		n.fail("is %s; write env:NAME or file:PATH", typeOf(n.v)) // the value is not shown
 		return v, false
+	}
+	if !n.needed() {
+		return n.placeholder()
 	}
 	ref, ok := n.text("")
 	if !ok {
@@ -204,6 +211,9 @@ func keepPrivate(n node) {
 // oneOf reads one of the words.
 func oneOf(p *string, words ...string) setter {
 	return func(n node) {
+		if n.accepts(wordsShape(words...), variableShape) {
+			return
+		}
 		s, ok := n.text(words[0])
 		if ok && !slices.Contains(words, s) {
 			n.fail("%s is not known; %s", n.quote(), choose(s, words))
@@ -227,6 +237,7 @@ func choose(written string, words []string) string {
 
 func boolean(p *bool) setter {
 	return func(n node) {
+		n.accepts(booleanShape)
 		b, ok := n.v.(bool)
 		if !ok {
 			n.fail("%s is %s; write true or false, without quotes", n.quote(), typeOf(n.v))
@@ -238,6 +249,7 @@ func boolean(p *bool) setter {
 
 func integer(p *int, least, most int) setter {
 	return func(n node) {
+		n.accepts(shape{Type: "integer", Minimum: new(float64(least)), Maximum: new(float64(most))})
 		i, ok := n.v.(int64)
 		switch {
 		case !ok:
@@ -253,6 +265,7 @@ func integer(p *int, least, most int) setter {
 // number reads a float from least to most. The remedy says which numbers are right.
 func number(p *float64, least, most float64, remedy string) setter {
 	return func(n node) {
+		n.accepts(shape{Type: "number", Minimum: &least, Maximum: &most})
 		f, ok := n.v.(float64)
 		if i, whole := n.v.(int64); whole {
 			f, ok = float64(i), true
@@ -301,6 +314,7 @@ func optional[T any](p *T, set setter) setter {
 }
 
 func (n node) duration() (time.Duration, bool) {
+	n.accepts(stringShape, amountShape)
 	if i, ok := n.v.(int64); ok {
 		if i > int64(math.MaxInt64/time.Second) || i < -int64(math.MaxInt64/time.Second) {
 			n.fail("%d %v", i, errLongDuration)
@@ -334,6 +348,7 @@ func size[T int | int64 | uint64](p *T, least, most uint64) setter {
 }
 
 func (n node) size() (uint64, bool) {
+	n.accepts(stringShape, amountShape)
 	if i, ok := n.v.(int64); ok {
 		if i < 0 {
 			n.fail("%d is negative; write a size such as \"64MiB\"", i)

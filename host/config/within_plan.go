@@ -54,6 +54,9 @@ type withinPlan struct {
 	excess        []Issue
 }
 
+// freeInPlan are the keys that a sidecar within a plan may set to any value.
+var freeInPlan = []string{"config", "function", secretsAtStart, randomAtStart, hidePayload, redact}
+
 // fields lists the keys that such a sidecar may have. All others are refused, including the ones that handlers get later.
 func (w *withinPlan) fields() fields {
 	h := &w.handler
@@ -70,7 +73,7 @@ func (w *withinPlan) fields() fields {
 			n.fail("cannot be set in a sidecar; give the values to the deploy, as in: guesthand deploy --secret NAME")
 		},
 	}
-	for _, key := range []string{"config", "function", secretsAtStart, randomAtStart, hidePayload, redact} {
+	for _, key := range freeInPlan {
 		known[key] = usual[key]
 	}
 	for _, key := range planCeilings {

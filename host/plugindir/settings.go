@@ -119,7 +119,7 @@ func (d *Directory) settings(name string, src *source) (config.Resolved, error) 
 	if src.sidecar != nil {
 		var err error
 		trusted := c.TrustSidecars && (a == nil || a.Trusted)
-		if s, err = config.ParseSidecar(filepath.Join(d.o.Dir, name+sidecarExt), src.sidecar, trusted); err != nil {
+		if s, err = c.ParseSidecar(filepath.Join(d.o.Dir, name+sidecarExt), src.sidecar, trusted); err != nil {
 			return config.Resolved{}, err
 		}
 	}

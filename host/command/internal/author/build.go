@@ -1,6 +1,7 @@
 package author
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -143,16 +144,22 @@ func startConfig(g *cli.Globals, module string, log *slog.Logger) (cfg engine.Co
 		h.Instances = "" // the engine then chooses the kind of instance for the module
 		return plugindir.EngineConfig(h), "with --root, the script starts without a configuration; if it needs one, use --no-start"
 	}
-	c, err := g.LoadIfThere()
+	f := invokeFlags{job: job}
+	c, h, err := loadHandler(g, f, module)
+	if err == nil && c != nil {
+		return plugindir.EngineConfig(h), ""
+	}
 	if err != nil {
 		log.Warn("the configuration cannot be used, so the module starts without its settings and limits: " + err.Error())
-	} else if c == nil {
-		err = config.ErrNoFile
 	}
-	if err != nil {
-		hint = "if the script needs its configuration to start, use --no-start (" + cli.FirstLine(err.Error()) + ")"
+	hint = "if the script needs its configuration to start, use --no-start (" + cli.FirstLine(cmp.Or(err, config.ErrNoFile).Error()) + ")"
+	if err == nil {
+		return plugindir.EngineConfig(h), hint
 	}
-	h, err := invokedHandler(c, invokeFlags{job: job}, module)
+	sidecar, err := sidecarOf(config.Defaults(), module)
+	if err == nil {
+		h, err = handlerWith(config.Defaults(), f, module, sidecar)
+	}
 	if err != nil {
 		return engine.Config{Job: job}, "the script started without its settings: " + cli.FirstLine(err.Error())
 	}

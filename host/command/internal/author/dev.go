@@ -69,7 +69,10 @@ func enter(g *cli.Globals, dir string) (err error) {
 	if err := os.Chdir(dir); err != nil {
 		return err
 	}
-	g.TokenDirs = []string{".", filepath.Dir(g.InProject().Config)}
+	g.TokenDirs = []string{"."}
+	if file, err := g.FindOwn(); err == nil { // otherwise test reports the error, or works without a configuration
+		g.TokenDirs = append(g.TokenDirs, filepath.Dir(file))
+	}
 	return nil
 }
 
@@ -146,9 +149,8 @@ func (d *devLoop) round(ctx context.Context) error {
 // serve deploys the module to the running host, and begins to print the job's runs.
 func (d *devLoop) serve(ctx context.Context, module string) error {
 	job := strings.TrimSuffix(module, ".wasm")
-	g := d.g.InProject()
 	runs := ledger.Filter{Job: job, Since: time.Now(), Limit: operate.FollowPage}
-	digest, err := operate.Deploy(ctx, g, module)
+	digest, err := operate.Deploy(ctx, d.g, module)
 	if err != nil {
 		return err
 	}
@@ -156,7 +158,7 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 	if !d.follows.CompareAndSwap(false, true) {
 		return nil
 	}
-	service, done, err := g.Connect(ctx)
+	service, done, err := d.g.Connect(ctx)
 	if err != nil {
 		d.follows.Store(false)
 		return err
@@ -168,10 +170,10 @@ func (d *devLoop) serve(ctx context.Context, module string) error {
 		var lines sync.WaitGroup
 		defer lines.Wait()
 		defer stop()
-		if !g.JSON {
+		if !d.g.JSON {
 			lines.Go(func() { d.followLogs(ctx, service, runs) })
 		}
-		if err := operate.Follow(ctx, g, d.out, service, runs); err != nil {
+		if err := operate.Follow(ctx, d.g, d.out, service, runs); err != nil {
 			fmt.Fprintf(os.Stderr, "guesthand: the runs of %s are no longer shown: %s\n", job, cli.Printable(err.Error()))
 		}
 	}()
@@ -214,7 +216,7 @@ func (d *devLoop) sources() (list []string, err error) {
 		}
 	}
 	add(config.DotEnv)
-	if file, err := config.Find(d.g.InProject().Config); err == nil {
+	if file, err := d.g.FindOwn(); err == nil {
 		add(file)
 		add(filepath.Join(filepath.Dir(file), config.DotEnv))
 	}

@@ -105,11 +105,7 @@ func (f invokeFlags) open(ctx context.Context, g *cli.Globals, file string) (m *
 	if f.job == "" {
 		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
 	}
-	c, err := g.LoadIfThere()
-	if err != nil {
-		return nil, in, err
-	}
-	handler, err := invokedHandler(c, f, file)
+	c, handler, err := loadHandler(g, f, file)
 	if err != nil {
 		return nil, in, err
 	}
@@ -142,18 +138,24 @@ func sidecarOf(c *config.Config, module string) (*config.Sidecar, error) {
 	return config.ParseSidecar(name, b, c.TrustSidecars)
 }
 
-func invokedHandler(c *config.Config, f invokeFlags, file string) (h config.Handler, err error) {
-	if c == nil {
-		c = config.Defaults()
+// loadHandler returns the settings of the handler that a command runs, and the configuration, which is nil if there is none. It
+// needs only that handler's secrets.
+func loadHandler(g *cli.Globals, f invokeFlags, file string) (c *config.Config, h config.Handler, err error) {
+	if c, err = g.LoadIfThere(); err != nil {
+		return nil, h, err
 	}
-	sidecar, err := sidecarOf(c, file)
+	sidecar, err := sidecarOf(cmp.Or(c, config.Defaults()), file)
+	if err == nil && c != nil {
+		c, err = c.ForHandler(routedJob(c, f.job, file), sidecar)
+	}
 	if err != nil {
-		return h, err
+		return nil, h, err
 	}
-	return handlerWith(c, f, file, sidecar)
+	h, err = handlerWith(cmp.Or(c, config.Defaults()), f, file, sidecar)
+	return c, h, err
 }
 
-// handlerWith is invokedHandler for a module whose sidecar is known, or nil.
+// handlerWith returns the settings of a module whose sidecar is known, or nil.
 func handlerWith(c *config.Config, f invokeFlags, file string, sidecar *config.Sidecar) (h config.Handler, err error) {
 	f.job = routedJob(c, f.job, file)
 	r, err := c.Resolve(f.job, sidecar)

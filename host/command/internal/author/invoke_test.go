@@ -19,11 +19,8 @@ func TestLocalRunsHaveTheModeOfAHost(t *testing.T) {
 		`durable = true`:           engine.Fresh,
 		`record = { share = 1.0 }`: engine.Fresh,
 	} {
-		c, err := (&cli.Globals{Config: configWithHandler(t, text)}).Load()
-		if err != nil {
-			t.Fatal(err)
-		}
-		h, err := invokedHandler(c, invokeFlags{job: "job"}, filepath.Join(c.Plugins, "job.wasm"))
+		g := &cli.Globals{Config: configWithHandler(t, text)}
+		_, h, err := loadHandler(g, invokeFlags{job: "job"}, filepath.Join(t.TempDir(), "job.wasm"))
 		if got := plugindir.EngineConfig(h).Instances; err != nil || got != want {
 			t.Errorf("with %q, the instances are %q (error %v), want %q", text, got, err, want)
 		}

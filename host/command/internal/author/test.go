@@ -262,11 +262,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 	if f.job == "" {
 		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
 	}
-	c, err := g.LoadIfThere()
-	if err != nil {
-		return false, err
-	}
-	handler, err := invokedHandler(c, f, file)
+	c, handler, err := loadHandler(g, f, file)
 	if err != nil {
 		return false, err
 	}

@@ -194,15 +194,17 @@ func (f flags) bytes(ctx context.Context, given bool) ([]byte, error) {
 // benchConfig returns the user's configuration, or the defaults, with the benchmark's queue as the only one. It
 // removes all settings that could affect other queues.
 func benchConfig(g *cli.Globals, f flags, b *plan) (*config.Config, error) {
-	from, err := g.LoadIfThere()
+	from := config.Defaults()
+	_, err := g.FindOwn()
 	if f.queue != "" {
 		from, err = g.Load()
+	} else if errors.Is(err, config.ErrNoFile) {
+		err = nil
+	} else {
+		from, err = g.Load(".")
 	}
 	if err != nil {
 		return nil, err
-	}
-	if from == nil {
-		from = config.Defaults()
 	}
 	c := *from
 	q := config.Queue{Broker: "bench", Concurrency: 16, Lease: 30 * time.Second}

@@ -37,7 +37,7 @@ func (g *Globals) Connect(ctx context.Context) (s host.Service, done func(), err
 		}
 		return c, func() {}, nil
 	}
-	file, err := g.InProject().find()
+	file, err := g.find()
 	if err != nil {
 		return nil, nil, Fail(ExitUsage, "name a file with -c FILE, or a running host with "+HostExample, err)
 	}

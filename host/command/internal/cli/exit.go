@@ -63,7 +63,7 @@ func Classify(err error) (code int, hint string) {
 	case errors.As(err, &exit):
 		return exit.code, exit.hint
 	case errors.As(err, &bad):
-		return ExitUsage, "config.toml in the repository lists every key with its default; " +
+		return ExitUsage, "config.toml in the repository lists every setting with its default; " +
 			"the archive has it as reference.toml, and the package in /usr/share/doc/guesthand"
 	case errors.As(err, &queue), errors.As(err, &foreign), errors.Is(err, plugindir.ErrNoDirectory):
 		return ExitUsage, ""

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 )
@@ -49,7 +48,7 @@ func isConfiguration(g *cli.Globals, file string) bool {
 	if filepath.Base(file) == "config.toml" {
 		return true
 	}
-	own, err := config.Find(g.InProject().Config)
+	own, err := g.FindOwn()
 	if err != nil { // the command has not found a configuration
 		return false
 	}

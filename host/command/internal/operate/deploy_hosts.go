@@ -55,7 +55,7 @@ func withRollout(ctx context.Context, g *cli.Globals, job, timeout string, f fun
 	if err != nil {
 		return err
 	}
-	client, err := g.InProject().RunningHost(ctx)
+	client, err := g.RunningHost(ctx)
 	if err != nil {
 		return err
 	}
@@ -297,7 +297,7 @@ func completeJob(g *cli.Globals) cobra.CompletionFunc {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		client, err := g.InProject().RunningHost(c.Context())
+		client, err := g.RunningHost(c.Context())
 		if err != nil { // the command itself will report it
 			return nil, cobra.ShellCompDirectiveError
 		}

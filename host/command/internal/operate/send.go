@@ -267,7 +267,7 @@ func sendAgain(g *cli.Globals, queue string, m drivers.Message) string {
 	if m.Key != "" {
 		return "you can safely send it again with the same --key"
 	}
-	if c, err := g.InProject().Load(); err == nil && g.Host == "" {
+	if c, err := g.Load(); err == nil && g.Host == "" {
 		if kind := c.Brokers[c.Queues[queue].Broker].Kind; kind != nil && kind.Keys {
 			return "if you use --key, you can safely send it again"
 		}

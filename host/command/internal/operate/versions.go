@@ -28,7 +28,7 @@ func NewVersions(g *cli.Globals) *cobra.Command {
 			"handler's plan, the latest canary, and the hosts that have not followed the last change.",
 		Example: "  guesthand versions resize",
 		RunE: func(c *cobra.Command, args []string) error {
-			client, err := g.InProject().RunningHost(c.Context())
+			client, err := g.RunningHost(c.Context())
 			if err != nil {
 				return err
 			}

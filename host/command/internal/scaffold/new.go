@@ -122,6 +122,9 @@ func (p *Project) fill() error {
 `),
 		".gitignore": []byte(p.module() + "\n.env\n" + p.lang.ignore),
 	}
+	if err := p.addSchema(); err != nil {
+		return err
+	}
 	if p.lang.sdk != "" {
 		sdk, err := guest.Files.ReadFile(p.lang.embedded)
 		if err != nil {
@@ -143,6 +146,19 @@ func (p *Project) fill() error {
 		return err
 	}
 	return p.renderAll(path.Join("templates", p.lang.Name))
+}
+
+// addSchema points editors to the schema of the project's sidecar. It creates no sidecar, because a deploy would replace the host's
+// sidecar with the empty one.
+func (p *Project) addSchema() error {
+	schema, err := config.SidecarSchema()
+	if err != nil {
+		return err
+	}
+	p.Files["sidecar.schema.json"] = schema
+	p.Files[".taplo.toml"] = fmt.Appendf(nil, "# Lets editors complete and check the settings in the module's sidecar.\n"+
+		"[[rule]]\ninclude = [%q]\nschema = { path = \"sidecar.schema.json\" }\n", p.name+".toml")
+	return nil
 }
 
 // render creates one file of the project from the template that has the same path below the given folder.

@@ -39,18 +39,29 @@ type Finding struct {
 
 // NewCheck returns the command `check`.
 func NewCheck(g *cli.Globals) *cobra.Command {
-	return &cobra.Command{
+	var offline bool
+	c := &cobra.Command{
 		Use: "check", Short: "Check the configuration, the plug-ins, the brokers and the databases", Args: cobra.NoArgs,
 		Long: "Load the configuration and all plug-ins, connect to the brokers, and compare the brokers' limits with\n" +
 			"the retry policies. Connect to the databases, and try the inbox where a handler needs it.\n" +
 			"The exit status is 1 if there are errors, and 0 if there are only warnings.\n" +
-			"Like run, this creates missing queues on the brokers. It does not update the tables of PostgreSQL.",
-		RunE: func(c *cobra.Command, _ []string) error { return check(c.Context(), g, c.OutOrStdout()) },
+			"Like run, this creates missing queues on the brokers. It does not update the tables of PostgreSQL.\n\n" +
+			"--offline is for a machine that is not the host, such as a CI runner. It checks the configuration, the\n" +
+			"modules and their sidecars, but reads no secret, connects to no server and leaves the data directory alone.\n" +
+			"A variable, certificate or folder that this machine lacks is then only a warning. A module whose start\n" +
+			"needs any of these is compiled, but not started.",
+		RunE: func(c *cobra.Command, _ []string) error { return check(c.Context(), g, c.OutOrStdout(), offline) },
 	}
+	c.Flags().BoolVar(&offline, "offline", false, "check only the configuration and the modules, without secrets or servers")
+	return c
 }
 
-func check(ctx context.Context, g *cli.Globals, out io.Writer) error {
-	fs, err := findings(ctx, g)
+func check(ctx context.Context, g *cli.Globals, out io.Writer, offline bool) error {
+	find := findings
+	if offline {
+		find = offlineFindings
+	}
+	fs, err := find(ctx, g)
 	var bad *config.Error
 	if errors.As(err, &bad) && g.JSON {
 		if err := printFindings(out, true, issues(bad)); err != nil {
@@ -102,11 +113,8 @@ func issues(bad *config.Error) []Finding {
 	return fs
 }
 
-func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
-	c, err := g.Load()
-	if err != nil {
-		return nil, err
-	}
+// configFindings describes a configuration that has no mistakes.
+func configFindings(c *config.Config) []Finding {
 	fs := []Finding{{"config", c.File, "ok", fmt.Sprintf("brokers: %d, queues: %d", len(c.Brokers), len(c.Queues))}}
 	for _, w := range c.Warnings {
 		fs = append(fs, Finding{"config", w.Key, "warning", w.String()})
@@ -116,12 +124,20 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 		facts := append([]string{"timeout " + config.FormatDuration(p.Timeout), "memory " + config.FormatSize(p.Memory)}, host.Grants(p)...)
 		fs = append(fs, Finding{"config", "plans." + name, "ok", "at most: " + strings.Join(facts, ", ")})
 	}
+	return fs
+}
+
+func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
+	c, err := g.Load()
+	if err != nil {
+		return nil, err
+	}
 	quiet := slog.New(slog.DiscardHandler)
 	jobs, found, err := checkPlugins(ctx, c, quiet)
 	if err != nil {
 		return nil, err
 	}
-	fs = append(fs, found...)
+	fs := append(configFindings(c), found...)
 	fs = append(fs, checkQueues(ctx, c, jobs, quiet)...)
 	handlers := slices.AppendSeq(slices.Collect(maps.Values(jobs)), maps.Values(c.Handlers)) // also those without a module yet
 	fs = append(fs, checkDatabases(ctx, c, handlers, quiet)...)
@@ -169,35 +185,41 @@ func checkPlugins(ctx context.Context, c *config.Config, log *slog.Logger) (map[
 	if why := engine.Slow(); why != "" {
 		fs = append(fs, Finding{"plugin", c.Plugins, "warning", why})
 	}
-	var files []string // the jobs that have one, even if it is refused
 	for _, s := range d.Status() {
-		files = append(files, s.Job)
 		if deployed[s.Job] != nil {
 			s.File = s.Job + " (deployed)"
 		}
-		switch {
-		case s.Error != "":
-			fs = append(fs, Finding{"plugin", s.File, "error", s.Error})
-		default:
-			fs = append(fs, Finding{"plugin", s.File, "ok", fmt.Sprintf("%s, %s", s.Dialect, cli.Short(s.Digest))})
-		}
-		if s.Warning != "" {
-			fs = append(fs, Finding{"plugin", s.File, "warning", s.Warning})
-		}
-		fs = append(fs, needed.of(ctx, d, s)...)
-		fs = append(fs, checkProgram(ctx, c, d, s)...)
+		fs = append(fs, checkModule(ctx, &needed, d, s)...)
 	}
 	jobs := d.Handlers()
+	return jobs, slices.Concat(fs, checkFiles(c, d), checkSchedules(c, jobs)), nil
+}
+
+// checkModule describes a module that the directory has tried to load.
+func checkModule(ctx context.Context, needed *limitsCheck, d *plugindir.Directory, s plugindir.Status) []Finding {
+	fs := []Finding{{"plugin", s.File, "ok", fmt.Sprintf("%s, %s", s.Dialect, cli.Short(s.Digest))}}
+	if s.Error != "" {
+		fs = []Finding{{"plugin", s.File, "error", s.Error}}
+	}
+	if s.Warning != "" {
+		fs = append(fs, Finding{"plugin", s.File, "warning", s.Warning})
+	}
+	return slices.Concat(fs, needed.of(ctx, d, s), checkProgram(ctx, needed.config, d, s))
+}
+
+// checkFiles warns of files that the directory ignores, and of configured handlers that have no file.
+func checkFiles(c *config.Config, d *plugindir.Directory) (fs []Finding) {
 	for _, note := range d.Notes() {
 		fs = append(fs, Finding{"plugin", c.Plugins, "warning", note})
 	}
+	files := d.Status() // including the refused ones
 	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {
-		if !slices.Contains(files, job) {
+		if !slices.ContainsFunc(files, func(s plugindir.Status) bool { return s.Job == job }) {
 			fs = append(fs, Finding{"plugin", job, "warning",
 				fmt.Sprintf("[handlers.%s] is configured, but there is no %s.wasm in %s%s", job, job, c.Plugins, norDeployed(c))})
 		}
 	}
-	return jobs, append(fs, checkSchedules(c, jobs)...), nil
+	return fs
 }
 
 // norDeployed continues a text about a missing file.

@@ -12,12 +12,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/config"
 )
 
 // smallConfig is also the configuration in the archives of a release.
 //
 //go:embed init.toml
 var smallConfig []byte
+
+// schemaFile is the JSON Schema beside a new configuration.
+const schemaFile = "config.schema.json"
 
 const afterInit = `Next, in that folder:
   guesthand new hello --lang python && hello/build.sh && cp hello/hello.wasm plugins/
@@ -30,6 +34,7 @@ func NewInit(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "init [DIR]", Short: "Write a small configuration", Args: cobra.MaximumNArgs(1),
 		Long: "Write config.toml with an embedded broker and one queue, and create the folder plugins beside it.\n" +
+			"Also write " + schemaFile + ", from which editors know the settings; see guesthand schema.\n" +
 			"-c names another file. An existing file is never changed.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 && g.Config != "" {
@@ -44,7 +49,7 @@ func NewInit(g *cli.Globals) *cobra.Command {
 			if err := os.MkdirAll(plugins, 0o755); err != nil {
 				return err
 			}
-			if err := writeNew(file, smallConfig); err != nil {
+			if err := writeConfig(g, file); err != nil {
 				return err
 			}
 			if g.JSON {
@@ -54,6 +59,19 @@ func NewInit(g *cli.Globals) *cobra.Command {
 			return err
 		},
 	}
+}
+
+// writeConfig writes the small configuration, and the schema that its first line points editors to.
+func writeConfig(g *cli.Globals, file string) error {
+	schema, err := config.Schema(g.Kinds())
+	if err != nil {
+		return err
+	}
+	err = writeNew(filepath.Join(filepath.Dir(file), schemaFile), schema)
+	if err != nil && !errors.Is(err, fs.ErrExist) { // several configurations in a folder share it
+		return err
+	}
+	return writeNew(file, append([]byte("#:schema ./"+schemaFile+"\n"), smallConfig...))
 }
 
 // writeNew creates a file, and leaves none behind if it cannot write all of it.

@@ -1,0 +1,89 @@
+package config_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/config"
+)
+
+func loadOffline(t *testing.T, tables string) (*config.Config, error) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "config.toml")
+	text := "[brokers.b]\ndriver = \"pigeon\"\nurl = \"pigeon://127.0.0.1\"\nuser = \"u\"\npassword = \"env:UNSET_PASSWORD\"\n" +
+		"[queues.q]\nbroker = \"b\"\nretry = {}\n" + tables
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return config.LoadOffline(file, kinds)
+}
+
+// What another machine has is not a mistake, and leads to none. The handler that needs it cannot run, but others can.
+func TestOfflineLacks(t *testing.T) {
+	for setting, unchecked := range map[string]string{
+		`secrets = { A = "env:UNSET", B = "file:missing" }`:                                                        "",
+		`config = { A = "${UNSET}" }`:                                                                              "config.A",
+		`folders = { write = ["missing"] }`:                                                                        "folders",
+		`tcp = { allow = ["a.example:1"], roots = "missing.pem" }`:                                                 "tcp.roots",
+		`http = { allow = ["a.example"], roots = "missing.pem" }`:                                                  "http.roots",
+		`http = { allow = ["http://10.0.0.1"], allow_private = ["${UNSET}"] }`:                                     "http.allow_private",
+		`http = { allow = ["${UNSET}", "b.example"], inject."a.example".X = "env:UNSET" }`:                         "http.allow",
+		`http = { allow = ["a.example"], certificates."a.example" = { cert = "missing.pem", key = "env:UNSET" } }`: `http.certificates."a.example".cert`,
+	} {
+		c, err := loadOffline(t, "[handlers.needy]\n"+setting)
+		if err != nil {
+			t.Errorf("%s: %v", setting, err)
+			continue
+		}
+		named := slices.ContainsFunc(c.Unchecked, func(i config.Issue) bool { return i.Key == "handlers.needy."+unchecked })
+		if named != (unchecked != "") {
+			t.Errorf("%s: unchecked are %v, want %q", setting, c.Unchecked, unchecked)
+		}
+		if _, err := c.ForHandler("other", nil); err != nil {
+			t.Errorf("%s: another handler: %v", setting, err)
+		}
+		if _, err := c.ForHandler("needy", nil); err == nil || strings.Contains(err.Error(), "UNSET_PASSWORD") {
+			t.Errorf("%s: its own handler: %v, want an error about that handler alone", setting, err)
+		}
+	}
+}
+
+// A handler gets its real secrets, and those of the database that its trusted sidecar names. Other secrets stay unread.
+func TestForHandler(t *testing.T) {
+	t.Setenv("OWN", "own value")
+	t.Setenv("FOREIGN", "foreign value")
+	c, err := loadOffline(t, `
+[databases.own]
+url = "postgres://db.example/own"
+password = "env:OWN"
+[databases.foreign]
+url = "postgres://db.example/foreign"
+password = "env:FOREIGN"
+[handlers.a]
+secrets = { S = "env:OWN" }
+[handlers.ab]
+secrets = { S = "env:FOREIGN" }`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.ParseSidecar("a.toml", []byte(`secrets = { S = "env:UNSET" }`), true); err != nil {
+		t.Errorf("a sidecar with a secret, offline: %v", err)
+	}
+	c.TrustSidecars = true
+	sidecar, err := config.ParseSidecar("a.toml", []byte(`sql = "own"`), true)
+	if err == nil {
+		c, err = c.ForHandler("a", sidecar)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if own, foreign := c.Handlers["a"].Secrets["S"], c.Handlers["ab"].Secrets["S"]; own != "own value" || foreign == "foreign value" {
+		t.Errorf("the secrets are %q and %q, want only the first one read", own, foreign)
+	}
+	if len(c.Resources) != 1 || c.Resources[0].Settings.Text("password") != "own value" {
+		t.Errorf("the databases are %v, want own with its password", c.Resources)
+	}
+}
