@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -31,6 +32,8 @@ const (
 type reserve struct {
 	keeps atomic.Bool // this driver fills it
 	mu    sync.Mutex  // locked while a part is dropped
+	// full is when a statement last found the disk full. It is nil once the backlog of that moment is worked off.
+	full atomic.Pointer[time.Time]
 }
 
 // newWork marks a context whose statements add to the backlog. They get nothing from the reserve.
@@ -86,11 +89,53 @@ func (d *Driver) fillPart(ctx context.Context, i int) error {
 	return err
 }
 
+// errReserved is what the server would say if the reserve's room were still taken.
+var errReserved = &pgconn.PgError{Severity: "ERROR", Code: diskFull,
+	Message: "the disk is full, and its last room is kept for the messages that are waiting; let hosts work them off, or enlarge the disk"}
+
+// guardReserve refuses new work while the backlog needs the room of a dropped part. Otherwise senders would fill the room of
+// one part after another, and no message could be claimed in the end.
+func (d *Driver) guardReserve(ctx context.Context) error {
+	full := d.reserve.full.Load()
+	if full == nil || !d.reserve.keeps.Load() {
+		return nil
+	}
+	parts := make([]string, reserveParts)
+	for i := range parts {
+		parts[i] = d.reservePart(i)
+	}
+	var backlog, whole bool
+	sql := "SELECT EXISTS (SELECT FROM " + pgx.Identifier{d.o.Schema, "messages"}.Sanitize() +
+		" WHERE run_at <= now() - make_interval(secs => $1::float8)), " +
+		"bool_and(coalesce(pg_relation_size(to_regclass(part)), 0) > 0) FROM unnest($2::text[]) AS part"
+	_, err := d.queryOnce(ctx, sql, []any{time.Since(*full).Seconds(), parts},
+		func(rows pgx.Rows) error { return rows.Scan(&backlog, &whole) })
+	switch {
+	case err != nil:
+		return err
+	case !backlog:
+		d.reserve.full.CompareAndSwap(full, nil)
+	case !whole:
+		return errReserved
+	}
+	return nil
+}
+
 // query is queryOnce. If the disk is full, it repeats the statement, and gives up as much of the reserve as that needs.
 func (d *Driver) query(ctx context.Context, sql string, args []any, f func(pgx.Rows) error) (pgconn.CommandTag, error) {
+	adds := ctx.Value(newWork{}) != nil
+	if adds {
+		if err := d.guardReserve(ctx); err != nil {
+			return pgconn.CommandTag{}, err
+		}
+	}
 	// A statement that writes returns its rows only after the last write. So f has seen none when the disk is full.
 	tag, err := d.queryOnce(ctx, sql, args, f)
-	if sqlstate(err) != diskFull || ctx.Value(newWork{}) != nil {
+	if sqlstate(err) != diskFull {
+		return tag, err
+	}
+	d.reserve.full.Store(new(time.Now()))
+	if adds {
 		return tag, err
 	}
 	d.reserve.mu.Lock()

@@ -41,6 +41,24 @@ func TestFullDisk(t *testing.T) {
 	hasCounts(t, q, drivers.Counts{Dead: 1})
 }
 
+// New messages do not get the room of a dropped part, until the backlog is worked off.
+func TestSendersLeaveTheReserve(t *testing.T) {
+	t.Parallel()
+	s := pgtest.Start(t)
+	s.UseSmallDisk(12 << 20)
+	d := open(t, s, pgdriver.Options{})
+	defer closeAll(t, d)
+	q := openQueue(t, d, drivers.QueueOptions{})
+	queuetest.SendIDs(t, q, "first", "second")
+	fillDisk(t, s)
+	settle(t, q, drivers.Dead, receive(t, q, 1)...) // the first dead letter needs a page
+	if err := queuetest.SendResults(t, q, drivers.Message{Job: "job"})[0]; !strings.Contains(fmt.Sprint(err), "last room is kept") {
+		t.Errorf("a send while a message waits: %v, want a refusal that names the reserve", err)
+	}
+	settle(t, q, drivers.Dead, receive(t, q, 1)...)
+	queuetest.SendIDs(t, q, "after the backlog")
+}
+
 // Without a reserve the log says why nothing is received, and the queue goes on when there is room.
 func TestFullDiskWithoutReserve(t *testing.T) {
 	t.Parallel()
