@@ -123,12 +123,16 @@ func TestEveryRouteIsCalled(t *testing.T) {
 	routes := http.NewServeMux()
 	missing := map[string]bool{}
 	heading := regexp.MustCompile("(?m)^### `([A-Z]+ /.*)`$")
-	for _, m := range heading.FindAllStringSubmatch(string(readFile(t, released.tree, "docs", "api.md")), -1) {
+	page := filepath.Join(released.tree, "docs", "reference", "api.md")
+	if _, err := os.Stat(page); err != nil { // up to 790523ea, the manual has no folders
+		page = filepath.Join(released.tree, "docs", "api.md")
+	}
+	for _, m := range heading.FindAllStringSubmatch(string(readFile(t, page)), -1) {
 		routes.Handle(m[1], http.NotFoundHandler())
 		missing[m[1]] = true
 	}
 	if !missing["GET /metrics"] {
-		t.Fatalf("the release's docs/api.md has no heading for GET /metrics, only %v", missing)
+		t.Fatalf("the release's api.md has no heading for GET /metrics, only %v", missing)
 	}
 	delete(missing, "GET /metrics") // has no case, because it is not JSON
 	for _, c := range routeCases {

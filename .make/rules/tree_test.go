@@ -124,27 +124,30 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// The README's table of pages leads to every page of the manual.
-func TestReadmeListsEveryPage(t *testing.T) {
-	_, table, _ := strings.Cut(read(t, "README.md"), "\n## The manual\n")
+// The index leads to every page of the manual.
+func TestIndexListsEveryPage(t *testing.T) {
+	index := read(t, "docs/README.md")
 	for _, doc := range markdown(t) {
-		if path.Dir(doc) == "docs" && !strings.Contains(table, "]("+doc+")") {
-			t.Errorf("the table of pages in README.md lacks %s", doc)
+		if page, ok := strings.CutPrefix(doc, "docs/"); ok && page != "README.md" && !strings.Contains(index, "]("+page+")") {
+			t.Errorf("docs/README.md lacks %s", page)
 		}
 	}
 }
 
-var namedPage = regexp.MustCompile(`(?:^|[\s("])(docs/[a-z/]+\.md)`)
+var namedPage = regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 
-// Every page that an error text, a comment or a sample file names exists.
+// Every page that an error text, a comment or a sample names exists, in files of every language.
 func TestNamedPages(t *testing.T) {
 	for _, file := range treeFiles(t) {
-		if !slices.Contains([]string{".go", ".toml", ".yaml", ".tmpl"}, path.Ext(file)) {
+		text := read(t, file)
+		if !strings.Contains(text, "docs/") {
 			continue
 		}
-		for _, m := range namedPage.FindAllStringSubmatch(read(t, file), -1) {
+		for _, m := range namedPage.FindAllStringSubmatch(text, -1) {
 			if !exists(m[1]) {
 				t.Errorf("%s names %s, which does not exist", file, m[1])
+			} else if m[2] != "" && !slices.Contains(anchors(read(t, m[1])), m[2]) {
+				t.Errorf("%s names %s, but that page has no such heading", file, m[0])
 			}
 		}
 	}

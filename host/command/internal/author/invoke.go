@@ -41,8 +41,8 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "invoke m.wasm", Short: "Run one message through a module, without a broker", Args: cobra.ExactArgs(1),
 		Long: "Run one message through a module as the host would, and print the outcome. If there is a configuration,\n" +
-			"its section [handlers.JOB] applies. The exit status is 0 for success, 1 for any other outcome, and 2 if\n" +
-			"the module cannot be loaded." + rollBackHelp,
+			"its section [handlers.JOB] applies, and only that handler's secrets are needed. The exit status is 0 for\n" +
+			"success, 1 for any other outcome, and 2 if the module cannot be loaded." + rollBackHelp,
 		Example: `  guesthand invoke plugins/orders.wasm --payload '{"id": 1}'
   guesthand invoke plugins/orders.wasm --dead-letter dead.json`,
 		RunE: func(c *cobra.Command, args []string) error {

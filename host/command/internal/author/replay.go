@@ -42,7 +42,7 @@ func replay(ctx context.Context, g *cli.Globals, out io.Writer, id, job, module 
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
 	if run == nil {
-		return cli.Fail(cli.ExitUsage, "only handlers with a record key are recorded, and old runs are deleted",
+		return cli.Fail(cli.ExitUsage, "only handlers with the setting record are recorded, and old runs are deleted",
 			fmt.Errorf("no run or message %s was recorded", id))
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -19,7 +19,7 @@ import (
 const sqlCapability = "sql"
 
 // rollBackHelp ends the help of the commands that have commitFlag.
-const rollBackHelp = "\n\nA handler with the key sql uses its real database. Its writes are rolled back after each message, unless you\n" +
+const rollBackHelp = "\n\nA handler with the grant sql uses its real database. Its writes are rolled back after each message, unless you\n" +
 	"add --commit."
 
 func commitFlag(c *cobra.Command, commit *bool) {

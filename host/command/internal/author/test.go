@@ -56,9 +56,9 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"`error`, the message must succeed. The exit status is 1 if a message ends differently.\n\n" +
 			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
-			"The keys " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
+			"The fields " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
 			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
-			"As with invoke, the section [handlers.JOB] of the configuration applies." + rollBackHelp + warmHelp,
+			"As with invoke, the section [handlers.JOB] of the configuration applies. Only that handler's secrets are needed." + rollBackHelp + warmHelp,
 		RunE: func(c *cobra.Command, args []string) error {
 			how.cost = !g.JSON
 			passed, err := test(c.Context(), g, c.OutOrStdout(), args[0], how)
