@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"

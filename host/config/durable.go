@@ -53,11 +53,11 @@ func (c *Config) checkDurable(root node) {
 			root.key("handlers", job, key).fail("%s", text)
 		}
 		for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
-			if q := c.Queues[name]; !q.mayRun(job) {
+			unknownBroker := c.Brokers[c.BucketBroker(name)].Driver == "" // that is already reported
+			if q := c.Queues[name]; !q.mayRun(job) || unknownBroker {
 				continue
 			}
-			b := c.Brokers[c.BucketBroker(name)]
-			if text := c.LacksJournals(name); b.Driver != "" && text != "" {
+			if text := c.LacksJournals(name); text != "" {
 				root.key("handlers", job, "durable").fail("%s", text)
 				break
 			}

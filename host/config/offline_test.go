@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,5 +86,29 @@ secrets = { S = "env:FOREIGN" }`)
 	}
 	if len(c.Resources) != 1 || c.Resources[0].Settings.Text("password") != "own value" {
 		t.Errorf("the databases are %v, want own with its password", c.Resources)
+	}
+}
+
+// The checks across tables cope with a queue whose broker is misspelt, or is named by a variable that is not set.
+func TestQueueWithoutBroker(t *testing.T) {
+	const tables = `
+[handlers.h]
+durable = true
+unique = true
+kv = {}
+priority = "high"
+limits = [{ running = 1 }]
+[schedules.s]
+every = "1h"
+queue = "other"
+job = "h"
+[queues.other]
+fair = "header:Tenant"
+format = "celery"
+`
+	for broker, want := range map[string]bool{`broker = "c"`: true, `broker = "${UNSET}"`: false} {
+		if _, err := loadOffline(t, tables+broker); strings.Contains(fmt.Sprint(err), "queues.other.broker") != want {
+			t.Errorf("%s: %v; want a mistake in the broker's name: %t", broker, err, want)
+		}
 	}
 }

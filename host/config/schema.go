@@ -89,6 +89,9 @@ func (c *Config) read(root node) {
 		"store":          func(n node) { readStore(n, &c.Store) },
 		"trace":          func(n node) { readTrace(n, &c.Trace) },
 	}))
+	if root.shape != nil { // a probe has no values to check
+		return
+	}
 	c.complete(ledger, limits)
 	c.check(root)
 	c.completePlans()

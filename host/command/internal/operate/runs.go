@@ -67,7 +67,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(append(abi.Words(), ledger.Merged), ", "))
 	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
 	fl.StringVar(&f.filter.Customer, "customer", "", "only the messages of this `customer`")
-	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, error, id or key, in any case")
+	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, error, id or idempotency key, in any case")
 	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
 	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+
 		"(running, cancelled, paused, no-handler, delayed, retry, limit, budget, database, turn)")

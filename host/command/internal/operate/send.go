@@ -59,7 +59,7 @@ func NewSend(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.payload, "payload", "", "the payload: `TEXT`, @FILE or @- for standard input")
 	fl.StringArrayVar(&f.headers, "header", nil, "a header `NAME=VALUE`; may be repeated")
 	fl.StringVar(&f.delay, "delay", "", "run it after this `duration`")
-	fl.StringVar(&f.key, "key", "", "drop the message if the broker has recently seen one with this `key` and job")
+	fl.StringVar(&f.key, "key", "", "an idempotency `key`: drop the message if the broker has recently seen one with the same key and job")
 	fl.StringVar(&f.priority, "priority", "", "its `level` in the queue: high, normal or low (default: that of the job)")
 	fl.IntVar(&f.count, "count", 1, "send this `number` of copies, each with its own id")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message has ended, and print its result; "+
