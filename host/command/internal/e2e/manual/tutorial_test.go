@@ -123,6 +123,8 @@ func (r *reader) start(command string) {
 		port = "7071"
 	}
 	address := "127.0.0.1:" + r.ports.Replace(port)
+	// The port in the file that init writes is not on the page.
+	r.save("config.toml", strings.ReplaceAll(readFile(r.t, r.dir, "config.toml"), ":7070", ":"+r.ports.Replace("7070")), false)
 	c := r.shell("exec " + command)
 	c.Stdout = r.t.Output()
 	c.Stderr = c.Stdout
@@ -130,7 +132,7 @@ func (r *reader) start(command string) {
 		r.t.Fatal(err)
 	}
 	r.running = append(r.running, c)
-	hosttest.Eventually(r.t, 5*sitetest.Patience, command+" to answer", func() bool {
+	hosttest.Eventually(r.t, sitetest.Patience, command+" to answer", func() bool {
 		if isRedis {
 			conn, err := net.Dial("tcp", address)
 			return err == nil && conn.Close() == nil
