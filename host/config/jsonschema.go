@@ -126,7 +126,7 @@ type descriptions map[string]string
 
 // sharedTables are the places that have the same keys as another place, which then has their descriptions.
 var sharedTables = [][2]string{
-	{"limits.", "handlers.*."}, {"plans.*.", "handlers.*."}, {"handlers.*.retry.", "queues.*.retry."}, {"queues.*.embedded.", "queues.*.nats."},
+	{"limits.", "handlers.*."}, {"plans.*.", "handlers.*."}, {"handlers.*.retry.", "queues.*.retry."},
 }
 
 func (d descriptions) of(path string) string {

@@ -58,10 +58,10 @@ func TestForHandler(t *testing.T) {
 	t.Setenv("FOREIGN", "foreign value")
 	c, err := loadOffline(t, `
 [databases.own]
-url = "postgres://db.example/own"
+url = "postgresql://db.example/own"
 password = "env:OWN"
 [databases.foreign]
-url = "postgres://db.example/foreign"
+url = "postgresql://db.example/foreign"
 password = "env:FOREIGN"
 [handlers.a]
 secrets = { S = "env:OWN" }

@@ -11,11 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/BurntSushi/toml"
-
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/build/limits"
 	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -103,7 +102,7 @@ func (l *limitsCheck) loadOffline(ctx context.Context, wasm []byte, cfg engine.C
 }
 
 func whyNoStart(c *config.Config, cfg engine.Config) string {
-	own := toml.Key{"handlers", cfg.Job}.String() + "."
+	own := limits.Table(cfg.Job) + "."
 	switch {
 	case cfg.Instances == engine.Worker:
 		return "a worker instance may connect to servers while it starts"
