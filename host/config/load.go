@@ -132,6 +132,11 @@ func parse(file string, data []byte, env *environment, kinds []*drivers.Kind, ne
 
 // check reports keys that contradict each other.
 func (c *Config) check(root node) {
+	// The issues of these two checks always stay mistakes, because a handler that runs here would get the database or folder.
+	c.checkResources(root)
+	c.checkFolders(root)
+	defer root.doubtIssues(len(root.issues))
+
 	if !root.misshapen("brokers") {
 		c.checkBrokers(root)
 		c.checkStore(root)
@@ -146,8 +151,6 @@ func (c *Config) check(root node) {
 		}
 	}
 	c.checkBuckets(root)
-	c.checkResources(root)
-	c.checkFolders(root)
 	c.checkLimits(root)
 	c.checkFair(root)
 	c.checkPriorities(root)

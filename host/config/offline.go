@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -87,6 +88,22 @@ func (n node) incomplete() bool {
 	return slices.ContainsFunc(n.unchecked, func(i Issue) bool { return strings.HasPrefix(i.Key, n.path.String()+".") })
 }
 
+// decisiveKey matches the keys whose absence makes correct keys of other tables look wrong.
+var decisiveKey = regexp.MustCompile(`^(brokers\..+\.driver|store\.broker|queues\..+\.serves|schedules\..+\.job|limits\.max_\w+)$`)
+
+// doubtIssues turns the issues from the index first onwards into warnings, if a key that they may depend on is left out.
+func (r *reader) doubtIssues(first int) {
+	at := slices.IndexFunc(r.unchecked, func(i Issue) bool { return decisiveKey.MatchString(i.Key) })
+	if at < 0 {
+		return
+	}
+	for _, i := range r.issues[first:] {
+		i.Text = fmt.Sprintf("cannot be checked without %s, which is not known here; as it stands: %s", r.unchecked[at].Key, i.Text)
+		r.warnings = append(r.warnings, i)
+	}
+	r.issues = r.issues[:first]
+}
+
 // placeholder checks how a secret is written, and returns a value that is long enough for every secret and differs from all others.
 func (n node) placeholder() (v variable, ok bool) {
 	ref := n.v.(string)
@@ -94,6 +111,11 @@ func (n node) placeholder() (v variable, ok bool) {
 	if valid := (kind == "env" && isEnvName(name)) || (kind == "file" && name != ""); !valid && !strings.Contains(ref, "${") {
 		n.fail("%v", errLiteralSecret)
 		return v, false
+	}
+	// No handler may be granted the folder of a secret, even of one that is not read.
+	expanded, err := expandEnv(ref, n.env.lookup)
+	if file, ok := strings.CutPrefix(expanded, "file:"); ok && err == nil {
+		n.named = append(n.named, within(n.dir, file))
 	}
 	text := fmt.Sprintf("(this secret was not read from %q)", ref)
 	return variable{value: text, literal: text}, true

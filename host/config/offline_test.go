@@ -112,3 +112,37 @@ format = "celery"
 		}
 	}
 }
+
+// A folder with another handler's secret is refused, although that secret is not read.
+func TestOfflineFolderWithSecret(t *testing.T) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("SECRETS", dir)
+	for _, ref := range []string{"file:" + filepath.Join(dir, "key"), "file:${SECRETS}/key"} {
+		tables := fmt.Sprintf("[handlers.a]\nfolders = { read = [%q] }\n[handlers.b]\nsecrets = { S = %q }", "/in="+dir, ref)
+		_, err := loadOffline(t, tables)
+		if !strings.Contains(fmt.Sprint(err), "the host's own files") {
+			t.Errorf("with the secret %s: %v, want the folder refused", ref, err)
+		}
+	}
+}
+
+// A variable that is not set does not make the keys that depend on its value mistakes.
+func TestOfflineFollowUps(t *testing.T) {
+	const schedule = "[schedules.s]\nevery = '1h'\nqueue = 'q'\n"
+	for _, tables := range []string{
+		"serves = ['a', '${UNSET}']\n" + schedule + "job = 'b'",
+		"serves = ['a']\n" + schedule + "job = '${UNSET}'",
+		"[limits]\nmax_timeout = '${UNSET}'",
+		"[brokers.c]\ndriver = '${UNSET}'\n[queues.r]\nbroker = 'c'\nretry = {}\nfair = 'header:Tenant'",
+	} {
+		c, err := loadOffline(t, tables)
+		if err != nil {
+			t.Errorf("%s: %v", tables, err)
+		} else if !strings.Contains(fmt.Sprint(c.Warnings), "not known here") {
+			t.Errorf("%s: the warnings are %v, want one about the unknown value", tables, c.Warnings)
+		}
+	}
+}
