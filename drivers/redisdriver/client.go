@@ -26,6 +26,7 @@ const (
 	poolSize      = 32
 	// idleTime is how long an unused connection is trusted. A proxy may forget it without a word, and the driver must
 	// not repeat a command that got no answer. Polling keeps the connections of a waiting worker in use.
+	// conn_max_idle_time in the URL replaces this default.
 	idleTime = 3 * pollEvery
 )
 
