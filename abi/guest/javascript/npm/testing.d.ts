@@ -7,7 +7,7 @@ export interface RunOptions {
   attempt?: number;
   /** The default is the file's name. */
   job?: string;
-  /** The configuration with the handler's settings and permissions. The default is ./config.toml, if it exists. */
+  /** The configuration with the handler's settings and permissions. The default is the nearest config.toml, if there is one. */
   config?: string;
   /** The program. The default is guesthand from PATH. */
   command?: string;

@@ -2,6 +2,7 @@
 package bench
 
 import (
+	"cmp"
 	"bytes"
 	"context"
 	"crypto/rand"
@@ -191,18 +192,22 @@ func (f flags) bytes(ctx context.Context, given bool) ([]byte, error) {
 	return bytes.Repeat([]byte("x"), int(n)), nil
 }
 
+// userConfig returns the user's configuration, or the defaults. On a temporary broker, only the job's own secrets are needed.
+func userConfig(g *cli.Globals, f flags, job string) (*config.Config, error) {
+	if f.queue != "" {
+		return g.Load()
+	}
+	c, err := g.LoadIfThere()
+	if err != nil {
+		return nil, err
+	}
+	return cmp.Or(c, config.Defaults()).ForHandler(job, nil)
+}
+
 // benchConfig returns the user's configuration, or the defaults, with the benchmark's queue as the only one. It
 // removes all settings that could affect other queues.
 func benchConfig(g *cli.Globals, f flags, b *plan) (*config.Config, error) {
-	from := config.Defaults()
-	_, err := g.FindOwn()
-	if f.queue != "" {
-		from, err = g.Load()
-	} else if errors.Is(err, config.ErrNoFile) {
-		err = nil
-	} else {
-		from, err = g.Load(".")
-	}
+	from, err := userConfig(g, f, b.job)
 	if err != nil {
 		return nil, err
 	}
