@@ -57,6 +57,11 @@ func (s *session) call(ctx context.Context, request func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	return s.start(ctx, request)
+}
+
+// start is call, but it starts the request even if ctx has already ended.
+func (s *session) start(ctx context.Context, request func() error) error {
 	done := make(chan error, 1)
 	timer := time.AfterFunc(callWait, s.kill)
 	go func() {
@@ -73,8 +78,11 @@ func (s *session) call(ctx context.Context, request func() error) error {
 
 // channel opens a channel.
 func (s *session) channel(ctx context.Context) (*amqp.Channel, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	opened := make(chan *amqp.Channel, 1)
-	err := s.call(ctx, func() error {
+	err := s.start(ctx, func() error {
 		ch, err := s.conn.Channel()
 		opened <- ch
 		return err
