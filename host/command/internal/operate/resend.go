@@ -64,7 +64,8 @@ func NewResend(g *cli.Globals) *cobra.Command {
 	fl.StringArrayVar(&f.headers, "header", nil, "replace or add a header `NAME=VALUE`, or leave it out with NAME=; may be repeated")
 	fl.StringVar(&f.delay, "delay", "", "run it after this `duration`")
 	fl.StringVar(&f.priority, "priority", "", "its `level` in the queue: high, normal or low (default: as before)")
-	fl.BoolVar(&f.wait, "wait", false, "wait until the message has ended, and print its result; the exit status is 1 unless it succeeded")
+	fl.BoolVar(&f.wait, "wait", false, "wait until the message has ended, and print its result; "+
+		"the exit status is 1 if it failed, and 3 if the wait timed out")
 	fl.StringVar(&f.timeout, "timeout", "5m", "the longest `duration` to wait")
 	return c
 }

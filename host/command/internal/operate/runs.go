@@ -73,7 +73,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 		"(running, cancelled, paused, no-handler, delayed, retry, limit, budget, database, turn)")
 	fl.BoolVar(&f.waiting, "waiting", false, "like --unfinished, without running messages")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message with this --id has ended, and print its result; "+
-		"the exit status is 1 unless it succeeded")
+		"the exit status is 1 if it failed, and 3 if the wait timed out")
 	fl.BoolVar(&f.here, "here", false, "only what this host knows")
 	fl.StringVar(&f.timeout, "timeout", "5m", "the longest `duration` to wait")
 	fl.BoolVarP(&f.follow, "follow", "f", false, "keep printing new runs, oldest first, until Ctrl-C")

@@ -63,7 +63,7 @@ func NewSend(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.priority, "priority", "", "its `level` in the queue: high, normal or low (default: that of the job)")
 	fl.IntVar(&f.count, "count", 1, "send this `number` of copies, each with its own id")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message has ended, and print its result; "+
-		"the exit status is 1 unless it succeeded")
+		"the exit status is 1 if it failed, and 3 if the wait timed out")
 	fl.BoolVar(&f.noResult, "no-result", false, "do not keep the result for a later wait; this saves two writes to the store")
 	fl.StringVar(&f.timeout, "timeout", "5m", "the longest `duration` to wait")
 	fl.StringVar(&f.lines, "lines", "", "send a message for each line of JSON in this `FILE`, or - for standard input")
