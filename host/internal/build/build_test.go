@@ -94,7 +94,7 @@ func TestChoose(t *testing.T) {
 		"[.a] <nil>":    {File: "h.a", Processor: "p"},
 		"[.x .b] <nil>": {File: "h.b", Include: []string{"i"}},
 		"[] h.c is not a .js, .ts or .py file [for other languages, use their compilers; see docs/languages/others.md]": {File: "h.c"},
-		"[] --processor is only for JavaScript and TypeScript []":                                                {File: "h.b", Processor: "p"},
+		"[] --processor is only for JavaScript and TypeScript []":                                                       {File: "h.b", Processor: "p"},
 		`[] --include is only for Python [import the file, as in import text from "./mail.html"; in Go, use go:embed]`: {
 			File: "h.a", Include: []string{"i"}},
 	} {
