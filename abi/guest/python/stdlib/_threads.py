@@ -265,7 +265,8 @@ def check_stack(now: float, until: float) -> None:
     if not below:
         raise failures[0] if failures else RuntimeError("deadlock: all threads wait, and none can wake the others")
     failures.append(RuntimeError(
-        "a thread waits where it cannot let the others run: threads in a handler take turns; see docs/languages/python.md"))
+        "a thread waits where it cannot let the others run: threads in a handler take turns; "
+        "see docs/languages/python.md"))
     raise failures[-1]
 
 
