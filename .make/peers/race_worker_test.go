@@ -110,7 +110,11 @@ var proportionalLine = regexp.MustCompile(`\nPss:\s+(\d+) kB`)
 // memory returns MiB. A page that several processes or instances share counts once.
 func (w *raceWorker) memory() (sum float64) {
 	for _, pid := range w.processes() {
-		if m := proportionalLine.FindStringSubmatch(w.read(fmt.Sprintf("/proc/%d/smaps_rollup", pid))); m != nil {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
+		if ended := errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH); err != nil && (!ended || pid == w.pid) {
+			w.t.Fatal(err) // but a child, such as the compiler, may end at any time
+		}
+		if m := proportionalLine.FindStringSubmatch(string(text)); m != nil {
 			kib, _ := strconv.Atoi(m[1]) // it has only digits
 			sum += float64(kib) / 1024
 		}
