@@ -146,3 +146,13 @@ func TestOfflineFollowUps(t *testing.T) {
 		}
 	}
 }
+
+// A check in CI must find a secret that was written into the file, although it reads no secret.
+func TestOfflineRefusesSecretInFile(t *testing.T) {
+	for _, value := range []string{"hunter2", "env:hunter 2", "file:"} {
+		_, err := loadOffline(t, fmt.Sprintf("[handlers.a]\nsecrets = { S = %q }", value))
+		if err == nil || !strings.Contains(err.Error(), "write env:NAME or file:PATH") || strings.Contains(err.Error(), "hunter") {
+			t.Errorf("%q: %v, want a refusal that does not show the secret", value, err)
+		}
+	}
+}
