@@ -71,7 +71,7 @@ func (m Message) Outgoing(newID string) (Message, error) {
 
 // producers are the headers by which a producer steers its message.
 var producers = []string{abi.HeaderJob, abi.HeaderID, abi.HeaderKey, abi.HeaderNotBefore, abi.HeaderMaxAttempts,
-	abi.HeaderMaxDelays, abi.HeaderReplyTo, abi.HeaderPriority}
+	abi.HeaderMaxDelays, abi.HeaderReplyTo, abi.HeaderPriority, abi.HeaderTicket}
 
 // hostsOwn are the headers that only the host and its drivers set, besides those that begin with deathPrefix. A
 // name that is added here breaks the producers that use it.

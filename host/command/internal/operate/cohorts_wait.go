@@ -67,8 +67,11 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 		}
 	}
 	if c.Succeeded < c.Total {
-		return cli.Fail(cli.ExitNotFine, "see: guesthand cohorts members "+c.ID+" --state dead",
-			fmt.Errorf("%d of %d members have not succeeded", c.Total-c.Succeeded, c.Total))
+		advice := "see: guesthand cohorts members " + c.ID
+		if c.Succeeded+c.Dead == c.Total {
+			advice += " --state dead"
+		}
+		return cli.Fail(cli.ExitNotFine, advice, fmt.Errorf("%d of %d members have not succeeded", c.Total-c.Succeeded, c.Total))
 	}
 	if c.State != "done" {
 		return cli.ErrNotFine

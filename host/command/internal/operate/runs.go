@@ -70,7 +70,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, error, id or idempotency key, in any case")
 	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
 	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+
-		"(running, cancelled, paused, no-handler, delayed, retry, limit, budget, database, turn)")
+		"(running, cancelled, paused, no-handler, delayed, retry, limit, budget, database, unique, debounce, turn)")
 	fl.BoolVar(&f.waiting, "waiting", false, "like --unfinished, without running messages")
 	fl.BoolVar(&f.wait, "wait", false, "wait until the message with this --id has ended, and print its result; "+
 		"the exit status is 1 if it failed, and 3 if the wait timed out")

@@ -93,7 +93,7 @@ func TestCohortCommands(t *testing.T) {
 			s.reaches(held, "sealed {3 1 1 1 0}")
 			s.run("dead drop q --cohort " + held)
 			s.run("resume q")
-			s.Says("cohorts --wait "+held, sitetest.ExitNotFine, "done(1,-2,dead)", "1 of 3 members have not succeeded")
+			s.Says("cohorts --wait "+held, sitetest.ExitNotFine, "done(1,-2,dead)", "1 of 3 members have not succeeded", "--state dead")
 
 			s.run("pause q")
 			cancelled := s.run("send q work --lines rows --then work")
@@ -107,7 +107,7 @@ func TestCohortCommands(t *testing.T) {
 			s.run("cancel q " + stepwise + ".0")
 			s.reaches(stepwise, "open {2 0 1 0 1}")
 			s.run("cohorts seal " + stepwise)
-			s.Says("cohorts --wait "+stepwise, sitetest.ExitNotFine, "done(cancelled,2)")
+			s.Says("cohorts --wait "+stepwise, sitetest.ExitNotFine, "done(cancelled,2)", "cohorts members "+stepwise+"\n")
 
 			s.Says("cohorts --wait "+s.run("cohorts open q --then work --expire 1s"), sitetest.ExitNotFine, "expired()")
 			s.Says("cohorts", 0, held, cancelled, stepwise, "rows")
