@@ -114,7 +114,12 @@ func TestLostStoreIsFilledAgain(t *testing.T) {
 	in.store.process.Kill()
 	in.store.process.Restart()
 
+	// The host writes modules and records back independently, so either can come first.
 	in.awaitPieces([][]byte{first, second, other}, nil)
+	board := in.bucket(catalog.BucketName)
+	hosttest.Eventually(t, sitetest.Patience, "both records in the store", func() bool {
+		return board.get(recordKey("work")) != nil && board.get(recordKey("other")) != nil
+	})
 	m.process.Stop()
 	late := in.join()
 	late.awaitServing("work", second)
