@@ -31,8 +31,8 @@ const Binary = "GUESTHAND_TEST_RABBITMQ"
 // upWait is the longest time for a node's start, which takes 9 s on an idle machine.
 const upWait = 3 * time.Minute
 
-// withManyFiles is a script that runs the program $0 with a higher limit of open files. Each queue keeps files open. With a user's
-// usual limit of 1,024, a shared node stops accepting connections in the middle of the tests.
+// withManyFiles is a script that runs the program $0 with a higher limit of open files. RabbitMQ reserves files for its queues.
+// With a user's usual limit of 1,024, a shared node stops accepting connections in the middle of the tests.
 const withManyFiles = `ulimit -S -n 16384 2>/dev/null || ulimit -S -n "$(ulimit -H -n)"; exec "$0"`
 
 // Node is a RabbitMQ node on loopback ports.
