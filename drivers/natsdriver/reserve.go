@@ -5,10 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -55,6 +57,8 @@ func noRoom(err error) bool {
 // reserve is what one driver knows about the reserve of its account.
 type reserve struct {
 	needed bool // the account has a storage limit; written by Open
+	// removed is how many parts were missing when the driver last looked. New messages must leave their room free.
+	removed atomic.Int64
 
 	mu      sync.Mutex // locked while the reserve is filled or used
 	filled  time.Time  // when the driver last tried to fill the reserve
@@ -125,7 +129,8 @@ func (d *Driver) useReserve(ctx context.Context, err error, write func() error) 
 	if len(parts) == reserveParts {
 		d.log.Warn("the NATS account is at its storage limit, using the room that was held back")
 	}
-	for _, part := range parts {
+	for i, part := range parts {
+		r.removed.Store(int64(reserveParts - len(parts) + i + 1))
 		if purgeErr := d.api(ctx, "STREAM.PURGE."+stream, map[string]string{"filter": part}, nil); purgeErr != nil {
 			return errors.Join(err, wrap(purgeErr, "use the reserve"))
 		}
@@ -135,6 +140,33 @@ func (d *Driver) useReserve(ctx context.Context, err error, write func() error) 
 	}
 	r.missing = time.Now()
 	return err
+}
+
+// errReserved is what the server would answer if the reserve were whole.
+var errReserved = &apiError{ErrCode: codeAccountFull,
+	Description: "the account's last room is kept for the messages that are waiting; let hosts work them off, or raise its storage limit"}
+
+// roomForNewWork returns how many bytes of new messages fit beside a whole reserve. Without this bound, senders would fill the
+// room of one removed part after another, and in the end the hosts could write nothing.
+func (d *Driver) roomForNewWork(ctx context.Context) (int64, error) {
+	removed := d.reserve.removed.Load()
+	free, limit, err := d.accountSpace(ctx)
+	if err != nil {
+		return 0, wrap(err, "measure the account's free room")
+	}
+	if limit <= 0 || mayRefill(limit-free, limit) {
+		d.reserve.removed.CompareAndSwap(removed, 0)
+		return math.MaxInt64, nil
+	}
+	return free - removed*d.partSize(limit), nil
+}
+
+// mayRefill reports whether an account has enough room for its reserve to be filled.
+func mayRefill(used, limit int64) bool { return used <= limit/4*3 }
+
+// partSize returns the bytes of one part of the reserve, for an account with this limit.
+func (d *Driver) partSize(limit int64) int64 {
+	return min(min(limit/reserveShare, maxReserve)/reserveParts, d.nc.MaxPayload()/2)
 }
 
 // reserveKeeper refills the account's reserve while one queue is open. If the account has no reserve yet, the reserve
@@ -179,6 +211,9 @@ func (rk *reserveKeeper) fillReserve(ctx context.Context) {
 
 func (rk *reserveKeeper) addParts(ctx context.Context) error {
 	stream, parts, err := rk.d.findReserve(ctx)
+	if len(parts) > 0 { // other hosts remove and add parts too
+		rk.d.reserve.removed.Store(int64(reserveParts - len(parts)))
+	}
 	if err != nil || len(parts) == reserveParts {
 		return err
 	}
@@ -199,11 +234,10 @@ func (rk *reserveKeeper) addParts(ctx context.Context) error {
 		return err
 	}
 	used, limit := storageOf(account, max(1, c.Replicas))
-	if limit <= 0 || used > limit/4*3 {
+	if limit <= 0 || !mayRefill(used, limit) {
 		return nil
 	}
-	size := min(limit/reserveShare, maxReserve) / reserveParts
-	filler := make([]byte, min(size, rk.d.nc.MaxPayload()/2))
+	filler := make([]byte, rk.d.partSize(limit))
 	for i := range reserveParts {
 		subject := reservePrefix(stream) + strconv.Itoa(i)
 		if slices.Contains(parts, subject) {

@@ -3,7 +3,9 @@ package natsdriver_test
 import (
 	"crypto/rand"
 	"errors"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -68,6 +70,38 @@ func TestFullAccount(t *testing.T) {
 	settle(t, q, requeue(ds[0], drivers.Tally{Failures: 1}))
 	fillAccount(t, s)
 	settle(t, q, bury(ds[1]))
+}
+
+// The hosts' writes and new messages take turns. If the messages got the room of the removed parts, the reserve would run out.
+func TestSendersLeaveTheReserveAlone(t *testing.T) {
+	t.Parallel()
+	s := limitedAccount(t, "max_file: 1M")
+	d := open(t, s, natsdriver.Options{})
+	q := openQueue(t, d, drivers.QueueOptions{})
+	b, err := d.OpenBucket(t.Context(), drivers.BucketOptions{Name: "b"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fillAccount(t, s)
+	isFull := func(err error) bool { return err != nil && strings.Contains(err.Error(), "10002") }
+	small := drivers.Message{Job: "job"}
+	for round := range 20 {
+		if err := b.Put(t.Context(), []byte("k"), make([]byte, 500), 0); err != nil {
+			t.Fatalf("round %d: Put() = %v", round, err)
+		}
+		errs := queuetest.SendResults(t, q, slices.Repeat([]drivers.Message{small}, 50)...)
+		if err := errs[len(errs)-1]; !isFull(err) {
+			t.Fatalf("round %d: Send() = %v, want a full account", round, err)
+		}
+	}
+	late := openQueue(t, openURL(t, natsdriver.Options{URL: s.URL}), drivers.QueueOptions{})
+	if err := queuetest.SendResults(t, late, small)[0]; !isFull(err) {
+		t.Errorf("Send() on a host that joins later = %v, want a full account", err)
+	}
+	send(t, q, drivers.Message{Headers: drivers.Header{abi.HeaderParent: {"1"}}})
+
+	queuetest.SettleAll(t, q, drivers.Ack, receive(t, q, 2)...)
+	queuetest.Until(t, func() error { return queuetest.SendResults(t, q, small)[0] })
 }
 
 // An older host has left no reserve. Then successes make room.

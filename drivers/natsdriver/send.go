@@ -82,6 +82,7 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 	}
 	sn.markKnownDuplicates(out)
 	sn.markFormerDuplicates(ctx, out)
+	sn.guardReserve(ctx, ms, out)
 	sn.publishAll(ctx, out)
 	forEach(len(out), func(i int) {
 		s := &sent[i]
@@ -111,6 +112,25 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 	i := slices.IndexFunc(sent, gone)
 	if i >= 0 && sn.o.Create {
 		sent[i].Err = errors.Join(sent[i].Err, sn.streams.restore(ctx))
+	}
+}
+
+// guardReserve refuses the new messages that would take the room of the account's reserve.
+func (sn *sender) guardReserve(ctx context.Context, ms []drivers.Message, out []*outgoing) {
+	if sn.d.reserve.removed.Load() == 0 {
+		return
+	}
+	room, err := sn.d.roomForNewWork(ctx)
+	for i, o := range out {
+		switch {
+		case o.err != nil, o.ack != nil, records.ContinuesWork(ms[i]):
+		case err != nil:
+			o.err = err
+		case int64(msgSize(o.msg)) > room:
+			o.err = errReserved
+		default:
+			room -= int64(msgSize(o.msg))
+		}
 	}
 }
 
