@@ -16,6 +16,10 @@ if [ ! -x "${GUESTHAND_TEST_RUST-}/bin/rustc" ]; then
 fi
 PATH=$GUESTHAND_TEST_RUST/bin:$PATH
 version=$(rustc --version | cut -d' ' -f1,2)
+# The stand-in for Rust's linker writes other bytes too.
+if cmp -s "$GUESTHAND_TEST_RUST/bin/wasm-component-ld" ../../../../.make/rust.d/wasm-component-ld; then
+	version+=" without its own linker"
+fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/testdata"
