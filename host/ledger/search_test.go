@@ -238,7 +238,13 @@ func TestDetailsStayWithinTheSize(t *testing.T) {
 			hosttest.Eventually(t, time.Minute, "the ledger to shrink", func() bool {
 				return number(t, path, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size") <= most
 			})
-			for text, want := range map[string]int{`"order":1000}`: 0, `"order":6999}`: 1, `"order":6500}`: 1} {
+			// The writer may take the first few rows before their batch is complete. They become plain rows, which outlast blocks.
+			deleted := slices.IndexFunc(rows[:batch], func(r ledger.Row) bool { return len(runs(t, l, ledger.Filter{ID: r.ID})) == 0 })
+			if deleted < 0 {
+				t.Fatal("the ledger still has all runs of the oldest batch")
+			}
+			for order, want := range map[int]int{1000 + deleted: 0, 6999: 1, 6500: 1} {
+				text := fmt.Sprintf(`"order":%d}`, order)
 				if got := runs(t, l, ledger.Filter{Text: text, Deep: true}); len(got) != want {
 					t.Errorf("a search for %s found %d runs, want %d", text, len(got), want)
 				}
