@@ -3,16 +3,17 @@ package drivers
 import (
 	"fmt"
 	"regexp"
+	"sync"
 )
 
 var (
-	queueName  = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,47}$`)
-	bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
+	queueName  = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,47}$`) })
+	bucketName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`) })
 )
 
 // CheckQueueName returns an error unless name can be a queue's name: [a-z0-9][a-z0-9_-]*, at most 48 bytes.
 func CheckQueueName(name string) error {
-	if !queueName.MatchString(name) {
+	if !queueName().MatchString(name) {
 		return fmt.Errorf("queue name %q: use up to 48 of a-z, 0-9, _ and -, starting with a letter or digit", name)
 	}
 	return nil
@@ -21,7 +22,7 @@ func CheckQueueName(name string) error {
 // CheckBucketName returns an error unless name can be a bucket's name, as [BucketOptions] describes it. The
 // error wraps ErrInvalid.
 func CheckBucketName(name string) error {
-	if !bucketName.MatchString(name) {
+	if !bucketName().MatchString(name) {
 		return fmt.Errorf("bucket name %q: use up to 128 of a-z, 0-9, ., _ and -, starting with a letter or digit: %w",
 			name, ErrInvalid)
 	}

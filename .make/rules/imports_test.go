@@ -23,6 +23,8 @@ type source struct {
 	imports []string
 	inits   int // functions named init
 	strings []string
+
+	compilesAtStart bool // a variable of the package calls regexp.MustCompile
 }
 
 // Every Go file follows the rules, whatever its build tags.
@@ -273,9 +275,15 @@ func shapeBreaks(s source) string {
 	return ""
 }
 
+// parsed keeps the result of sources for the other tests.
+var parsed []source
+
 // sources parses every Go file of the tree, except for nested modules and testdata.
 func sources(t *testing.T) []source {
 	t.Helper()
+	if parsed != nil {
+		return parsed
+	}
 	files := treeFiles(t)
 	var nested []string
 	for _, f := range files {
@@ -293,6 +301,7 @@ func sources(t *testing.T) []source {
 	if len(out) == 0 {
 		t.Fatal("no Go file found")
 	}
+	parsed = out
 	return out
 }
 
@@ -319,6 +328,14 @@ func parseSource(t *testing.T, file string) source {
 		if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
 			s.inits++
 		}
+		if variables, ok := decl.(*ast.GenDecl); ok {
+			ast.Inspect(variables, func(n ast.Node) bool {
+				name, isName := n.(*ast.Ident)
+				s.compilesAtStart = s.compilesAtStart || (isName && name.Name == "MustCompile")
+				_, isFunction := n.(*ast.FuncLit)
+				return !isFunction
+			})
+		}
 	}
 	return s
 }
@@ -344,6 +361,16 @@ func TestNoCoroutineOfTheRuntime(t *testing.T) {
 		inProgram := underAny(file, []string{"host", "drivers"}) && strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go")
 		if inProgram && strings.Contains(read(t, file), "iter.Pull") {
 			t.Errorf("%s uses iter.Pull, which can end the process during a run; use host/internal/base/coro", file)
+		}
+	}
+}
+
+// Every command would pay for a regular expression that a package of the host compiles at its start.
+func TestHostCompilesExpressionsLazily(t *testing.T) {
+	for _, s := range sources(t) {
+		isProduct := under(s.file, "host") && !strings.HasSuffix(s.file, "_test.go") && !strings.HasSuffix(path.Dir(s.file), "test")
+		if isProduct && s.compilesAtStart {
+			t.Errorf("%s has regexp.MustCompile in a variable of its package; use lazy.Regexp", s.file)
 		}
 	}
 }

@@ -23,7 +23,7 @@ var Kind = drivers.Kind{
 }
 
 func checkAccount(id string) error {
-	if !hexID.MatchString(id) {
+	if !hexID().MatchString(id) {
 		return errors.New("is not an account's id; write its 32 hexadecimal digits")
 	}
 	return nil

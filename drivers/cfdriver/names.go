@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cloudflare/cloudflare-go/v6/option"
@@ -39,8 +40,8 @@ type names struct {
 
 var (
 	ownName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?$`)
-	hexID   = regexp.MustCompile(`^[0-9a-f]{32}$`)
-	anyName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+	hexID   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9a-f]{32}$`) })
+	anyName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`) })
 )
 
 func namesOf(o drivers.QueueOptions) (names, error) {
@@ -49,7 +50,7 @@ func namesOf(o drivers.QueueOptions) (names, error) {
 	}
 	n := names{queue: o.Names["queue"], dead: o.Names["dead_queue"]}
 	for key, value := range o.Names {
-		if !anyName.MatchString(value) {
+		if !anyName().MatchString(value) {
 			return n, fmt.Errorf("%s %q: a name at Cloudflare has up to 63 letters, digits and -", key, value)
 		}
 	}
@@ -245,7 +246,7 @@ func (q *queue) setup(ctx context.Context) error {
 
 // ensure returns the description of a queue. A missing queue is created if that is allowed.
 func (q *queue) ensure(ctx context.Context, nameOrID string, keep time.Duration) (description, error) {
-	if hexID.MatchString(nameOrID) {
+	if hexID().MatchString(nameOrID) {
 		d, err := q.d.c.get(ctx, nameOrID)
 		if isMissing(err) {
 			err = fmt.Errorf("no queue has this id: %w", err)

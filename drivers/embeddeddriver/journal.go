@@ -63,10 +63,10 @@ type journal struct {
 
 var _ natsdriver.Journal = (*journal)(nil)
 
-var plainName = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,100}$`)
+var plainName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9_-]{1,100}$`) })
 
 func journalName(stream, consumer string) string {
-	if plainName.MatchString(stream) && plainName.MatchString(consumer) {
+	if plainName().MatchString(stream) && plainName().MatchString(consumer) {
 		return stream + "." + consumer
 	}
 	sum := sha256.Sum256([]byte(stream + "\x00" + consumer))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/settings"
@@ -34,10 +35,10 @@ func OptionsOf(s drivers.Settings, broker string) Options {
 		Name: "guesthand " + broker}
 }
 
-var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
+var schemaName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`) })
 
 func checkSchema(s string) error {
-	if !schemaName.MatchString(s) {
+	if !schemaName().MatchString(s) {
 		return errors.New("is not a schema name; use lower case letters, digits and _, at most 63")
 	}
 	return nil

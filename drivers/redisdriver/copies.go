@@ -26,7 +26,7 @@ func (c *call) needsCopies() bool {
 // calls fail although the primary has carried them out, as if their answers were lost.
 func (d *Driver) doWithCopies(ctx context.Context, calls []*call, cmds []redis.Cmder) {
 	limit := d.o.AnswerTimeout / 2
-	touch := redis.NewCmd(ctx, "eval", touchScript.text, 1, calls[0].keys[0]+":touch")
+	touch := redis.NewCmd(ctx, "eval", touchScript.text(), 1, calls[0].keys[0]+":touch")
 	wait := redis.NewIntCmd(ctx, "wait", d.o.Copies-1, max(1, limit.Milliseconds()))
 	if err := d.copying.Do(ctx, func() error {
 		d.do(ctx, append(cmds, touch, wait)...)

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -14,8 +15,9 @@ import (
 //go:embed lua
 var sources embed.FS
 
-// script is a Lua script with its digest, by which the server remembers it.
-type script struct{ text, hash string }
+// script is a Lua script with its digest, by which the server remembers it. Both are made at their first use, because most
+// commands of the program use no Redis.
+type script struct{ text, hash func() string }
 
 // drains marks scripts that may run when the server's memory is full, because they free memory or
 // must not fail in the middle of a message's life.
@@ -55,22 +57,28 @@ var scripts = []*script{reserveScript, renewScript, finishScript, requeueScript,
 func (d *Driver) loadScripts(ctx context.Context) {
 	cmds := make([]redis.Cmder, len(scripts))
 	for i, s := range scripts {
-		cmds[i] = redis.NewStringCmd(ctx, "script", "load", s.text)
+		cmds[i] = redis.NewStringCmd(ctx, "script", "load", s.text())
 	}
 	d.do(ctx, cmds...)
 }
 
 func load(head string, names ...string) *script {
-	text := head
-	for _, name := range names {
-		b, err := sources.ReadFile("lua/" + name + ".lua")
-		if err != nil {
-			panic(err) // embedded
+	text := sync.OnceValue(func() string {
+		text := head
+		for _, name := range names {
+			b, err := sources.ReadFile("lua/" + name + ".lua")
+			if err != nil {
+				panic(err) // embedded
+			}
+			text += string(b)
 		}
-		text += string(b)
-	}
-	sum := sha1.Sum([]byte(text))
-	return &script{text: text, hash: hex.EncodeToString(sum[:])}
+		return text
+	})
+	hash := sync.OnceValue(func() string {
+		sum := sha1.Sum([]byte(text()))
+		return hex.EncodeToString(sum[:])
+	})
+	return &script{text: text, hash: hash}
 }
 
 // call is one call of a script with its answer.
@@ -83,9 +91,9 @@ type call struct {
 
 func (c *call) command(ctx context.Context, by string) *redis.Cmd {
 	args := make([]any, 0, 3+len(c.keys)+len(c.args))
-	name, text := "evalsha", c.script.hash
+	name, text := "evalsha", c.script.hash()
 	if by == "text" {
-		name, text = "eval", c.script.text
+		name, text = "eval", c.script.text()
 	}
 	args = append(args, name, text, len(c.keys))
 	for _, k := range c.keys {

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -38,7 +39,9 @@ type names struct {
 	givenURL       bool
 }
 
-var brokerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,75}(\.fifo)?$|^[A-Za-z0-9_-]{1,80}$`)
+var brokerName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z0-9_-]{1,75}(\.fifo)?$|^[A-Za-z0-9_-]{1,80}$`)
+})
 
 func namesOf(o drivers.QueueOptions) (names, error) {
 	if err := drivers.CheckQueueName(o.Name); err != nil {
@@ -57,7 +60,7 @@ func namesOf(o drivers.QueueOptions) (names, error) {
 	}
 	n.deadFIFO = strings.HasSuffix(n.dead, fifoSuffix)
 	for key, name := range map[string]string{"queue": n.queue, "dead_queue": n.dead} {
-		if !brokerName.MatchString(name) {
+		if !brokerName().MatchString(name) {
 			return n, fmt.Errorf("%s %q: a name at SQS has up to 80 letters, digits, _ and -, and may end in .fifo", key, name)
 		}
 	}

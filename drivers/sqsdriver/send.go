@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -74,7 +75,7 @@ func (q *queue) NewMessage(m drivers.Message) (*copying.Outgoing, error) {
 	e := &envelope{attrs: attributes{}}
 	h.Del(headerDetails) // a handler may pass on all headers of its message
 	if group, ok := h.Get(HeaderGroup); ok {
-		if !legalGroup.MatchString(group) {
+		if !legalGroup().MatchString(group) {
 			return nil, fmt.Errorf("header %q: a message group has up to 128 letters, digits and punctuation marks, not %q: %w",
 				HeaderGroup, group, drivers.ErrInvalid)
 		}
@@ -160,8 +161,8 @@ func suppressRepeats(out *copying.Outgoing, id string) {
 }
 
 var (
-	legalGroup  = regexp.MustCompile("^[A-Za-z0-9!-/:-@\\[-`{-~]{1,128}$")
-	legalDedupe = regexp.MustCompile("^[A-Za-z0-9!-/:-@\\[-`{-~]{1,120}$")
+	legalGroup  = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("^[A-Za-z0-9!-/:-@\\[-`{-~]{1,128}$") })
+	legalDedupe = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("^[A-Za-z0-9!-/:-@\\[-`{-~]{1,120}$") })
 )
 
 // dedupeID returns the id by which SQS drops repeated messages: the producer's key, or its digest if SQS does not
@@ -171,7 +172,7 @@ func dedupeID(m drivers.Message) string {
 		return uuid.NewString()
 	}
 	key := m.ScopedKey()
-	if legalDedupe.MatchString(key) {
+	if legalDedupe().MatchString(key) {
 		return "key:" + key
 	}
 	sum := sha256.Sum256([]byte(key))

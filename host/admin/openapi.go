@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"net/http"
 	"reflect"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // object is a JSON object of the OpenAPI document.
@@ -30,7 +31,7 @@ type fileForm []string
 // parameter is a part of the query, or a header.
 type parameter struct{ in, kind, description string }
 
-var pathParameter = regexp.MustCompile(`\{(\w+)\}`)
+var pathParameter = lazy.Regexp(`\{(\w+)\}`)
 
 // openAPI handles GET /v1/openapi.json.
 func (s *Server) openAPI(w http.ResponseWriter, _ *http.Request) {

@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
-	"regexp"
 	"sync"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 //go:embed page
@@ -22,7 +23,7 @@ var pageScripts = []string{"base.js", "rights.js", "chart.js", "problems.js", "o
 
 // commentLines are the comments that have their lines to themselves. Browsers do not need them. No string of the scripts
 // spans lines, so none can match.
-var commentLines = regexp.MustCompile(`(?m)^ *(//.*|/\*\*.*\*/|/\*\*(\n \* .*)*\n \*/)\n`)
+var commentLines = lazy.Regexp(`(?m)^ *(//.*|/\*\*.*\*/|/\*\*(\n \* .*)*\n \*/)\n`)
 
 // dashboard returns the page and its policy, which lets the browser run only the page's script, so that text from
 // handlers and producers stays text. Most commands never need it.

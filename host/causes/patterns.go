@@ -1,23 +1,24 @@
 package causes
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // A statement of a report keeps the names of fields, even where the line of a simple error would lose them.
 
 var (
 	// namedField is a name in quotes, or a path after an arrow, where validators put fields, and not values.
-	namedField = regexp.MustCompile(`"([\pL_$][\w$.\[\]-]*)" (?:must|is required|is not allowed)|` +
+	namedField = lazy.Regexp(`"([\pL_$][\w$.\[\]-]*)" (?:must|is required|is not allowed)|` +
 		`'([\w$-]+)' is a required property|required property '([\w$-]+)'|(?:schema|instance)((?:\['?[\w$-]+'?\])+)|→ at \S+`)
 	// aside is text in parentheses, where the later lines of an error often have values.
-	aside = regexp.MustCompile(`\([^()]*\)`)
+	aside = lazy.Regexp(`\([^()]*\)`)
 	// fieldPart is a part of the path to a field, and numberedField one that is still a name, such as line2.
-	fieldPart     = regexp.MustCompile(`[\pL\pN_$@-]+`)
-	numberedField = regexp.MustCompile(`^[\pL_$-]+\d{0,2}$`)
+	fieldPart     = lazy.Regexp(`[\pL\pN_$@-]+`)
+	numberedField = lazy.Regexp(`^[\pL_$-]+\d{0,2}$`)
 	// counted is a heading that counts the errors below it.
-	counted = regexp.MustCompile(`(` + gap + ` (?:\pL+ )?(?:error|issue|problem|exception))s\b`)
+	counted = lazy.Regexp(`(` + gap + ` (?:\pL+ )?(?:error|issue|problem|exception))s\b`)
 )
 
 // patternOf returns what a statement has in common with others of the same cause.

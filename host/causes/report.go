@@ -2,11 +2,12 @@ package causes
 
 import (
 	"html"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // The first line of a longer error often says little, as in "ZodError: [". This file reads such an error as a report: its
@@ -23,22 +24,22 @@ const (
 )
 
 var (
-	colour = regexp.MustCompile(`\x1b\[[\d;]*m`)
+	colour = lazy.Regexp(`\x1b\[[\d;]*m`)
 	// placeAtEnd is what the host and the SDKs add to an error: " at total (main.go:47)".
-	placeAtEnd = regexp.MustCompile(`\S( at (?:\S+ \([^\s()]+:\d+\)|[^\s():]+\.(?:[cm]?[jt]sx?|py|go|rs)(?::\d+)+))$`)
+	placeAtEnd = lazy.Regexp(`\S( at (?:\S+ \([^\s()]+:\d+\)|[^\s():]+\.(?:[cm]?[jt]sx?|py|go|rs)(?::\d+)+))$`)
 	// noise is a part of a stack, a link to a manual, or a database's copy of the statement and its values.
-	noise = regexp.MustCompile(`^(?:[ \t]+at .*|[ \t]*File ".*(?:\n    .*)*|Traceback \(.*|goroutine \d+(?s:.*)|` +
+	noise = lazy.Regexp(`^(?:[ \t]+at .*|[ \t]*File ".*(?:\n    .*)*|Traceback \(.*|goroutine \d+(?s:.*)|` +
 		`[ \t]*For further information.*|\(Background on.*|(?:params|DETAIL|HINT|CONTEXT|LINE \d+):.*|\[(?:SQL|parameters): (?s:.*))`)
-	pageStart = regexp.MustCompile(`(?i)<(?:!doctype html|html|head|body)\b`)
-	pageTitle = regexp.MustCompile(`(?i)<(?:title|h1|pre)\b[^>]*>\s*([^<\s][^<]*)`)
+	pageStart = lazy.Regexp(`(?i)<(?:!doctype html|html|head|body)\b`)
+	pageTitle = lazy.Regexp(`(?i)<(?:title|h1|pre)\b[^>]*>\s*([^<\s][^<]*)`)
 	// fieldAlone is a line that only names a field. The indented line below it has the rule.
-	fieldAlone = regexp.MustCompile(`^[\pL\pN_$][\pL\pN_$.\[\]-]*(?: -> \S+)*$`)
+	fieldAlone = lazy.Regexp(`^[\pL\pN_$][\pL\pN_$.\[\]-]*(?: -> \S+)*$`)
 	// beforeDump is a line of Python's jsonschema, with the schema or the data that is indented below it.
-	beforeDump = regexp.MustCompile(`^((?:Failed validating '|On instance).*:)(?:\n    .*)+\n?`)
+	beforeDump = lazy.Regexp(`^((?:Failed validating '|On instance).*:)(?:\n    .*)+\n?`)
 	// fieldAndTag is a line of Go's package validator.
-	fieldAndTag = regexp.MustCompile(`^(.*)Key: '([^']*)' Error:Field validation for '[^']*' failed on the '([^']*)' tag$`)
+	fieldAndTag = lazy.Regexp(`^(.*)Key: '([^']*)' Error:Field validation for '[^']*' failed on the '([^']*)' tag$`)
 	// oneLineReport matches the reports of validators that name their fields in quotes, and fit on one line.
-	oneLineReport = regexp.MustCompile(`ValidationError: (?:\{'|\['|"[^" ]+" )|Error:Field validation for '|\[\{"instancePath":`)
+	oneLineReport = lazy.Regexp(`ValidationError: (?:\{'|\['|"[^" ]+" )|Error:Field validation for '|\[\{"instancePath":`)
 )
 
 // report is what an error of several lines says.

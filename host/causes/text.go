@@ -2,12 +2,12 @@ package causes
 
 import (
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // gap stands for a part of a text that differs from message to message.
@@ -21,18 +21,18 @@ const (
 var (
 	// budget is what the host puts before the error of the last run. Without it, a failure has the same text as the
 	// dead letter that it leads to.
-	budget = regexp.MustCompile(`^(max (?:attempts|delays) \(\d+\) exhausted(?: after failure \d+)?: |` +
+	budget = lazy.Regexp(`^(max (?:attempts|delays) \(\d+\) exhausted(?: after failure \d+)?: |` +
 		`max age \([^)]*\) exceeded at age \S+: |a wait of .* retention \([^)]*\): )?` +
 		`(?:(?:retry|retry-after|permanent|reject): )?`)
 	// detail is quoted text, a word with a digit or an @, or a very long word.
-	detail = regexp.MustCompile(`"[^"]*"|` + "`[^`]*`" + `|“[^”]*”|«[^»]*»|\B'[^']*'\B|` +
+	detail = lazy.Regexp(`"[^"]*"|` + "`[^`]*`" + `|“[^”]*”|«[^»]*»|\B'[^']*'\B|` +
 		`[\pL\pN_.@+%~-]*[\pN@][\pL\pN_.@+%~-]*|[\pL_.-]{40,}`)
 	// timeoutPlace is the place after the text of a timeout. It depends on the moment, so the cause leaves it out.
-	timeoutPlace = regexp.MustCompile(`((?:deadline|processor time) of \S+ exceeded(?: \(cpu\))?) at .*? \([^()]*:\d+\)`)
+	timeoutPlace = lazy.Regexp(`((?:deadline|processor time) of \S+ exceeded(?: \(cpu\))?) at .*? \([^()]*:\d+\)`)
 	// details are several gaps in a row, such as a list of ids.
-	details = regexp.MustCompile(gap + `(?:[\s,;:/]+` + gap + `)+`)
+	details = lazy.Regexp(gap + `(?:[\s,;:/]+` + gap + `)+`)
 	// beforeStatus is the end of a text after which a number is an HTTP status.
-	beforeStatus = regexp.MustCompile(`(?i)(?:^|http|http/[\d.]+|status|code|error|said|answered|returned|responded|with|` +
+	beforeStatus = lazy.Regexp(`(?i)(?:^|http|http/[\d.]+|status|code|error|said|answered|returned|responded|with|` +
 		`got|received|response)[ :=]*$`)
 )
 

@@ -6,11 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -93,13 +93,13 @@ func readDotEnv(file string) (map[string]variable, error) {
 }
 
 var (
-	exportWord  = regexp.MustCompile(`^export[ \t]+`)
-	lineComment = regexp.MustCompile(`[ \t\x{a0}]#.*`)
+	exportWord  = lazy.Regexp(`^export[ \t]+`)
+	lineComment = lazy.Regexp(`[ \t\x{a0}]#.*`)
 	// These match a value in quotes, and the rest of its last line. The first match counts.
-	quotedValues = []*regexp.Regexp{
-		regexp.MustCompile(`^'([^']*)'` + afterValue),
-		regexp.MustCompile(`^"([^"\n]*)"` + afterValue), // also if it ends with a backslash, like a folder on Windows
-		regexp.MustCompile(`^"((?:[^"\\]|\\(?s:.))*)"` + afterValue),
+	quotedValues = []*lazy.Pattern{
+		lazy.Regexp(`^'([^']*)'` + afterValue),
+		lazy.Regexp(`^"([^"\n]*)"` + afterValue), // also if it ends with a backslash, like a folder on Windows
+		lazy.Regexp(`^"((?:[^"\\]|\\(?s:.))*)"` + afterValue),
 	}
 	escapes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\n`, "\n", `\r`, "\r", `\t`, "\t")
 )

@@ -5,8 +5,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // KV is a handler's kv table: how much it may store.
@@ -21,7 +22,7 @@ const maxBucketName = 128
 
 // hostBucket matches the reserved bucket names. Hosts keep their own data under guesthand.NAME. Drivers keep the counts of
 // messages under DRIVER-tally.HEX, where HEX is a queue's digest or id.
-var hostBucket = regexp.MustCompile(`^guesthand\.|^[a-z]+-tally\.[0-9a-f]{24,32}$`)
+var hostBucket = lazy.Regexp(`^guesthand\.|^[a-z]+-tally\.[0-9a-f]{24,32}$`)
 
 // OfHost reports whether the job's bucket has a name that is reserved for the hosts' own data.
 func (k KV) OfHost(job string) bool { return hostBucket.MatchString(k.BucketName(job)) }
@@ -29,7 +30,7 @@ func (k KV) OfHost(job string) bool { return hostBucket.MatchString(k.BucketName
 const reservedBucket = "bucket %s is reserved, because hosts keep their own data under such names; " +
 	`set another one in config.toml, as in kv = { bucket = "NAME" } under [handlers.%q]`
 
-var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
+var bucketName = lazy.Regexp(`^[a-z0-9][a-z0-9._-]{0,127}$`)
 
 // BucketName returns the name of the job's bucket on the broker. It replaces the end of long names with a hash.
 func (k KV) BucketName(job string) string {

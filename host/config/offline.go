@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/BurntSushi/toml"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 )
 
@@ -89,7 +89,7 @@ func (n node) incomplete() bool {
 }
 
 // decisiveKey matches the keys whose absence makes correct keys of other tables look wrong.
-var decisiveKey = regexp.MustCompile(`^(brokers\..+\.driver|store\.broker|queues\..+\.serves|schedules\..+\.job|limits\.max_\w+)$`)
+var decisiveKey = lazy.Regexp(`^(brokers\..+\.driver|store\.broker|queues\..+\.serves|schedules\..+\.job|limits\.max_\w+)$`)
 
 // doubtIssues turns the issues from the index first onwards into warnings, if a key that they may depend on is left out.
 func (r *reader) doubtIssues(first int) {

@@ -3,12 +3,12 @@ package config
 import (
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/schedule"
 )
 
@@ -87,7 +87,7 @@ func loadZone(name string) (*time.Location, error) {
 }
 
 var (
-	word = regexp.MustCompile(`[a-z]+`)
+	word = lazy.Regexp(`[a-z]+`)
 	// oddWords are the words in the names of zones that do not have just one capital at their start.
 	oddWords = []string{"of", "es", "au", "McMurdo", "DumontDUrville"}
 )

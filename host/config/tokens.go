@@ -3,11 +3,11 @@ package config
 import (
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/base/jobname"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // Token is [admin.tokens.NAME].
@@ -26,7 +26,7 @@ type Token struct {
 // AnyCustomer is the Customer of a token that deploys for all customers.
 const AnyCustomer = "*"
 
-var customerName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,127}$`)
+var customerName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,127}$`)
 
 // CheckCustomer returns an error if a handler cannot belong to a customer of this name. The error continues a sentence that
 // begins with the name.

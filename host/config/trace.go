@@ -2,7 +2,8 @@ package config
 
 import (
 	"net/url"
-	"regexp"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // Trace is [trace]: where spans are sent.
@@ -14,7 +15,7 @@ type Trace struct {
 
 // headerName matches every name that HTTP allows. The operator may set headers that handlers may not, such as
 // Proxy-Authorization.
-var headerName = regexp.MustCompile("^[!#$%&'*+.^_`|~0-9A-Za-z-]+$")
+var headerName = lazy.Regexp("^[!#$%&'*+.^_`|~0-9A-Za-z-]+$")
 
 func readTrace(n node, t *Trace) {
 	given := n.table(fields{

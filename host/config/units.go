@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 const day = 24 * time.Hour
@@ -53,7 +54,7 @@ func unitSize(units []unit[int64], name string) int64 {
 }
 
 // amount matches a number and its unit at the start of a text.
-var amount = regexp.MustCompile(`^(\d{1,64}(?:\.\d{1,64})?|\.\d{1,64})[\s\p{Z}]*(\pL*)[\s\p{Z}]*`)
+var amount = lazy.Regexp(`^(\d{1,64}(?:\.\d{1,64})?|\.\d{1,64})[\s\p{Z}]*(\pL*)[\s\p{Z}]*`)
 
 // times returns a decimal number times a unit, rounded down.
 func times(number string, size int64) *big.Int {

@@ -6,13 +6,13 @@ import (
 	"math"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/perms"
 )
 
@@ -20,10 +20,10 @@ import (
 const none = "none"
 
 var (
-	queueName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,47}$`)
-	jobName   = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)
-	hostName  = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
-	digest    = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	queueName = lazy.Regexp(`^[a-z0-9][a-z0-9_-]{0,47}$`)
+	jobName   = lazy.Regexp(`^[a-z0-9][a-z0-9._-]*$`)
+	hostName  = lazy.Regexp(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
+	digest    = lazy.Regexp(`^[0-9a-f]{64}$`)
 )
 
 // Remedies for wrong names.

@@ -23,13 +23,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -104,7 +104,7 @@ func (k Key) Of(h drivers.Header, payload []byte) string {
 }
 
 // stringOrNaN matches strings too, so that the words inside them stay.
-var stringOrNaN = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+var stringOrNaN = lazy.Regexp(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
 
 // standardJSON converts what handlers read as JSON although it is not: a byte order mark, UTF-16 and UTF-32, and the NaN and
 // Infinity that Python writes.

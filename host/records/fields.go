@@ -9,12 +9,11 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 )
 
@@ -164,8 +163,8 @@ func closing(text []byte, i int) int {
 }
 
 var (
-	word   = regexp.MustCompile(`^[^,}\]\r\n]*`)
-	number = regexp.MustCompile(`^-?\d[\d.eE+-]*$`)
+	word   = lazy.Regexp(`^[^,}\]\r\n]*`)
+	number = lazy.Regexp(`^-?\d[\d.eE+-]*$`)
 )
 
 // valueAt returns the edit for the value that begins at i. Its stand-in has the same type, so that the handler can still
@@ -198,19 +197,14 @@ func valueAt(text []byte, i int) edit {
 const restOfName = `^(?:(?:[\[\].]|%5[bd])[\w\[\].%]{0,200})?`
 
 var (
-	inPart    = whenNeeded(restOfName + `"(?:;[^\r\n]{0,999})?\r?\n(?:[^\r\n]+\r?\n){0,8}\r?\n`)
-	inTag     = whenNeeded(`^(?:\s(?:[^<>]{0,999}[^/<>])?)?>`)
-	inForm    = whenNeeded(restOfName + `=`)
-	inObject  = regexp.MustCompile(`^(?:["'][\s+]*(?::|=>)[\s+]*|:[ \t]+|[ \t]+=[ \t]*|:(["'{\[]))`)
-	inBlock   = regexp.MustCompile(`^:[ \t]*\r?\n[ \t]+((?:[^\n]*\n[ \t]+)*[^\r\n]*)`)
-	tagStart  = regexp.MustCompile(`<((?:[\w.-]+:)?)$`)
-	formValue = regexp.MustCompile(`[&\r\n]|;?\s+[\w-]+=|$`) // its end
+	inPart    = lazy.Regexp(restOfName + `"(?:;[^\r\n]{0,999})?\r?\n(?:[^\r\n]+\r?\n){0,8}\r?\n`)
+	inTag     = lazy.Regexp(`^(?:\s(?:[^<>]{0,999}[^/<>])?)?>`)
+	inForm    = lazy.Regexp(restOfName + `=`)
+	inObject  = lazy.Regexp(`^(?:["'][\s+]*(?::|=>)[\s+]*|:[ \t]+|[ \t]+=[ \t]*|:(["'{\[]))`)
+	inBlock   = lazy.Regexp(`^:[ \t]*\r?\n[ \t]+((?:[^\n]*\n[ \t]+)*[^\r\n]*)`)
+	tagStart  = lazy.Regexp(`<((?:[\w.-]+:)?)$`)
+	formValue = lazy.Regexp(`[&\r\n]|;?\s+[\w-]+=|$`) // its end
 )
-
-// whenNeeded is for expressions with long repetitions, which would add milliseconds to the start of every command.
-func whenNeeded(expr string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
-}
 
 // inText finds fields in forms, queries, XML, YAML, and what only resembles JSON: several values, a cut one, or a log line.
 func (f fieldNames) inText(text []byte) (all []edit) {
@@ -254,13 +248,13 @@ func afterName(text, lower []byte, from, to int) (e edit, ok bool) {
 		value, _, _ := bytes.Cut(lower[start:], []byte(end))
 		return edit{start, start + len(value), redacted, string(text[start:][:len(value)])}
 	}
-	if m := inPart().Find(rest); m != nil && bytes.Contains(before, []byte("form-data")) {
+	if m := inPart.Find(rest); m != nil && bytes.Contains(before, []byte("form-data")) {
 		return until(to+len(m), "\r\n--"), true
 	}
-	if m, tag := inTag().Find(rest), tagStart.FindSubmatch(before); m != nil && tag != nil {
+	if m, tag := inTag.Find(rest), tagStart.FindSubmatch(before); m != nil && tag != nil {
 		return until(to+len(m), "</"+string(tag[1])+string(lower[from:to])+">"), true
 	}
-	if m := inForm().Find(rest); m != nil {
+	if m := inForm.Find(rest); m != nil {
 		start := to + len(m)
 		if bytes.HasPrefix(text[start:], []byte(`"`)) {
 			return valueAt(text, start), true

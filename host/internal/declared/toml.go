@@ -2,13 +2,14 @@ package declared
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
-var notInName = regexp.MustCompile(`[^a-z0-9_-]+`)
+var notInName = lazy.Regexp(`[^a-z0-9_-]+`)
 
 // maxName is the length of the longest name that a schedule may have.
 const maxName = 48

@@ -3,10 +3,11 @@ package bench
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // machine describes the machine. Unknown values are empty or 0.
@@ -23,8 +24,8 @@ type machine struct {
 }
 
 var (
-	cpuName   = regexp.MustCompile(`(?m)^model name\s*:\s*(.+)$`)
-	memoryKiB = regexp.MustCompile(`(?m)^MemTotal:\s*(\d+) kB$`)
+	cpuName   = lazy.Regexp(`(?m)^model name\s*:\s*(.+)$`)
+	memoryKiB = lazy.Regexp(`(?m)^MemTotal:\s*(\d+) kB$`)
 )
 
 func thisMachine() machine {
@@ -46,7 +47,7 @@ func readText(file string) string {
 	return string(b)
 }
 
-func found(r *regexp.Regexp, file string) string {
+func found(r *lazy.Pattern, file string) string {
 	if m := r.FindStringSubmatch(readText(file)); m != nil {
 		return m[1]
 	}

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/golang"
 )
 
@@ -40,7 +40,7 @@ func NewSDK(g *cli.Globals) *cobra.Command {
 	}
 }
 
-var moduleLine = regexp.MustCompile(`(?m)^\s*module[\s("]+([^\s"]+)`)
+var moduleLine = lazy.Regexp(`(?m)^\s*module[\s("]+([^\s"]+)`)
 
 // findModule returns the folder and the path of the module that contains a folder.
 func findModule(folder string) (root, module string, err error) {

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"log/slog"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -97,7 +97,7 @@ func isReserved(key string) bool {
 }
 
 // label finds a level at the start of a line or after its time: "ERROR:root:", "12:00 [WARN]", "time=... level=error".
-var label = regexp.MustCompile(
+var label = lazy.Regexp(
 	`^(?:time=)?[-+\d\s.,:/|"\[\]TZ]*(?:(WARN|WARNING|ERROR|CRITICAL|FATAL)\b|(?:level=|\[)([a-zA-Z]+)[\s\]])`)
 
 // labelled returns the level of a printed line. Standard error is no sign of an error: most loggers write all lines there.

@@ -3,10 +3,10 @@ package samples
 import (
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
@@ -172,7 +172,7 @@ func (e *ends) narrow(other string) {
 	e.head, e.tail = e.head[:head], e.tail[len(e.tail)-tail:]
 }
 
-var word = regexp.MustCompile(`\w+|\W+`)
+var word = lazy.Regexp(`\w+|\W+`)
 
 // add reports whether the trace has the shape of the earlier ones.
 func (p *pattern) add(t *Trace) bool {

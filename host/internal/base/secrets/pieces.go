@@ -3,10 +3,11 @@ package secrets
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // Pieces are a text that has come in parts, such as the reads of a connection. None is empty. Functions replace a piece,
@@ -72,7 +73,7 @@ func (f Form) markOf(from, to int) string {
 	return fmt.Sprintf("%s %d:%d]", strings.TrimSuffix(f.Mark, "]"), from, to)
 }
 
-var partMark = regexp.MustCompile(`(\[secret\.[^\[\]]+) (\d+):(\d+)\]`)
+var partMark = lazy.Regexp(`(\[secret\.[^\[\]]+) (\d+):(\d+)\]`)
 
 // RevealParts puts the parts of split secrets back into a piece.
 func (s Set) RevealParts(piece []byte) []byte { return partMark.ReplaceAllFunc(piece, s.revealPart) }

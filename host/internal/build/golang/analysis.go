@@ -7,10 +7,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
@@ -37,22 +37,22 @@ func (b *builder) where(f *file, n ast.Node) string {
 // limitations lists what a worker program may do but a handler cannot. Each pattern matches the names that reveal the
 // limitation in the author's code, in the form PACKAGE.NAME or .METHOD.
 var limitations = []struct {
-	names        *regexp.Regexp
+	names        *lazy.Pattern
 	what, remedy string
 }{
-	{regexp.MustCompile(`^(river\.NewPeriodicJob|asynq\.New(Scheduler|PeriodicTaskManager))`),
+	{lazy.Regexp(`^(river\.NewPeriodicJob|asynq\.New(Scheduler|PeriodicTaskManager))`),
 		"periodic jobs do not run in a handler", "add the [schedules] that guesthand check prints"},
-	{regexp.MustCompile(`^asynq\.NewInspector`), "an Inspector finds only the running task, and refuses all else", useTheAPI},
-	{regexp.MustCompile(`^\.(Job(Cancel|Delete|DeleteMany|Get|List|Retry|Update)|Queue(Pause|Resume))(Tx)?$`),
+	{lazy.Regexp(`^asynq\.NewInspector`), "an Inspector finds only the running task, and refuses all else", useTheAPI},
+	{lazy.Regexp(`^\.(Job(Cancel|Delete|DeleteMany|Get|List|Retry|Update)|Queue(Pause|Resume))(Tx)?$`),
 		"River's client refuses to read or change stored jobs and queues", useTheAPI},
-	{regexp.MustCompile(`^asynq\.Group$`), "a task with a group is refused", "store the items, and handle them in a job with debounce"},
-	{regexp.MustCompile(`^river\.JobCompleteTx$`),
+	{lazy.Regexp(`^asynq\.Group$`), "a task with a group is refused", "store the items, and handle them in a job with debounce"},
+	{lazy.Regexp(`^river\.JobCompleteTx$`),
 		"a job can run again after JobCompleteTx", "set transaction = true in the handler's sql"},
-	{regexp.MustCompile(`^exec\.Command(Context)?$`), "a handler cannot run programs", "use a Go package, or call a service"},
-	{regexp.MustCompile(`^(http)?\.ListenAndServe(TLS)?$`),
+	{lazy.Regexp(`^exec\.Command(Context)?$`), "a handler cannot run programs", "use a Go package, or call a service"},
+	{lazy.Regexp(`^(http)?\.ListenAndServe(TLS)?$`),
 		"a handler's servers cannot be reached", "use the host's health checks and metrics: see docs/operating/monitoring.md"},
-	{regexp.MustCompile(`^(\.WaitForNotification|pq\.NewListener)$`), "LISTEN is refused", "poll, or send a message"},
-	{regexp.MustCompile(`^(os\.(Open|OpenFile|Create|ReadFile|WriteFile)|(template)?\.Parse(Files|Glob))$`),
+	{lazy.Regexp(`^(\.WaitForNotification|pq\.NewListener)$`), "LISTEN is refused", "poll, or send a message"},
+	{lazy.Regexp(`^(os\.(Open|OpenFile|Create|ReadFile|WriteFile)|(template)?\.Parse(Files|Glob))$`),
 		"a handler has no files outside /tmp", "grant the folder with folders, or use go:embed"},
 }
 
@@ -78,7 +78,7 @@ func (b *builder) addPlace(where, what, remedy string) {
 	b.report.Obstacles[i].Where += ", " + where
 }
 
-var insertsJob = regexp.MustCompile(`(?i)insert\s+into\s+\S*\briver_job\b`)
+var insertsJob = lazy.Regexp(`(?i)insert\s+into\s+\S*\briver_job\b`)
 
 // maxSQLFile is the size of the largest SQL file that findSQLProducers reads. Larger files are dumps of data.
 const maxSQLFile = 4 << 20
@@ -136,4 +136,4 @@ func (b *builder) suggest(p *program, packages []*pkg) {
 	}
 }
 
-var postgresDriver = regexp.MustCompile(`^github\.com/(jackc/pgx|lib/pq|uptrace/bun/driver/pgdriver)`)
+var postgresDriver = lazy.Regexp(`^github\.com/(jackc/pgx|lib/pq|uptrace/bun/driver/pgdriver)`)

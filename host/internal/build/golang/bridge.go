@@ -9,11 +9,11 @@ import (
 	"go/token"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
@@ -114,7 +114,7 @@ func (r *bridge) repair(ctx context.Context, p *pkg) error {
 	return errors.Join(r.addRefusal(p), r.save(files))
 }
 
-var constraintLine = regexp.MustCompile(`(?m)^//(go:build| \+build) .*`)
+var constraintLine = lazy.Regexp(`(?m)^//(go:build| \+build) .*`)
 
 // takeLinuxFiles gives a package the files that it has on Linux, and reports whether that added a file. It asks for riscv64,
 // because that is a 64-bit processor for which few packages have assembly code.
@@ -153,7 +153,7 @@ type compileError struct {
 	place, text string
 }
 
-var compileErrorLine = regexp.MustCompile(`(?m)^(\S.*?\.go):(\d{1,9}):(\d{1,9}): (.*)`)
+var compileErrorLine = lazy.Regexp(`(?m)^(\S.*?\.go):(\d{1,9}):(\d{1,9}): (.*)`)
 
 func compileErrorsOf(p *pkg, files []*source) (compileErrors []compileError) {
 	for _, m := range compileErrorLine.FindAllStringSubmatch(p.Error.Err, -1) {
@@ -186,10 +186,10 @@ func (r *bridge) followsFromImport(f compileError) bool {
 const syscallAlias = "guesthand_syscall"
 
 var (
-	systemName = regexp.MustCompile(`(syscall|\bunix)"?\.`)
+	systemName = lazy.Regexp(`(syscall|\bunix)"?\.`)
 	// unixConstant matches the error for a missing signal or error number of package unix. Package syscall has the same
 	// constants.
-	unixConstant = regexp.MustCompile(`^undefined: unix\.(SIG|E)[A-Z0-9]+$`)
+	unixConstant = lazy.Regexp(`^undefined: unix\.(SIG|E)[A-Z0-9]+$`)
 )
 
 // fix edits a file so that a compile error goes away, and reports whether it could. It does not touch the author's own

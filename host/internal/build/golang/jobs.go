@@ -4,10 +4,10 @@ import (
 	"go/ast"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
@@ -59,7 +59,7 @@ func (b *builder) asynqJobs(p *program) {
 	}
 }
 
-var httpPattern = regexp.MustCompile(`^([A-Z]+ )?/`)
+var httpPattern = lazy.Regexp(`^([A-Z]+ )?/`)
 
 func (b *builder) addJob(p *program, f *file, name ast.Expr) {
 	text := p.text(f, name, 0)

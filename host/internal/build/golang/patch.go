@@ -6,8 +6,9 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 //go:embed patches queueing
@@ -17,8 +18,8 @@ var guestFiles embed.FS
 // package has too, the package's own function is renamed to originalF.
 type patch struct {
 	folder  string
-	refuses *regexp.Regexp // matches further functions, which are replaced by functions that fail
-	why     string         // follows the name of such a function in its error
+	refuses *lazy.Pattern // matches further functions, which are replaced by functions that fail
+	why     string        // follows the name of such a function in its error
 }
 
 // library describes a job queue library whose workers can run as handlers.
@@ -33,12 +34,12 @@ type library struct {
 
 var (
 	river = &library{
-		patch: patch{"river", regexp.MustCompile(`^Client\.(Job(Cancel|Delete|Get|List|Retry|Update)|Queue[A-Z])`), ownStore},
+		patch: patch{"river", lazy.Regexp(`^Client\.(Job(Cancel|Delete|Get|List|Retry|Update)|Queue[A-Z])`), ownStore},
 		path:  "github.com/riverqueue/river", starts: []string{"NewWorkers"},
 		versions: "0.26 to 0.51", timeout: "10m", attempts: 25,
 	}
 	asynq = &library{
-		patch: patch{"asynq", regexp.MustCompile(`^Inspector\.([ABD-Z]|Cancel|Cluster)`), ownStore},
+		patch: patch{"asynq", lazy.Regexp(`^Inspector\.([ABD-Z]|Cancel|Cluster)`), ownStore},
 		path:  "github.com/hibiken/asynq", starts: []string{"NewServer", "NewServerFromRedisClient"},
 		versions: "0.24 to 0.26", timeout: "30m", attempts: 26,
 	}
@@ -52,7 +53,7 @@ const (
 )
 
 // programs makes the start of another program a refusal. A job could otherwise take the error for the program's own failure.
-var programs = patch{"exec", regexp.MustCompile(`^Cmd\.(Start|Std(in|out|err)Pipe)$`),
+var programs = patch{"exec", lazy.Regexp(`^Cmd\.(Start|Std(in|out|err)Pipe)$`),
 	" is not available, because a handler cannot run programs; use a Go package, or call a service"}
 
 // applyPatches gives every program the permissions of files. In a worker program it also patches the job queue libraries, and

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/saved"
 )
@@ -102,7 +102,7 @@ func (b *bounds) load(a api.OnLoadArgs) error {
 
 // virtualPath matches a virtual path of Yarn's Plug'n'Play. The number in the path says how many folders esbuild goes up
 // before it appends the rest.
-var virtualPath = regexp.MustCompile(`^([^\\]*)/(?:__virtual__|\$\$virtual)/[^/\\]+/(\d{1,2})/([^\\]*)$`)
+var virtualPath = lazy.Regexp(`^([^\\]*)/(?:__virtual__|\$\$virtual)/[^/\\]+/(\d{1,2})/([^\\]*)$`)
 
 // realPath returns the file that esbuild reads for a path, after links and Yarn's virtual folders are resolved. It returns
 // "" if the result is not certain.
@@ -130,7 +130,7 @@ func realPath(path string) string {
 
 // sourceMapURL matches the URL in a sourceMappingURL comment. The URL ends at the same white space characters as it does for
 // esbuild.
-var sourceMapURL = regexp.MustCompile(`^[^\s\v\p{Zs}\x{2028}\x{2029}\x{feff}]+`)
+var sourceMapURL = lazy.Regexp(`^[^\s\v\p{Zs}\x{2028}\x{2029}\x{feff}]+`)
 
 // checkSourceMaps refuses a file whose sourceMappingURL comment would make esbuild read a file outside the root. It also
 // refuses a package's file whose source map lies outside all packages.

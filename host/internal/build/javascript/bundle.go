@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
@@ -176,7 +176,7 @@ func outputs(dir string, r api.BuildResult) (code string, sourceMap []byte, err 
 	return code, sourceMap, nil
 }
 
-var missingPackage = regexp.MustCompile(`^Could not resolve "([^./":][^":]*)"$`)
+var missingPackage = lazy.Regexp(`^Could not resolve "([^./":][^":]*)"$`)
 
 // joinMessages turns the error messages of esbuild into one error with a line for each, or nil if there are none.
 func joinMessages(dir string, messages []api.Message) error {

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"regexp"
 	"strings"
 	"sync"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // Two generated library files run before the script. The runtime loads the first in the part of the start that handlers
@@ -21,7 +21,7 @@ const (
 	start       = "start"
 )
 
-var required = regexp.MustCompile(`require\("(node|guesthand):([^"]+)"\)`)
+var required = lazy.Regexp(`require\("(node|guesthand):([^"]+)"\)`)
 
 // sharedLibrary returns the compressed library files that every module contains, by name: the globals, and the files that
 // the globals require. The runtime evaluates each file at its first use.
@@ -60,18 +60,18 @@ func pack(source string) ([]byte, error) {
 // at the start, once for all messages, and not at its first use in each message. A wrong guess only costs time.
 var eagerGlobals = []struct {
 	file  string
-	words *regexp.Regexp
+	words *lazy.Pattern
 }{
-	{"url", regexp.MustCompile(`\bURL(SearchParams)?\b`)},
-	{"buffer", regexp.MustCompile(`\bBuffer\b`)},
-	{"process", regexp.MustCompile(`\bprocess\b`)},
-	{"blob", regexp.MustCompile(`\b(Blob|File|FormData)\b|\.(blob|formData)\(\)`)},
-	{"streams", regexp.MustCompile(`(Readable|Writable|Transform|coder|ompression)Stream\b|(?s:fetch\(.*\.body\b)|\.stream\(\)`)},
-	{"intl", regexp.MustCompile(`\bIntl\b|\btoLocale(Date|Time)?String\b`)},
-	{"collator", regexp.MustCompile(`\b(localeCompare|Collator)\b`)},
-	{"subtle", regexp.MustCompile(`\bsubtle\b`)},
-	{"compression", regexp.MustCompile(`ompressionStream\b`)},
-	{"rare", regexp.MustCompile(`MessageChannel|performance\.m|toLocale(Lower|Upper)Case`)},
+	{"url", lazy.Regexp(`\bURL(SearchParams)?\b`)},
+	{"buffer", lazy.Regexp(`\bBuffer\b`)},
+	{"process", lazy.Regexp(`\bprocess\b`)},
+	{"blob", lazy.Regexp(`\b(Blob|File|FormData)\b|\.(blob|formData)\(\)`)},
+	{"streams", lazy.Regexp(`(Readable|Writable|Transform|coder|ompression)Stream\b|(?s:fetch\(.*\.body\b)|\.stream\(\)`)},
+	{"intl", lazy.Regexp(`\bIntl\b|\btoLocale(Date|Time)?String\b`)},
+	{"collator", lazy.Regexp(`\b(localeCompare|Collator)\b`)},
+	{"subtle", lazy.Regexp(`\bsubtle\b`)},
+	{"compression", lazy.Regexp(`ompressionStream\b`)},
+	{"rare", lazy.Regexp(`MessageChannel|performance\.m|toLocale(Lower|Upper)Case`)},
 }
 
 // licences is the text with which esbuild begins its list of the packages' licences, at the end of a bundle.

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -56,7 +56,7 @@ func (m *manifest) hasBinaries() bool {
 	return m.Napi != nil || m.Binary != nil
 }
 
-var platformCondition = regexp.MustCompile(`"(browser|workerd?|node)"\s*:`)
+var platformCondition = lazy.Regexp(`"(browser|workerd?|node)"\s*:`)
 
 // hasWebVariant reports whether the package has a variant for browsers that is useful in a handler. The browser variants of
 // database libraries are not, because they cannot connect.

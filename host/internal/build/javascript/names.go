@@ -2,15 +2,16 @@ package javascript
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // classHead matches the head of a class as esbuild prints it, from the class's name to the end of the line.
-var classHead = regexp.MustCompile(`^([\w$]+)(?:( = class)(?: (_[\w$]+))?)?(?: extends .*[\w$)\]])? \{$`)
+var classHead = lazy.Regexp(`^([\w$]+)(?:( = class)(?: (_[\w$]+))?)?(?: extends .*[\w$)\]])? \{$`)
 
 // withClassNames restores the property name of the classes that esbuild has renamed. esbuild renames a class that refers to
 // itself or whose name is taken, but many error classes take their name from that property. esbuild's option KeepNames would
@@ -53,8 +54,8 @@ func withClassNames(code string, segments []segment, names []string) string {
 }
 
 var (
-	namedFunction    = regexp.MustCompile(`function[\s*]+([\w$]+)\s*[(<]`)
-	beforeExpression = regexp.MustCompile(`(?:[(\[,=:?|&>]|\breturn)\s*(?:async\s+)?$`)
+	namedFunction    = lazy.Regexp(`function[\s*]+([\w$]+)\s*[(<]`)
+	beforeExpression = lazy.Regexp(`(?:[(\[,=:?|&>]|\breturn)\s*(?:async\s+)?$`)
 )
 
 const (

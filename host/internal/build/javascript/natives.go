@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // natives is a plug-in for esbuild that handles packages which need machine code. Loading a native addon throws an error, so
@@ -33,11 +34,11 @@ const (
 
 var (
 	// addonLoader matches the names of the packages that other packages use to find and load their native addon.
-	addonLoader = regexp.MustCompile(`^(bindings|node-gyp-build(-optional-packages)?|(@\w+/)?node-pre-gyp|pkg-prebuilds(/bindings)?)$`)
-	addonPath   = regexp.MustCompile(`\.node$|/build/(Release|Debug)/`)
+	addonLoader = lazy.Regexp(`^(bindings|node-gyp-build(-optional-packages)?|(@\w+/)?node-pre-gyp|pkg-prebuilds(/bindings)?)$`)
+	addonPath   = lazy.Regexp(`\.node$|/build/(Release|Debug)/`)
 )
 
-var computedAddon = regexp.MustCompile("require\\([\"'`]\\.[^;\\n()]{0,100}[$+][^;\\n()]{0,100}\\.node[\"'`]\\)")
+var computedAddon = lazy.Regexp("require\\([\"'`]\\.[^;\\n()]{0,100}[$+][^;\\n()]{0,100}\\.node[\"'`]\\)")
 
 // withFixedAddons replaces each computed path of an addon with a fixed one. Otherwise esbuild would load all files that the
 // path could stand for.
@@ -160,8 +161,8 @@ func (n *natives) plan(g *graph) bool {
 }
 
 var (
-	word     = regexp.MustCompile(`[A-Za-z_$][\w$]*`)
-	exported = regexp.MustCompile(`\bexports\.[\w$]+|\bexports?\s*=?\s*(const\s*)?\{[^{}]*\}|\bexport\s+(async\s+)?\w+\s+[\w$]+`)
+	word     = lazy.Regexp(`[A-Za-z_$][\w$]*`)
+	exported = lazy.Regexp(`\bexports\.[\w$]+|\bexports?\s*=?\s*(const\s*)?\{[^{}]*\}|\bexport\s+(async\s+)?\w+\s+[\w$]+`)
 )
 
 // wrap puts a wrapper file between an importer and a native package. If loading the package fails, the wrapper exports a

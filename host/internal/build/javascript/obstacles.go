@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/evanw/esbuild/pkg/api"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
-var unresolvedImport = regexp.MustCompile(`^(?:Could not resolve|handlers cannot use Node's module) "([^"]+)"$`)
+var unresolvedImport = lazy.Regexp(`^(?:Could not resolve|handlers cannot use Node's module) "([^"]+)"$`)
 
 // missing is a plug-in for esbuild that handles imports which cannot be resolved. If a function requires
 // a missing file, only the call of that function fails, as in Node. Other missing imports fail the build. A further pass

@@ -16,6 +16,7 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
@@ -152,7 +153,7 @@ func TestPreparations(t *testing.T) {
 	equal(t, "preparations()", short.Replace(preparations(own+others)), always)
 	equal(t, "preparations() with a template engine", short.Replace(preparations(own+others+`ownTexts("templates")`)),
 		always+".ownTexts.templates = ['Hi {{a}}', `{% b %}`];")
-	equal(t, "matching()", matching([]string{"aa", "b", "aaaa", "aaa", "a"}, regexp.MustCompile("a"), 5), "[aa aaa]")
+	equal(t, "matching()", matching([]string{"aa", "b", "aaaa", "aaa", "a"}, lazy.Regexp("a"), 5), "[aa aaa]")
 }
 
 func TestFilesThatLoadAtTheStart(t *testing.T) {

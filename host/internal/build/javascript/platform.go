@@ -3,20 +3,20 @@ package javascript
 import (
 	"encoding/json"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // lambdaNames are the names of exports that count as a handler for AWS Lambda even without the flag --handler.
 var lambdaNames = []string{"handler", "lambdaHandler"}
 
 var (
-	importOfJob    = regexp.MustCompile(`\bimport\b[^;"']*\b(?:Job|SandboxedJob|Processor)\b[^;"']*["']bull(?:mq)?["']`)
-	commonJSLambda = regexp.MustCompile(`\bexports(?:\.|\s*=\s*\{[^}]*\b|,\s*\{[^}]*\b)(?:handler|lambdaHandler)\b`)
+	importOfJob    = lazy.Regexp(`\bimport\b[^;"']*\b(?:Job|SandboxedJob|Processor)\b[^;"']*["']bull(?:mq)?["']`)
+	commonJSLambda = lazy.Regexp(`\bexports(?:\.|\s*=\s*\{[^}]*\b|,\s*\{[^}]*\b)(?:handler|lambdaHandler)\b`)
 )
 
 // isProcessor reports whether an export that --handler names is really a processor for BullMQ. That is assumed if the name
@@ -54,7 +54,7 @@ func isForLambda(file string) (bool, error) {
 	return findCode(commonJSLambda, source, api.LoaderTS) != nil, nil // to esbuild, a CommonJS file has only a default export
 }
 
-var reexport = regexp.MustCompile(`\bexport\s*\*\s*from\s*["']([^"']+)`)
+var reexport = lazy.Regexp(`\bexport\s*\*\s*from\s*["']([^"']+)`)
 
 // onlyReexports returns a plug-in for esbuild that follows only the export * statements of a source, and leaves all other
 // imports out.

@@ -2,9 +2,10 @@ package javascript
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // This file adds code to a script that tells the runtime which modules, time zones, locales and templates the script will
@@ -14,24 +15,24 @@ const sharedByRuntime = `guesthand[Symbol.for("guesthand.runtime")].shared`
 
 // moduleLoader matches the beginning of the part of a bundle that holds one of Node's modules, and captures the name of the
 // function that evaluates the module.
-var moduleLoader = regexp.MustCompile(`^guesthand:node/.*\nvar (require_\w+) = `)
+var moduleLoader = lazy.Regexp(`^guesthand:node/.*\nvar (require_\w+) = `)
 
 // literal matches a string literal of JavaScript. Each match is a valid literal by itself, even if the match began inside a
 // comment or a regular expression, so it is safe to copy into the added code.
-var literal = regexp.MustCompile(strings.NewReplacer("ESCAPE", "\\\\[nrt\\\\'\"`$/]", "´", "`").Replace(
+var literal = lazy.Regexp(strings.NewReplacer("ESCAPE", "\\\\[nrt\\\\'\"`$/]", "´", "`").Replace(
 	`"(?:[^"\\\r\n]|ESCAPE)*"|'(?:[^'\\\r\n]|ESCAPE)*'|´(?:[^´\\]|ESCAPE)*´`))
 
 // textKinds describes the kinds of string literals that the runtime can prepare. The names are the keys of ownTexts in
 // platforms/prepare.js.
 var textKinds = []struct {
 	name     string
-	form     *regexp.Regexp
+	form     *lazy.Pattern
 	maxBytes int
 	onlyWith string // the kind counts only if the bundle contains this text
 }{
-	{"zones", regexp.MustCompile(`^"(Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific)/[\w/-]+"$`), 300, ""},
-	{"locales", regexp.MustCompile(`^"[a-z]{2}-[A-Z]{2}"$`), 50, ""},
-	{"templates", regexp.MustCompile(`\{[{%]`), 200 << 10, `ownTexts("templates")`},
+	{"zones", lazy.Regexp(`^"(Africa|America|Asia|Atlantic|Australia|Europe|Indian|Pacific)/[\w/-]+"$`), 300, ""},
+	{"locales", lazy.Regexp(`^"[a-z]{2}-[A-Z]{2}"$`), 50, ""},
+	{"templates", lazy.Regexp(`\{[{%]`), 200 << 10, `ownTexts("templates")`},
 }
 
 // preparations returns the lines to append to a bundle.
@@ -57,11 +58,11 @@ func preparations(code string) string {
 	return lines.String()
 }
 
-var hasSubstitution = regexp.MustCompile(`[^\\](\\\\)*\$\{`)
+var hasSubstitution = lazy.Regexp(`[^\\](\\\\)*\$\{`)
 
 // matching returns the texts that match form, in their order and without duplicates, as far as they fit into room bytes
 // together.
-func matching(texts []string, form *regexp.Regexp, room int) (found []string) {
+func matching(texts []string, form *lazy.Pattern, room int) (found []string) {
 	for _, text := range texts {
 		if len(text) <= room && form.MatchString(text) && !slices.Contains(found, text) {
 			found = append(found, text)

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // computedRequire is the generated module that defines a global function require, for calls with a computed name that
@@ -20,12 +20,12 @@ const unresolved = " __require = "
 
 // moduleName matches a function's only argument if that string could be the name of one of Node's modules. The function
 // could be require under another name.
-var moduleName = regexp.MustCompile(`^(?:node:)?([a-z][a-z0-9_/]*)"\)`)
+var moduleName = lazy.Regexp(`^(?:node:)?([a-z][a-z0-9_/]*)"\)`)
 
 // fixedCall matches a call of require for a module that is missing, and computedUse matches the uses that need a search.
 var (
-	fixedCall   = regexp.MustCompile(`\b__require\(("[^"\\\n]*")\)`)
-	computedUse = regexp.MustCompile(`\b__require(?:\.resolve|\([^"])`)
+	fixedCall   = lazy.Regexp(`\b__require\(("[^"\\\n]*")\)`)
+	computedUse = lazy.Regexp(`\b__require(?:\.resolve|\([^"])`)
 )
 
 // requireSource returns the source of the module computedRequire for a bundle, or "" if the bundle does not need that

@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"unicode/utf8"
 
 	"github.com/BurntSushi/toml"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -32,8 +32,8 @@ func nearest(root, dir, name string) string {
 
 // Both patterns also match whole strings, so that they never mistake the inside of a string for a comment or a comma.
 var (
-	jsonComment   = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|//.*|/\*(?s:.*?)\*/`)
-	trailingComma = regexp.MustCompile(`("(?:[^"\\]|\\.)*")|,(\s*[\]}])`)
+	jsonComment   = lazy.Regexp(`"(?:[^"\\]|\\.)*"|//.*|/\*(?s:.*?)\*/`)
+	trailingComma = lazy.Regexp(`("(?:[^"\\]|\\.)*")|,(\s*[\]}])`)
 )
 
 // readJSONC reads JSON that may have comments and trailing commas. An empty file sets nothing.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/javascript/wasm"
 )
 
@@ -15,7 +16,7 @@ import (
 // esbuild's parser decides whether each candidate is code.
 
 // findCode returns the indexes of the pattern's first match that begins in code, in the form of FindSubmatchIndex, or nil.
-func findCode(pattern *regexp.Regexp, source []byte, loader api.Loader) []int {
+func findCode(pattern *lazy.Pattern, source []byte, loader api.Loader) []int {
 	for _, at := range pattern.FindAllSubmatchIndex(source, -1) {
 		if isCode(source, at[0], loader) {
 			return at
@@ -37,9 +38,9 @@ func forBundle(source []byte, loader api.Loader) []byte {
 	return withPlainRequire(source, loader)
 }
 
-var ownWasm = regexp.MustCompile(`readFileSync(\)?\([^;\n]{0,120}\.wasm)`)
+var ownWasm = lazy.Regexp(`readFileSync(\)?\([^;\n]{0,120}\.wasm)`)
 
-var ownFile = regexp.MustCompile(`readFileSync\)?\([^;\n]{0,80}(__dirname|import\.meta)`)
+var ownFile = lazy.Regexp(`readFileSync\)?\([^;\n]{0,80}(__dirname|import\.meta)`)
 
 // readsOwnFile reports whether a package's code reads a file from the package's own folder. Such a read fails in a handler,
 // unless the file is a .wasm file.
@@ -48,8 +49,8 @@ func readsOwnFile(source []byte) bool {
 }
 
 var (
-	ownRequire      = regexp.MustCompile(`\b(?:const|let|var)\s+([\w$]+)\s*=\s*(?:/\*[^/]*/ ?)?[\w$.]*createRequire[\w$]*\(\s*import\.meta\.url[^()]*\)`)
-	exportedRequire = regexp.MustCompile(`\bexport\s*(\{[^}]*|(const|let|var)\s+)\brequire\b`)
+	ownRequire      = lazy.Regexp(`\b(?:const|let|var)\s+([\w$]+)\s*=\s*(?:/\*[^/]*/ ?)?[\w$.]*createRequire[\w$]*\(\s*import\.meta\.url[^()]*\)`)
+	exportedRequire = lazy.Regexp(`\bexport\s*(\{[^}]*|(const|let|var)\s+)\brequire\b`)
 )
 
 // withPlainRequire rewrites an ES module that makes its own require with createRequire(import.meta.url), so that the module

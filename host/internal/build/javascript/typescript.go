@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // This file rewrites TypeScript so that it has the same meaning under esbuild as under tsc. Errors keep their line numbers.
@@ -32,7 +32,7 @@ func withSourceMap(code []byte, mapFile, source string) ([]byte, error) {
 	return base64.StdEncoding.AppendEncode(code, text), err
 }
 
-var compiledClass = regexp.MustCompile(`(?m)^(?:export |default |let [\w$]+ = |[\w$]+ = )*class ([\w$]+)(?: extends .*[\w$)\]])? \{$`)
+var compiledClass = lazy.Regexp(`(?m)^(?:export |default |let [\w$]+ = |[\w$]+ = )*class ([\w$]+)(?: extends .*[\w$)\]])? \{$`)
 
 // withOwnNames makes the classes in tsc's output keep their names even if esbuild renames them. withClassNames cannot do
 // that, because tsc's source map has no names. The names matter because ORMs name their tables after classes.
@@ -54,7 +54,7 @@ const keepName = ` static { const o = {}.constructor; ` +
 const gap = `(?:[\s\x{a0}\x{feff}]|/\*(?s:.*?)\*/|//.*\n)*`
 
 // namespaceImport matches the tokens of import [DEFAULT,] * as NAME from "PATH". Its groups are the three names.
-var namespaceImport = regexp.MustCompile(strings.ReplaceAll(
+var namespaceImport = lazy.Regexp(strings.ReplaceAll(
 	`\bimport (?:([\pL\pN_$]+) , )?\* as ([\pL\pN_$]+) from ["']([^"'\n]+)["']`, " ", gap))
 
 // withPlainNamespaces turns import * into a plain require where the two differ. It is for a file in dir whose project lacks
@@ -110,7 +110,7 @@ func hasDecorators(source []byte, loader api.Loader) bool {
 }
 
 // ownExports matches the line with which esbuild's CommonJS replaces module.exports by an object with the file's exports.
-var ownExports = regexp.MustCompile(`(?m)^module\.exports = __toCommonJS\(([\w$]+)\);$`)
+var ownExports = lazy.Regexp(`(?m)^module\.exports = __toCommonJS\(([\w$]+)\);$`)
 
 // sharedExports replaces that line. It adds the exports to the object that the file's own code assigns to.
 const sharedExports = `Object.defineProperty(exports, "__esModule", { value: true }); ` +

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync"
 
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // variant is one of the builds of its code that an npm package may contain. Between passes of esbuild, a package can only
@@ -85,7 +85,7 @@ func (p *packages) warnings() (all []string) {
 }
 
 // missingExport matches esbuild's error about a named import, and its warning about a member of import *.
-var missingExport = regexp.MustCompile(`[Nn]o matching export in "([^"]+)"(?: for import "([^"]+)")?`)
+var missingExport = lazy.Regexp(`[Nn]o matching export in "([^"]+)"(?: for import "([^"]+)")?`)
 
 // lacksExport moves a package to another variant after an import has not found an export, because the script may have been
 // written for that variant. name is the missing export, or "" if esbuild has only warned.

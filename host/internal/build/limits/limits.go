@@ -3,12 +3,12 @@ package limits
 
 import (
 	"context"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/declared"
 	"github.com/guesthand/guesthand/host/internal/startfail"
 )
@@ -55,7 +55,7 @@ func Table(job string) string {
 	return "handlers." + job
 }
 
-var bareKey = regexp.MustCompile(`^[\w-]+$`)
+var bareKey = lazy.Regexp(`^[\w-]+$`)
 
 // Heading is the line that introduces a Section to the user.
 const Heading = "the module needs these limits in the configuration:\n"

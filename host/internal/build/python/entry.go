@@ -4,21 +4,21 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
-	"regexp"
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 var (
-	ownHandler = regexp.MustCompile(`(?m)^(async )?def handle\(|^handle\b|import .*\bhandle\b`)
+	ownHandler = lazy.Regexp(`(?m)^(async )?def handle\(|^handle\b|import .*\bhandle\b`)
 	// frameworkScript matches a script that must be imported by its full name, because it uses Celery or a relative import.
-	frameworkScript = regexp.MustCompile(`(?m)^from \.|^(from|import) .*\bcelery|^@\w+\.task\b`)
+	frameworkScript = lazy.Regexp(`(?m)^from \.|^(from|import) .*\bcelery|^@\w+\.task\b`)
 	// taskDefinition matches a task's decorator up to the word def. Removing the match keeps a task with the name handle
 	// from counting as the script's own handler.
-	taskDefinition = regexp.MustCompile(`(?m)^(@(?:\w+\.|shared_)task\b)(?s:.*?)\ndef\b`)
+	taskDefinition = lazy.Regexp(`(?m)^(@(?:\w+\.|shared_)task\b)(?s:.*?)\ndef\b`)
 	// commentOrString matches Python's comments and strings, so that the other patterns can ignore them.
-	commentOrString = regexp.MustCompile(`(?s:""".*?"""|'''.*?''')|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|#.*`)
+	commentOrString = lazy.Regexp(`(?s:""".*?"""|'''.*?''')|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|#.*`)
 )
 
 // importRoot returns the folder from which a script imports, and the script's path below that folder. Usually that is the

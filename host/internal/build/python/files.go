@@ -7,12 +7,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // This file adds the project's data files that lie outside its Python packages. A module gets such a file only if the author
@@ -160,7 +160,7 @@ func aroundPath(before, after []byte) bool {
 		!bytes.HasPrefix(rest, []byte(":"))
 }
 
-var keyUse = regexp.MustCompile(`([\w)\]]\[|\.get\()$`)
+var keyUse = lazy.Regexp(`([\w)\]]\[|\.get\()$`)
 
 // reportLeftOut tells the author about files and folders beside the script that are not in the module, if they hold secrets
 // or the code names them. The warning matters because many libraries silently treat a missing file as empty.

@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // distribution is what pip has installed under one project name. It may contain several modules and packages.
@@ -65,9 +65,9 @@ func readDistribution(folder fs.FS, info string) (*distribution, error) {
 }
 
 // recordRow matches a line of the file RECORD, and captures the file's path and its SHA-256.
-var recordRow = regexp.MustCompile(`^"?(.+?)"?,sha256=([\w-]+)=?,\d*$`)
+var recordRow = lazy.Regexp(`^"?(.+?)"?,sha256=([\w-]+)=?,\d*$`)
 
-var entryPoint = regexp.MustCompile(`(?m)^\s*(?:\[(.+)\]|[^=\n#]+=\s*(\w+))`)
+var entryPoint = lazy.Regexp(`(?m)^\s*(?:\[(.+)\]|[^=\n#]+=\s*(\w+))`)
 
 func (d *distribution) readEntryPoints(text string) {
 	group := ""

@@ -5,18 +5,18 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // This file finds the code that a project loads without an import statement.
 
 var (
-	pathChange = regexp.MustCompile(`(?m)^[^#\n]*(?:sys\.path\.(?:insert|append)|addsitedir)\(.*`)
-	firstPart  = regexp.MustCompile(`["'][./]*(\w+)["'/]`)
-	sourceFile = regexp.MustCompile(`([\w*-]+\.py)["']`)
+	pathChange = lazy.Regexp(`(?m)^[^#\n]*(?:sys\.path\.(?:insert|append)|addsitedir)\(.*`)
+	firstPart  = lazy.Regexp(`["'][./]*(\w+)["'/]`)
+	sourceFile = lazy.Regexp(`([\w*-]+\.py)["']`)
 )
 
 // addedToPath returns the names of the project's folders that a source file adds to sys.path. Many Django projects add a

@@ -6,12 +6,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 )
 
@@ -256,7 +256,7 @@ func (l *loader) namedInStrings() (names []string) {
 
 // testsImport matches an import from a folder of tests. It captures the leading dots of a relative import, and the folder's
 // dotted name.
-var testsImport = regexp.MustCompile(`(?m)^\s*(?:from|import) (\.*)((?:\w+\.)*tests?)\b`)
+var testsImport = lazy.Regexp(`(?m)^\s*(?:from|import) (\.*)((?:\w+\.)*tests?)\b`)
 
 // addImportedTests adds the folders of tests that one of the author's modules imports. Tests normally stay out of the
 // module, but some projects use their factories in production code.

@@ -3,9 +3,10 @@ package python
 import (
 	"bytes"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // moduleName matches a string that could be the dotted name of a module or of a module's member. It captures the first two
@@ -13,8 +14,8 @@ import (
 const moduleName = `["']([A-Za-z_]\w*)(?:\.(\w+))?(?:[.:]\w+)*["']`
 
 var (
-	quotedModule = regexp.MustCompile(moduleName)
-	importCall   = regexp.MustCompile(`(?:__import__|import_module)\(\s*` + moduleName)
+	quotedModule = lazy.Regexp(moduleName)
+	importCall   = lazy.Regexp(`(?:__import__|import_module)\(\s*` + moduleName)
 )
 
 // calledImports returns the modules that a source file imports by calling __import__ or import_module, as SQLAlchemy does
@@ -28,7 +29,7 @@ func (g *importGraph) calledImports(source []byte) []string {
 
 // namedModules returns the names that a pattern captures in a source, if they name modules or packages that the loader has
 // not looked up yet.
-func (g *importGraph) namedModules(pattern *regexp.Regexp, source []byte) (names []string) {
+func (g *importGraph) namedModules(pattern *lazy.Pattern, source []byte) (names []string) {
 	for _, match := range pattern.FindAllSubmatch(source, -1) {
 		name := string(match[1])
 		member := string(match[2])

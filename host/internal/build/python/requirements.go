@@ -1,10 +1,11 @@
 package python
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // requirement is one Requires-Dist line in a distribution's metadata.
@@ -15,10 +16,10 @@ type requirement struct {
 }
 
 var (
-	requiresLine  = regexp.MustCompile(`(?m)^Requires-Dist: *([\w.-]+) *(?:\[[^\]\n]*\])? *\(?([^;)\n]*)\)? *;?(.*)$`)
-	nameSeparator = regexp.MustCompile(`[-_.]+`)
-	versionClause = regexp.MustCompile(`([<>=!~]=?)=? *v?([\d.]+)(\*?)`)
-	releasePart   = regexp.MustCompile(`^\d+(\.\d+)*`)
+	requiresLine  = lazy.Regexp(`(?m)^Requires-Dist: *([\w.-]+) *(?:\[[^\]\n]*\])? *\(?([^;)\n]*)\)? *;?(.*)$`)
+	nameSeparator = lazy.Regexp(`[-_.]+`)
+	versionClause = lazy.Regexp(`([<>=!~]=?)=? *v?([\d.]+)(\*?)`)
+	releasePart   = lazy.Regexp(`^\d+(\.\d+)*`)
 )
 
 // readMetadata sets the name, the version and the requirements from the headers of the file METADATA.

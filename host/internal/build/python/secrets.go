@@ -4,20 +4,20 @@ import (
 	"bytes"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // A module is copied to every host and into registries, so this file keeps the project's secrets out of the module.
 
 var (
-	envFile    = regexp.MustCompile(`(?i)^\.env(rc|[._-].*)?$|\.env$`)
-	sampleFile = regexp.MustCompile(`(?i)[._-](example|sample|template|dist)$`)
-	loginFile  = regexp.MustCompile(`(?i)^(\.(netrc|pgpass|pypirc|npmrc|git-credentials|htpasswd)|id_(rsa|dsa|ecdsa|ed25519)|` +
+	envFile    = lazy.Regexp(`(?i)^\.env(rc|[._-].*)?$|\.env$`)
+	sampleFile = lazy.Regexp(`(?i)[._-](example|sample|template|dist)$`)
+	loginFile  = lazy.Regexp(`(?i)^(\.(netrc|pgpass|pypirc|npmrc|git-credentials|htpasswd)|id_(rsa|dsa|ecdsa|ed25519)|` +
 		`\.?(secrets?|credentials)(\.(json|toml|ya?ml|ini))?|.*\.(key|p12|pfx))$`)
-	privateKey = regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY-----`)
+	privateKey = lazy.Regexp(`-----BEGIN [A-Z ]*PRIVATE KEY-----`)
 )
 
 func secretName(name string) bool {

@@ -3,21 +3,21 @@ package python
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
 // This file turns the result of a dry run into a configuration to start from.
 
 var (
-	bareKey        = regexp.MustCompile(`^[\w-]+$`)
-	secretVariable = regexp.MustCompile(`KEY|SECRET|PASS|TOKEN|URL|URI|DSN`)
-	notInQueueName = regexp.MustCompile(`[^a-z0-9_-]`)
+	bareKey        = lazy.Regexp(`^[\w-]+$`)
+	secretVariable = lazy.Regexp(`KEY|SECRET|PASS|TOKEN|URL|URI|DSN`)
+	notInQueueName = lazy.Regexp(`[^a-z0-9_-]`)
 )
 
 var brokerURLs = map[string]string{"rabbitmq": "amqp://127.0.0.1:5672", "redis": "redis://127.0.0.1:6379/0"}

@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
 )
@@ -109,7 +109,7 @@ func appendValue(b []byte, oid uint32, format int16, value []byte) []byte {
 	return append(hex.AppendEncode(append(b, `{"$hex":"`...), value), `"}`...)
 }
 
-var jsonNumber = regexp.MustCompile(`^"-?(0|[1-9]\d*)(\.\d+)?"$`)
+var jsonNumber = lazy.Regexp(`^"-?(0|[1-9]\d*)(\.\d+)?"$`)
 
 // appendColumn is like appendValue, for a column of a result row. It writes numbers and booleans without quotes, so
 // that they keep their type when they are redacted.
@@ -187,7 +187,7 @@ func (r *result) note(cmd *command) []byte {
 	return bytes.TrimSpace(b.Bytes())
 }
 
-var keyColumns = regexp.MustCompile(`^Key \((.*?)\)=`)
+var keyColumns = lazy.Regexp(`^Key \((.*?)\)=`)
 
 // notedDetail returns the detail of an error under a key that names the columns whose values it shows, so that the
 // setting `redact` can match them. The values of a whole failing row are left out, because the server does not name

@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/statement"
@@ -49,13 +49,13 @@ func (all clients) Clone() any {
 }
 
 var (
-	aboutServer = regexp.MustCompile(`(?is)^\s*(show\s|select\s+(pg_catalog\.)?(version|current_schema|current_database)\(\)[\s;]*$|` +
+	aboutServer = lazy.Regexp(`(?is)^\s*(show\s|select\s+(pg_catalog\.)?(version|current_schema|current_database)\(\)[\s;]*$|` +
 		`select\s.*\sfrom\s+(pg_catalog\.)?pg_type\s)`)
-	aboutVersion = regexp.MustCompile(`(?i)version\(\)|show\s+server_version`)
-	majorVersion = regexp.MustCompile(`\d\d`)
+	aboutVersion = lazy.Regexp(`(?i)version\(\)|show\s+server_version`)
+	majorVersion = lazy.Regexp(`\d\d`)
 	// ping matches the query with which pools test a connection. Pools test only connections that they have used
 	// before, so no recorded sample has the answer.
-	ping = regexp.MustCompile(`(?i)^\s*select 1[\s;]*$`)
+	ping = lazy.Regexp(`(?i)^\s*select 1[\s;]*$`)
 )
 
 const pingAnswer = `{"$tag":"SELECT 1","$rows":[{"?column?":1}],"$columns":["23,4,-1,0,0,?column?"]}`

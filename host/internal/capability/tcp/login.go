@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"net/http"
-	"regexp"
 	"strconv"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
@@ -31,10 +31,10 @@ const (
 
 var (
 	// loginLine is a command of SMTP, POP3, IMAP, FTP or NATS, or one of Redis as a line.
-	loginLine = regexp.MustCompile(`^(?i)(AUTH|PASS|HELLO \d AUTH|CONNECT|\w{1,16} (?:LOGIN|AUTHENTICATE)) [^\r\n]*`)
-	saslStep  = regexp.MustCompile(`^[A-Za-z0-9+/=]*\r?\n?$`)
+	loginLine = lazy.Regexp(`^(?i)(AUTH|PASS|HELLO \d AUTH|CONNECT|\w{1,16} (?:LOGIN|AUTHENTICATE)) [^\r\n]*`)
+	saslStep  = lazy.Regexp(`^[A-Za-z0-9+/=]*\r?\n?$`)
 	// redisLogin is a command up to its credentials. AUTH has one or two, and HELLO two.
-	redisLogin = regexp.MustCompile(`\*(\d)\r\n(?i)(?:\$5\r\nHELLO\r\n\$1\r\n\d\r\n)?\$4\r\nAUTH\r\n`)
+	redisLogin = lazy.Regexp(`\*(\d)\r\n(?i)(?:\$5\r\nHELLO\r\n\$1\r\n\d\r\n)?\$4\r\nAUTH\r\n`)
 )
 
 // follow marks a write that belongs to a login, and returns the state after it.

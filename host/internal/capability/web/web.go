@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -186,7 +186,7 @@ func (s *session) whyWhole(err error) error {
 	return err
 }
 
-var credentialName = regexp.MustCompile(`(?i)auth|token|session|cookie|api.?key`)
+var credentialName = lazy.Regexp(`(?i)auth|token|session|cookie|api.?key`)
 
 // credentialsOf returns the values in a request's headers and query whose names say that they are tokens.
 func credentialsOf(c *capability.Call) (found []string) {

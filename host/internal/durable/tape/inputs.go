@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
@@ -140,7 +141,7 @@ func (t *Tape) adopt(read Settings) {
 }
 
 // marks matches the placeholders that a secrets.Scrubber puts into a target.
-var marks = regexp.MustCompile(`\[secret\.[^\]]*\]`)
+var marks = lazy.Regexp(`\[secret\.[^\]]*\]`)
 
 // sameButForSecrets reports whether a call repeats an earlier call although their checksums differ. A checksum cannot
 // show that only a secret differs, because a secret may be anywhere in a call, even in a signature. So this method

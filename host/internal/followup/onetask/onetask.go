@@ -9,12 +9,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // following has the fields in which Celery's protocol 2 names the tasks that follow a task.
@@ -22,8 +22,8 @@ var following = []string{"callbacks", "errbacks", "chain", "chord"}
 
 // Celery's body is [args, kwargs, embed].
 var (
-	bodyStart = regexp.MustCompile(`^\x{feff}?\s*\[\s*\[`)
-	bodyEnd   = regexp.MustCompile(`}\s*]\s*$`)
+	bodyStart = lazy.Regexp(`^\x{feff}?\s*\[\s*\[`)
+	bodyEnd   = lazy.Regexp(`}\s*]\s*$`)
 )
 
 // Check returns an error if a handler's follow-up message could start another task than its job. The sender may do that

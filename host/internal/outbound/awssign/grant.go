@@ -5,11 +5,11 @@ package awssign
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // placeholder is the handler's access key id. AWS repeats it in its error for a URL that the handler has presigned.
@@ -41,8 +41,8 @@ func (g *Grant) Environment() map[string]string {
 }
 
 var (
-	word    = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
-	roleARN = regexp.MustCompile(`^arn:[a-z-]+:iam::\d{12}:role/\S+$`)
+	word    = lazy.Regexp(`^[a-z][a-z0-9-]{0,62}$`)
+	roleARN = lazy.Regexp(`^arn:[a-z-]+:iam::\d{12}:role/\S+$`)
 )
 
 // issuers are services whose purpose includes handing out AWS credentials.

@@ -2,11 +2,11 @@ package analysis
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 	"sync"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
@@ -35,11 +35,11 @@ var absentNames = sync.OnceValue(func() map[string]bool {
 func AbsentCalls(s guest.Script) []report.Obstacle { return readCode(s).absentCalls(s.Code) }
 
 var (
-	nodeModule = regexp.MustCompile(`(require_[\w$]+) = __commonJS\(\{\s*"guesthand:node/([\w/]+)"`)
-	imported   = regexp.MustCompile(`([\w$]+) = __toESM\((require_[\w$]+)\(\)`)
-	required   = regexp.MustCompile(`((?:[\w$]+|\{[^{}]*\}) = require_[\w$]+\(\)[\w.]*)[,;]`)
+	nodeModule = lazy.Regexp(`(require_[\w$]+) = __commonJS\(\{\s*"guesthand:node/([\w/]+)"`)
+	imported   = lazy.Regexp(`([\w$]+) = __toESM\((require_[\w$]+)\(\)`)
+	required   = lazy.Regexp(`((?:[\w$]+|\{[^{}]*\}) = require_[\w$]+\(\)[\w.]*)[,;]`)
 	// Besides a call, it matches a function that is promisified.
-	called = regexp.MustCompile(`[\w$.]*promisify\)?\(([\w$.]+)\)|((?:require_[\w$]+\(\)|[\w$]+)(?:\.[\w$]+)*)\)?\(`)
+	called = lazy.Regexp(`[\w$.]*promisify\)?\(([\w$.]+)\)|((?:require_[\w$]+\(\)|[\w$]+)(?:\.[\w$]+)*)\)?\(`)
 )
 
 // binding identifies a variable of a bundle. file is "" if esbuild has made the name unique.

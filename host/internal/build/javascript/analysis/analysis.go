@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
@@ -38,13 +39,13 @@ func Analyze(s guest.Script) (_ report.Report, hasWorkers bool) {
 }
 
 var (
-	worker   = regexp.MustCompile(`(?:\bnew (?:[\w$]+\.)?Worker|\bProcessor)` + firstArgument)
-	queue    = regexp.MustCompile(`(?:\bnew (?:[\w$]+\.)?Queue|\bInjectQueue)` + firstArgument)
-	nameTest = regexp.MustCompile(`\bjob\d*\.name [!=]==? ("[^"]+"|[\w$.]+)`)
-	nameCase = regexp.MustCompile(`(?m)^( *)switch \(.*\bjob\d*\.name\) \{$`)
-	attempts = regexp.MustCompile(`\battempts: (\d{1,6})\b`)
+	worker   = lazy.Regexp(`(?:\bnew (?:[\w$]+\.)?Worker|\bProcessor)` + firstArgument)
+	queue    = lazy.Regexp(`(?:\bnew (?:[\w$]+\.)?Queue|\bInjectQueue)` + firstArgument)
+	nameTest = lazy.Regexp(`\bjob\d*\.name [!=]==? ("[^"]+"|[\w$.]+)`)
+	nameCase = lazy.Regexp(`(?m)^( *)switch \(.*\bjob\d*\.name\) \{$`)
+	attempts = lazy.Regexp(`\battempts: (\d{1,6})\b`)
 
-	notInName = regexp.MustCompile(`[^a-z0-9_-]+`)
+	notInName = lazy.Regexp(`[^a-z0-9_-]+`)
 )
 
 const maxQueueName = 48
@@ -124,9 +125,9 @@ func (c *code) suggestQueues(r *report.Report, served []string) {
 }
 
 var (
-	uniqueJob = regexp.MustCompile(`\b(?:jobId|deduplication)\b`)
-	server    = regexp.MustCompile("(?:fetch|[uU][rR][lL]\\d* =|\\.get|\\.post)[(\\s]+[\"`]https://([a-z0-9.-]+\\.[a-z]+)[/\"`]")
-	variable  = regexp.MustCompile(`\bprocess\.env\.([A-Z][A-Z0-9_]+)|[cC]onfig\w*\.get(?:OrThrow)?\(\s*"([A-Z][A-Z0-9_]+)"`)
+	uniqueJob = lazy.Regexp(`\b(?:jobId|deduplication)\b`)
+	server    = lazy.Regexp("(?:fetch|[uU][rR][lL]\\d* =|\\.get|\\.post)[(\\s]+[\"`]https://([a-z0-9.-]+\\.[a-z]+)[/\"`]")
+	variable  = lazy.Regexp(`\bprocess\.env\.([A-Z][A-Z0-9_]+)|[cC]onfig\w*\.get(?:OrThrow)?\(\s*"([A-Z][A-Z0-9_]+)"`)
 )
 
 // ports maps the npm packages that are clients of a server to that server's usual port.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // code holds the author's part of a bundle. Regular expressions are enough to search it, because esbuild has printed it in
@@ -25,7 +26,7 @@ type place struct {
 
 func (p place) String() string { return fmt.Sprintf("%s:%d", p.file, p.line) }
 
-var packageFile = regexp.MustCompile(`^.*node_modules/((?:@[^/]+/)?[^/]+)/`)
+var packageFile = lazy.Regexp(`^.*node_modules/((?:@[^/]+/)?[^/]+)/`)
 
 func readCode(s guest.Script) *code {
 	c := &code{packages: map[string]bool{}}
@@ -57,7 +58,7 @@ type match struct {
 	end   int // the offset after the match
 }
 
-func (c *code) find(pattern *regexp.Regexp) (all []match) {
+func (c *code) find(pattern *lazy.Pattern) (all []match) {
 	for _, at := range pattern.FindAllStringSubmatchIndex(c.text, -1) {
 		first := at[0]
 		if c.text[first] == '\n' && at[1] > first+1 { // the pattern has looked at the letter before a name
@@ -80,7 +81,7 @@ const firstArgument = `\d*\)?\(\s*(?:\{\s*name: )?((?:"[^"]*"|[^,;)}\n])+)`
 
 const maxIndirections = 5
 
-var literal = regexp.MustCompile(`"([^"]+)"`)
+var literal = lazy.Regexp(`"([^"]+)"`)
 
 // value returns the string that an expression most likely evaluates to, or "". It follows the definitions of constants and
 // of object members.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
@@ -42,7 +43,7 @@ func (c *code) reportObstacles(r *report.Report) {
 		}
 	}
 	for _, o := range obstacles {
-		for _, m := range c.find(regexp.MustCompile(o.pattern)) {
+		for _, m := range c.find(lazy.Regexp(o.pattern)) {
 			add(m, strings.ReplaceAll(o.what, "$1", m.group), o.remedy)
 		}
 	}
@@ -65,17 +66,17 @@ func (c *code) reportObstacles(r *report.Report) {
 }
 
 var (
-	queueMethod = regexp.MustCompile(`([\w$]+\.(?:getJobs?|getJobCounts|get(?:Active|Waiting|Delayed|Failed|Completed)\w*|` +
+	queueMethod = lazy.Regexp(`([\w$]+\.(?:getJobs?|getJobCounts|get(?:Active|Waiting|Delayed|Failed|Completed)\w*|` +
 		`clean|obliterate|drain|remove|pause))\(`)
-	queueLike      = regexp.MustCompile(`[qQ]ueue\d*$`)
-	injectedQueue  = regexp.MustCompile(`\bInjectQueue\b`)
-	listen         = regexp.MustCompile(`\.listen\([^"]`) // with a text, it is usually for a channel of a database
-	computedImport = regexp.MustCompile(`[^\w$.#](?:__require|import)\([\w$\x60]`)
+	queueLike      = lazy.Regexp(`[qQ]ueue\d*$`)
+	injectedQueue  = lazy.Regexp(`\bInjectQueue\b`)
+	listen         = lazy.Regexp(`\.listen\([^"]`) // with a text, it is usually for a channel of a database
+	computedImport = lazy.Regexp(`[^\w$.#](?:__require|import)\([\w$\x60]`)
 )
 
 // isCallOfBullMQ reports whether a method's receiver, which is a variable or a field in a file, most likely holds a Queue.
 func (c *code) isCallOfBullMQ(file, receiver, method string) bool {
-	made := c.find(regexp.MustCompile(`[^\w$]` + regexp.QuoteMeta(receiver) + `(?: =|:) (?:/\* @__PURE__ \*/ )?new (?:[\w$]+\.)*([\w$]+)`))
+	made := c.find(lazy.Regexp(`[^\w$]` + regexp.QuoteMeta(receiver) + `(?: =|:) (?:/\* @__PURE__ \*/ )?new (?:[\w$]+\.)*([\w$]+)`))
 	inFile := func(m match) bool { return m.file == file }
 	if slices.ContainsFunc(made, inFile) {
 		made = slices.DeleteFunc(made, func(m match) bool { return !inFile(m) })
@@ -90,7 +91,7 @@ func (c *code) isCallOfBullMQ(file, receiver, method string) bool {
 
 // definesMethod reports whether one of the author's classes or objects has a method of this name.
 func (c *code) definesMethod(name string) bool {
-	heads := c.find(regexp.MustCompile(`(?m)(?:^ +|[{,] )(?:static )?(?:async )?` + regexp.QuoteMeta(name) + `\(`))
+	heads := c.find(lazy.Regexp(`(?m)(?:^ +|[{,] )(?:static )?(?:async )?` + regexp.QuoteMeta(name) + `\(`))
 	return slices.ContainsFunc(heads, func(m match) bool { return isMethodHead(c.text[m.end:]) })
 }
 

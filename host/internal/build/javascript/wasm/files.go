@@ -7,12 +7,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // file describes a .wasm file that the script can read with node:fs or fetch.
@@ -25,7 +25,7 @@ type file struct {
 
 // named matches the path of a .wasm file at the end of a piece of code. The path may be written in parts, as in join("lib",
 // "a.wasm").
-var named = regexp.MustCompile("[\"'`}](?:file://)?((?:[\\w@.+/-]+\", \")*[\\w@.+/-]+\\.wasm)[\"'`]$")
+var named = lazy.Regexp("[\"'`}](?:file://)?((?:[\\w@.+/-]+\", \")*[\\w@.+/-]+\\.wasm)[\"'`]$")
 
 const (
 	maxPath = 300

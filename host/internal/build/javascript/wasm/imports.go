@@ -5,13 +5,13 @@ import (
 	"encoding/base64"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // asInstance is appended to the path of a .wasm file in an import statement that wants the module's exports and not the
@@ -19,10 +19,10 @@ import (
 const asInstance = "?instance"
 
 var (
-	importsExports = regexp.MustCompile(`\b((?:import|export)\s*(?:\*(?:\s*as\s+[\w$]+)?|\{[^{}]*\})\s*from\s*["'][^"'\n]+\.wasm)(["'])`)
-	takesDefault   = regexp.MustCompile(`[{,]\s*default\b`)
-	requireResolve = regexp.MustCompile(`(?:[\w$.]*createRequire\(import\.meta\.url\)|[\w$]*require[\w$]*)\.resolve\(\s*["']([^"'\n]+\.wasm)["']\s*\)`)
-	metaResolve    = regexp.MustCompile(`import\.meta\.resolve\(\s*["']([^"'\n]+\.wasm)["']\s*\)`)
+	importsExports = lazy.Regexp(`\b((?:import|export)\s*(?:\*(?:\s*as\s+[\w$]+)?|\{[^{}]*\})\s*from\s*["'][^"'\n]+\.wasm)(["'])`)
+	takesDefault   = lazy.Regexp(`[{,]\s*default\b`)
+	requireResolve = lazy.Regexp(`(?:[\w$.]*createRequire\(import\.meta\.url\)|[\w$]*require[\w$]*)\.resolve\(\s*["']([^"'\n]+\.wasm)["']\s*\)`)
+	metaResolve    = lazy.Regexp(`import\.meta\.resolve\(\s*["']([^"'\n]+\.wasm)["']\s*\)`)
 )
 
 // Prepare rewrites the ways in which a source refers to .wasm files, so that they work in a bundle. isCode reports whether
@@ -31,7 +31,7 @@ func Prepare(source []byte, isCode func(source []byte, at int) bool) []byte {
 	if !bytes.Contains(source, []byte(".wasm")) {
 		return source
 	}
-	replace := func(pattern *regexp.Regexp, with string) {
+	replace := func(pattern *lazy.Pattern, with string) {
 		var out []byte
 		done := 0
 		for _, at := range pattern.FindAllSubmatchIndex(source, -1) {

@@ -8,13 +8,13 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // This file finds the modules that the code contains as literals, in the forms in which esbuild prints literals.
@@ -43,8 +43,8 @@ var literals = []struct {
 }
 
 var (
-	numbers = regexp.MustCompile(`0,` + gap + `97,` + gap + `115,` + gap + `109(?:,` + gap + `\d+)*`)
-	gaps    = regexp.MustCompile(gap)
+	numbers = lazy.Regexp(`0,` + gap + `97,` + gap + `115,` + gap + `109(?:,` + gap + `\d+)*`)
+	gaps    = lazy.Regexp(gap)
 )
 
 // gap matches the white space and the comments between two numbers.
