@@ -69,7 +69,7 @@ func TestCodeCacheHeals(t *testing.T) {
 					// While the engine runs, wazero reads entries that were not checked. It trusts their counts and
 					// lengths, and might allocate more memory than there is. So damage only what wazero checks.
 					if strings.HasPrefix(name, "absurd") || name == "garbage" {
-						t.Skip("only found at the start")
+						t.Skip("does not apply: only found at the start")
 					}
 					spoil()
 				}

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 // guest is one module of the conformance handler. abi/guest/conformance has the sources, and describes what the
@@ -481,25 +481,7 @@ func buildPython() ([]byte, error) {
 
 var goConformance = map[engine.Dialect]func() ([]byte, error){
 	engine.Native: sync.OnceValues(func() ([]byte, error) {
-		return buildGo(conformanceDir+"/go/native", "-buildmode=c-shared")
+		return programtest.Guest(conformanceDir+"/go/native", programtest.Library)
 	}),
-	engine.Command: sync.OnceValues(func() ([]byte, error) { return buildGo(conformanceDir + "/go/command") }),
-}
-
-// buildGo compiles a guest with the Go version that runs the tests.
-func buildGo(dir string, flags ...string) ([]byte, error) {
-	tmp, err := os.MkdirTemp("", "conformance")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(tmp)
-	out := filepath.Join(tmp, "out.wasm")
-	cmd := exec.Command("go", append(append([]string{"build", "-buildvcs=false", "-o", out}, flags...), ".")...)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
-	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
-		return nil, err
-	}
-	return os.ReadFile(out)
+	engine.Command: sync.OnceValues(func() ([]byte, error) { return programtest.Guest(conformanceDir + "/go/command") }),
 }

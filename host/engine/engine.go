@@ -177,25 +177,19 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 	return m, nil
 }
 
-// acquireCode checks a module, and returns its compiled code. Code that is in use needs no trial in another process.
+// acquireCode checks a module, and returns its compiled code.
 func (e *Engine) acquireCode(ctx context.Context, f file, cfg Config, s compile.Settings) (*compile.Code, ModuleInfo, error) {
-	if c := e.codes.Compiled(f.coreDigest, s.CallDepth, s.Level); c != nil {
-		info, err := e.examine(f, cfg)
-		if err != nil {
-			e.codes.Release(c)
-			return nil, info, err
-		}
-		return c, info, nil
+	var info ModuleInfo
+	examined := false
+	accept := func() (err error) {
+		examined = true
+		info, err = e.examine(f, cfg)
+		return err
 	}
-	level, err := e.compilers.Try(ctx, f.wasm, s)
-	if err != nil {
-		return nil, ModuleInfo{}, withLimits(refused(err), f.wasm, cfg)
+	c, err := compile.Load(ctx, e.codes, e.compilers, compile.Source{Module: f.Module, Digest: f.coreDigest, Accept: accept}, s)
+	if !examined { // the trial in another process has failed
+		return nil, info, withLimits(refused(err), f.wasm, cfg)
 	}
-	info, err := e.examine(f, cfg)
-	if err != nil {
-		return nil, info, err
-	}
-	c, err := e.codes.Acquire(ctx, f.Core, f.Outline.ImportedFunctions, s.CallDepth, level)
 	return c, info, refused(err)
 }
 

@@ -78,6 +78,9 @@ func cachingEngine(t testing.TB, o engine.Options) *engine.Engine {
 	data := t.TempDir()
 	hosttest.ShareCache(t, data)
 	o.CacheDir = filepath.Join(data, "cache")
+	if !plain { // a host takes only code that a compiler process has made, so it would compile the module again
+		o.Compiler = compiler
+	}
 	return newEngine(t, o)
 }
 

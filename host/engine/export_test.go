@@ -3,14 +3,17 @@ package engine
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"hash/crc32"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tetratelabs/wazero/api"
 
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -22,6 +25,7 @@ var ErrClosed = compile.ErrClosed
 // NotUnderstood makes e treat every module as one that the rewriter does not understand.
 func NotUnderstood(e *Engine) {
 	e.codes.Read = func([]byte) (*rewrite.Module, error) { return nil, rewrite.ErrUnknown }
+	e.codes.Revision = "not understood"
 }
 
 // Running returns the number of m's runs in flight.
@@ -93,11 +97,25 @@ func Compiling(e *Engine) (done func()) {
 		return nil, errors.New("not a module")
 	}
 	var compiling sync.WaitGroup
-	compiling.Go(func() { _, _ = e.codes.Acquire(context.Background(), nil, 0, 0, 0) }) // returns that error
+	compiling.Go(func() { _, _ = loadCode(context.Background(), e, &check.Module{}, compile.Settings{}) }) // returns that error
 	<-began
 	return func() {
 		close(goOn)
 		compiling.Wait()
+	}
+}
+
+// loadCode compiles a module that has been read, without the checks for handlers.
+func loadCode(ctx context.Context, e *Engine, m *check.Module, s compile.Settings) (*compile.Code, error) {
+	source := compile.Source{Module: m, Digest: sha256.Sum256(m.Core), Accept: func() error { return nil }}
+	return compile.Load(ctx, e.codes, e.compilers, source, s)
+}
+
+// CountReads counts how often e reads the code of a module, in order to meter it.
+func CountReads(e *Engine, reads *atomic.Int32) {
+	e.codes.Read = func(core []byte) (*rewrite.Module, error) {
+		reads.Add(1)
+		return rewrite.Read(core)
 	}
 }
 

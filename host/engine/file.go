@@ -28,7 +28,7 @@ func (e *Engine) open(ctx context.Context, wasm []byte, s compile.Settings) (f f
 	if rewrite.NeedsFlattening(wasm) {
 		f, err = e.flatten(ctx, wasm, s)
 	} else {
-		f, err = splitFile(wasm)
+		f, err = e.splitFile(wasm)
 	}
 	if rewrite.LacksData(wasm) {
 		f.Warning = "the file ends after its code and has no data, so it may be incomplete"
@@ -38,25 +38,29 @@ func (e *Engine) open(ctx context.Context, wasm []byte, s compile.Settings) (f f
 
 func (e *Engine) flatten(ctx context.Context, wasm []byte, s compile.Settings) (f file, err error) {
 	f.Module = &check.Module{}
-	flat, err := e.compilers.Flatten(ctx, wasm, s)
+	digest := sha256.Sum256(wasm)
+	flat, err := e.compilers.Flatten(ctx, wasm, digest, s)
 	if err == nil {
-		f, err = splitFile(flat)
+		f, err = e.splitFile(flat)
 	}
-	f.flattened, f.size, f.digest = true, len(wasm), sha256.Sum256(wasm)
+	f.flattened, f.size, f.digest = true, len(wasm), digest
 	return f, refused(err)
 }
 
-// splitFile finds the parts of a module and their digests. The file can be described also after an error.
-func splitFile(wasm []byte) (file, error) {
+// splitFile finds the parts of a module and their digests, with one pass over a file that the cache knows. The file can be
+// described also after an error.
+func (e *Engine) splitFile(wasm []byte) (file, error) {
 	m, err := check.Split(wasm)
 	f := file{Module: m, wasm: wasm, size: len(wasm)}
+	rest, beginsWithCore := bytes.CutPrefix(wasm, m.Core) // Go's modules do not
+	if !beginsWithCore {
+		f.digest = sha256.Sum256(wasm)
+		f.coreDigest = e.codes.Cache.CoreDigest(f.digest, m.Core)
+		return f, refused(err)
+	}
 	h := sha256.New()
 	h.Write(m.Core)
 	h.Sum(f.coreDigest[:0])
-	rest, ok := bytes.CutPrefix(wasm, m.Core) // most files begin with their core, which is then hashed only once
-	if !ok {
-		h.Reset()
-	}
 	h.Write(rest)
 	h.Sum(f.digest[:0])
 	return f, refused(err)

@@ -335,7 +335,7 @@ func TestPlain(t *testing.T) {
 		"^TestCodeCache", "^TestSuite", "^TestLiveness$", "^TestHandlersMatrix$", // not affected by plainEnv
 		"^TestFallsBackToUnoptimized$", "^TestOptimizedCodeIsKept$", "^TestScriptSucceedsOnlyWithItsWork$",
 		"^TestNotMetered$", "^TestHalfAFile$", "^TestLoadsShareCode$",
-		"^TestOnlyConstantsChanged$", "^TestPython", "^TestReplay$",
+		"^TestOnlyConstantsChanged$", "^TestMetered", "^TestPython", "^TestReplay$",
 		"^TestTimeoutAfterUpgrade$", "^TestScriptSignalFreesResponses$",
 		"^TestGo(Native|RandomDiffers)$", "^TestForgottenGoroutines$", "^TestKeptMessage$", "^TestNothingIsRemembered$/^(go|javascript)",
 		"^TestBombs$", "^TestRefusalIsKept$", "^TestParseRetryAfter$", "^TestGo(Client|SelectDiffers|InstanceAllocatesLittle)$",

@@ -2,54 +2,30 @@ package engine_test
 
 import (
 	"log/slog"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 // goGuest builds a guest in testdata/goguest with the Go version that runs the tests.
 func goGuest(t testing.TB, name string) []byte {
 	t.Helper()
-	wasm, err := goGuests[name]()
+	var flags []string
+	if name != "command" {
+		flags = append(flags, programtest.Library)
+	}
+	wasm, err := programtest.Guest(filepath.Join("testdata", "goguest", name), flags...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return wasm
-}
-
-var goGuests = map[string]func() ([]byte, error){
-	"native":   sync.OnceValues(func() ([]byte, error) { return buildGuest("native", "-buildmode=c-shared") }),
-	"client":   sync.OnceValues(func() ([]byte, error) { return buildGuest("client", "-buildmode=c-shared") }),
-	"fetches":  sync.OnceValues(func() ([]byte, error) { return buildGuest("fetches", "-buildmode=c-shared") }),
-	"late":     sync.OnceValues(func() ([]byte, error) { return buildGuest("late", "-buildmode=c-shared") }),
-	"leftover": sync.OnceValues(func() ([]byte, error) { return buildGuest("leftover", "-buildmode=c-shared") }),
-	"command":  sync.OnceValues(func() ([]byte, error) { return buildGuest("command") }),
-}
-
-func buildGuest(name string, flags ...string) ([]byte, error) {
-	dir, err := os.MkdirTemp("", "goguest")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	out := filepath.Join(dir, name+".wasm")
-	args := append([]string{"build", "-buildvcs=false", "-o", out}, flags...)
-	cmd := exec.Command("go", append(args, "./testdata/goguest/"+name)...)
-	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=")
-	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
-		return nil, err
-	}
-	return os.ReadFile(out)
 }
 
 func TestGoNative(t *testing.T) {

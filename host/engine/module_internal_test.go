@@ -139,8 +139,8 @@ func TestModuleGivesUpItsCode(t *testing.T) {
 	rigMust(t, r.engine.Close(t.Context()))
 	rigWant(t, "closed", r.engine.closed, true)
 	rigWant(t, "whether the compilers are closed", reflect.ValueOf(r.engine.compilers).Elem().FieldByName("closed").Bool(), true)
-	_, err = r.engine.codes.Acquire(t.Context(), rigWasm(t, "noop"), 1, 100, rewrite.Unchanged)
-	rigWant(t, "Acquire() after Close", err, ErrClosed)
+	_, err = loadCode(t.Context(), r.engine, &check.Module{Core: rigWasm(t, "noop")}, compile.Settings{CallDepth: 100})
+	rigWant(t, "loading code after Close", err, ErrClosed)
 }
 
 func TestEngineDescribesAModule(t *testing.T) {

@@ -68,6 +68,10 @@ func TestOptimizedCodeIsKept(t *testing.T) {
 	wasm := manyNops()
 	dir := t.TempDir()
 	start := func(cfg engine.Config) (kept []string) {
+		// Only a module without a metered form needs the optimized code, such as a version with other constants.
+		if err := os.RemoveAll(filepath.Join(dir, "metered")); err != nil {
+			t.Fatal(err)
+		}
 		e := newEngine(t, engine.Options{CacheDir: dir, Compiler: compiler})
 		r := run(load(t, e, wasm, cfg), "")
 		kept, err := filepath.Glob(filepath.Join(dir, "optimized", "*"))

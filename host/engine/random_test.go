@@ -3,18 +3,16 @@ package engine_test
 import (
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
-var buildDrawer = sync.OnceValues(func() ([]byte, error) { return buildGuest("drawer", "-buildmode=c-shared", "-ldflags=-s -w") })
-
 func drawer(t *testing.T) []byte {
-	wasm, err := buildDrawer()
+	wasm, err := programtest.Guest("testdata/goguest/drawer", programtest.Library, "-ldflags=-s -w")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -175,7 +176,7 @@ func (w *suiteWorld) prepare(wasm []byte) (*Module, error) {
 	if mem := l.Outline.Memory; mem != nil && mem.Min > cfg.Memory {
 		return nil, fmt.Errorf("the module needs %s of memory to start", sizeText(mem.Min))
 	}
-	c, err := w.engine.codes.Acquire(context.Background(), core, l.Outline.ImportedFunctions, cfg.CallDepth, rewrite.AnyCode)
+	c, err := loadCode(context.Background(), w.engine, l, compile.Settings{CallDepth: cfg.CallDepth, Level: rewrite.AnyCode})
 	if err != nil {
 		return nil, err
 	}

@@ -3,9 +3,6 @@ package rewrite_test
 import (
 	"context"
 	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -13,22 +10,10 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
-var buildGo = sync.OnceValues(func() ([]byte, error) {
-	dir, err := os.MkdirTemp("", "goguest")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	out := filepath.Join(dir, "guest.wasm")
-	cmd := exec.Command("go", "build", "-buildmode=c-shared", "-o", out, "./testdata/goguest")
-	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")
-	if text, err := cmd.CombinedOutput(); err != nil {
-		return nil, errors.New(string(text))
-	}
-	return os.ReadFile(out)
-})
+var buildGo = sync.OnceValues(func() ([]byte, error) { return programtest.Guest("testdata/goguest", programtest.Library) })
 
 func goGuest(t testing.TB) []byte {
 	t.Helper()

@@ -41,7 +41,7 @@ func goSources() string {
 func buildTests(t *testing.T, what ...string) []byte {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "tests.wasm")
-	cmd := exec.Command("go", append([]string{"test", "-c", "-vet=off", "-o", out}, what...)...)
+	cmd := exec.Command("go", append([]string{"test", "-c", "-trimpath", "-vet=off", "-o", out}, what...)...)
 	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")
 	if text, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, text)

@@ -1,13 +1,9 @@
 package rewrite
 
 import (
-	"crypto/sha256"
-	"embed"
 	"fmt"
 	"go/version"
-	"io/fs"
 	"slices"
-	"sync"
 )
 
 // Level says what Optimize may assume about a module.
@@ -46,23 +42,6 @@ func namesKnownGo(r *reader) bool {
 	}
 	return false
 }
-
-//go:embed body.go tune.go optimize.go goparse.go goloops.go gofold.go goemit.go gohash.go
-//go:embed component.go flatten.go flatten_adapter.go flatten_exit.go link.go link_encode.go link_relocate.go fold.go
-var optimizerSources embed.FS
-
-var optimizerDigest = sync.OnceValue(func() []byte {
-	h := sha256.New()
-	names, _ := fs.Glob(optimizerSources, "*") // embedded files can always be read
-	for _, name := range names {
-		source, _ := optimizerSources.ReadFile(name)
-		h.Write(source)
-	}
-	return h.Sum(nil)
-})
-
-// Revision is for the keys of caches. It differs between levels, and after any change to the optimizer or the flattener.
-func (l Level) Revision() string { return fmt.Sprintf("%d %x", l, optimizerDigest()) }
 
 // maxOptimized is the size of the largest function that is optimized, in bytes. It bounds the optimizer's memory.
 const maxOptimized = 1 << 20

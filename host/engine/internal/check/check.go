@@ -19,12 +19,29 @@ const (
 type Module struct {
 	Core     []byte // without custom sections
 	Sections map[string][]byte
-	Outline  rewrite.Outline
-	Dialect  string // "" if the module has none; Check may change it
+	Reading
+	Dialect string // "" if the module has none; Check may change it
 	// Check sets these.
 	Entry     string // the export that takes the messages
 	Warning   string // why the module may not do what its author intends
 	OldScript bool   // see oldscript.go
+
+	recalled bool
+}
+
+// Reading is what parsing a core module has found. It depends on the core alone, so it is kept with the compiled code.
+type Reading struct {
+	Outline rewrite.Outline
+	// CallsHost says for each export whether it can call the host. It is nil unless Check had to choose an entry.
+	CallsHost []bool
+	// InnerCost is the result of rewrite.CheckInner. It is 0 unless the core has passed that check.
+	InnerCost uint64
+}
+
+// Recall takes the result of an earlier Read of the same core, so that the core is not parsed again.
+func (m *Module) Recall(r Reading) {
+	m.Reading = r
+	m.recalled = true
 }
 
 // Settings is what a module is checked against.
@@ -51,7 +68,9 @@ func Split(wasm []byte) (*Module, error) {
 
 // Read follows Split, and reads the core. After an error, the Module has what was found so far.
 func (m *Module) Read() (err error) {
-	m.Outline, err = rewrite.ReadOutline(m.Core)
+	if !m.recalled {
+		m.Outline, err = rewrite.ReadOutline(m.Core)
+	}
 	m.Dialect = dialectOf(&m.Outline)
 	if foreign := checkHost(m.Outline.Imports); foreign != nil {
 		return foreign

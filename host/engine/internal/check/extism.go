@@ -40,17 +40,17 @@ func chooseEntry(m *Module, configured string) (string, error) {
 // nothing. Compilers export helper functions too, and calling one of those would succeed without doing anything.
 // So a function counts only if it can call the host, which helpers do not.
 func entries(m *Module) (coded, plain []string, err error) {
-	code, err := rewrite.Read(m.Core)
+	if m.CallsHost == nil {
+		m.CallsHost, err = callsHost(m)
+	}
 	switch {
 	case NotUnderstood(err):
 		return nil, nil, nil
 	case err != nil:
 		return nil, nil, Invalid(err)
 	}
-	callsHost := code.Reaches(func(im rewrite.Import) bool { return im.Module == ExtismModule || im.Module == abi.Module })
-	for _, ex := range m.Outline.Exports {
-		if ex.Kind != rewrite.KindFunction || reserved(ex.Name) ||
-			int(ex.Index) < m.Outline.ImportedFunctions || !callsHost[ex.Index] {
+	for i, ex := range m.Outline.Exports {
+		if !m.CallsHost[i] || reserved(ex.Name) {
 			continue
 		}
 		switch ex.Type {
@@ -61,6 +61,20 @@ func entries(m *Module) (coded, plain []string, err error) {
 		}
 	}
 	return coded, plain, nil
+}
+
+// callsHost says for each export whether it is a function of the module that can call the host.
+func callsHost(m *Module) ([]bool, error) {
+	code, err := rewrite.Read(m.Core)
+	if err != nil {
+		return nil, err
+	}
+	reaches := code.Reaches(func(im rewrite.Import) bool { return im.Module == ExtismModule || im.Module == abi.Module })
+	calls := make([]bool, len(m.Outline.Exports))
+	for i, ex := range m.Outline.Exports {
+		calls[i] = ex.Kind == rewrite.KindFunction && int(ex.Index) >= m.Outline.ImportedFunctions && reaches[ex.Index]
+	}
+	return calls, nil
 }
 
 // reserved reports whether an export has a fixed meaning and cannot take the messages. Compilers use names with

@@ -13,14 +13,15 @@ import (
 	"github.com/guesthand/guesthand/host/perms"
 )
 
-// Borrow copies the compiled code of a trial from the cache in Other. It reports whether this cache has it then.
-func (c *Cache) Borrow(key string, core []byte, level rewrite.Level) bool {
+// Borrow copies the compiled code of a trial from the cache in Other, with the metered module of that key. It reports whether
+// this cache has the code then.
+func (c *Cache) Borrow(key, metered string, core []byte, level rewrite.Level) bool {
 	other := &Cache{dir: c.Other, logger: c.logger}
 	t, ok := other.Trial(key)
 	if c.dir == "" || !ok || !filepath.IsLocal(t.Entry) {
 		return false
 	}
-	if err := c.copyFrom(other, t.Entry, patchFile(core, level)); err != nil {
+	if err := c.copyFrom(other, t.Entry, patchFile(core, level), filepath.Join(meteredDir, metered)); err != nil {
 		c.logger.Warn("could not take compiled code from another cache, compiling again", "dir", c.Other, logkey.Error, err)
 		return false
 	}
@@ -28,7 +29,7 @@ func (c *Cache) Borrow(key string, core []byte, level rewrite.Level) bool {
 	return true
 }
 
-func (c *Cache) copyFrom(other *Cache, entry, patch string) error {
+func (c *Cache) copyFrom(other *Cache, entry string, optional ...string) error {
 	if dir, who := perms.Replaceable(other.dir); dir != "" {
 		return fmt.Errorf("%s can write to %s", who, dir)
 	}
@@ -47,8 +48,10 @@ func (c *Cache) copyFrom(other *Cache, entry, patch string) error {
 	if err := checkEntry(Entry{Path: filepath.Join(temp, entry), size: size}, true); err != nil {
 		return err
 	}
-	if _, err := copyFile(other.dir, temp, patch); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	for _, name := range optional {
+		if _, err := copyFile(other.dir, temp, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	_, err = c.Adopt(temp)
 	return err

@@ -84,7 +84,7 @@ func (c *Cache) own() error {
 		return err
 	}
 	kept, err := filepath.Glob(filepath.Join(escapeGlob(c.dir), "wazero-*"))
-	for _, name := range []string{trialDir, patchDir} {
+	for _, name := range []string{trialDir, patchDir, meteredDir, lockDir} {
 		if _, statErr := os.Stat(filepath.Join(c.dir, name)); statErr == nil {
 			kept = append(kept, filepath.Join(c.dir, name))
 		}
@@ -234,7 +234,7 @@ func (c *Cache) grown() {
 func (c *Cache) prune() {
 	c.pruned = time.Now()
 	c.pruneTrials()
-	list := append(c.Entries(), c.files(patchDir+"/*")...)
+	list := slices.Concat(c.Entries(), c.files(patchDir+"/*"), c.files(meteredDir+"/*"))
 	slices.SortFunc(list, byAge)
 	total := int64(0)
 	for _, e := range list {

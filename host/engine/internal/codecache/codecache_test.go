@@ -1,6 +1,7 @@
 package codecache
 
 import (
+	"crypto/sha256"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -56,5 +57,31 @@ func TestCodeCacheIsBounded(t *testing.T) {
 	}
 	if n := len(c.Entries()); n != 3 {
 		t.Errorf("%d entries, want 3, one for each module", n)
+	}
+}
+
+func TestMeteredModulesCountTowardsTheBound(t *testing.T) {
+	dir := t.TempDir()
+	c := Open(dir, slog.New(slog.DiscardHandler))
+	c.KeepMetered("old", []byte("module"))
+	old := filepath.Join(dir, meteredDir, "old")
+	if err := errors.Join(os.Truncate(old, 3<<30), c.Close(), Open(dir, c.logger).Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(old); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the cache is over its limit, but still has the metered module: %v", err)
+	}
+}
+
+func TestCoreOfAKnownFileIsNotHashedAgain(t *testing.T) {
+	c := Open(t.TempDir(), slog.New(slog.DiscardHandler))
+	defer c.Close()
+	core := make([]byte, largeCore)
+	want := sha256.Sum256(core)
+	first := c.CoreDigest([sha256.Size]byte{1}, core)
+	core[0]++ // shows whether the core is hashed
+	again, other := c.CoreDigest([sha256.Size]byte{1}, core), c.CoreDigest([sha256.Size]byte{2}, core)
+	if first != want || again != want || other != sha256.Sum256(core) {
+		t.Errorf("CoreDigest() = %.4x, then %.4x, and %.4x for another file; want %.4x twice, then another", first, again, other, want)
 	}
 }

@@ -11,11 +11,8 @@ import (
 )
 
 // FlatKey names the flattened form of a file, and the trial of flattening it.
-func FlatKey(wasm []byte) string {
-	h := sha256.New()
-	fmt.Fprintln(h, "flat", buildVersion(), wasip2.Revision())
-	h.Write(wasm)
-	return fmt.Sprintf("%x", h.Sum(nil))
+func FlatKey(file [sha256.Size]byte) string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(file[:], "flat", buildVersion(), wasip2.Revision())))
 }
 
 // Flattened returns the flattened module of that key, or nil if the cache does not have it.
@@ -40,5 +37,5 @@ func (c *Cache) Flatten(key string, wasm []byte) ([]byte, error) {
 // because the host meets the same errors and reports them.
 func FlattenInto(dir string, wasm []byte) {
 	c := &Cache{dir: dir, logger: slog.New(slog.DiscardHandler)}
-	_, _ = c.Flatten(FlatKey(wasm), wasm)
+	_, _ = c.Flatten(FlatKey(sha256.Sum256(wasm)), wasm)
 }

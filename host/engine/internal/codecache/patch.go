@@ -1,21 +1,17 @@
 package codecache
 
 import (
-	"encoding/binary"
-	"errors"
-	"hash/crc32"
-	"os"
 	"path/filepath"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// patchDir holds the results of rewrite.Optimize and of flattening, below the cache directory. Each file ends with its CRC.
+// patchDir holds the results of rewrite.Optimize and of flattening, below the cache directory.
 const patchDir = "optimized"
 
-// minKept is the size of the smallest module whose patch is kept. Optimizing a smaller one is as fast as reading a
-// file.
+// minKept is the size of the smallest module whose patch and metered form are kept. Making them for a smaller one is as fast
+// as reading a file.
 const minKept = 2 << 10
 
 // patchFile is the path of a patch below the cache directory.
@@ -40,31 +36,4 @@ func (c *Cache) Patch(core []byte, level rewrite.Level) ([]byte, error) {
 		c.logger.Warn("could not write optimized code to the cache, optimizing again at the next start", logkey.Error, err)
 	}
 	return patch, nil
-}
-
-// kept returns what keep has written, or nil if the file is missing or damaged.
-func (c *Cache) kept(name string) []byte {
-	if c.dir == "" {
-		return nil
-	}
-	file, err := os.ReadFile(filepath.Join(c.dir, name))
-	if err != nil || len(file) <= crc32.Size {
-		return nil
-	}
-	content := file[:len(file)-crc32.Size]
-	if crc32.ChecksumIEEE(content) != binary.LittleEndian.Uint32(file[len(content):]) {
-		return nil
-	}
-	return content
-}
-
-// keep writes a file below the cache directory. A process that finds it half written does the work itself, and writes the
-// same bytes.
-func (c *Cache) keep(name string, content []byte) error {
-	if c.dir == "" {
-		return nil
-	}
-	path := filepath.Join(c.dir, name)
-	file := binary.LittleEndian.AppendUint32(content, crc32.ChecksumIEEE(content))
-	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, file, 0o600))
 }

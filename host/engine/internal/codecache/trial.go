@@ -9,7 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
@@ -50,7 +52,7 @@ func codeKey(core []byte, settings string) string {
 }
 
 // buildVersion distinguishes releases, because another release may compile with less.
-func buildVersion() string {
+var buildVersion = sync.OnceValue(func() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return ""
@@ -62,7 +64,7 @@ func buildVersion() string {
 		}
 	}
 	return version
-}
+})
 
 // Trial returns the recorded trial of a module. It returns false if there is none, or if the compiled code has
 // been deleted from the cache since.
@@ -130,8 +132,9 @@ func (c *Cache) Adopt(dir string) (entry string, err error) {
 	}
 	found, err := filepath.Glob(filepath.Join(escapeGlob(dir), "wazero-*", "*"))
 	patches, patchErr := filepath.Glob(filepath.Join(escapeGlob(dir), patchDir, "*"))
-	err = errors.Join(err, patchErr)
-	for _, path := range append(patches, found...) {
+	metered, meteredErr := filepath.Glob(filepath.Join(escapeGlob(dir), meteredDir, "*"))
+	err = errors.Join(err, patchErr, meteredErr)
+	for _, path := range slices.Concat(patches, metered, found) {
 		rel, relErr := filepath.Rel(dir, path)
 		err = errors.Join(err, relErr, os.MkdirAll(filepath.Join(c.dir, filepath.Dir(rel)), 0o700),
 			os.Rename(path, filepath.Join(c.dir, rel)))
@@ -143,14 +146,14 @@ func (c *Cache) Adopt(dir string) (entry string, err error) {
 	return entry, nil
 }
 
-// pruneTrials deletes the oldest trials beyond maxTrials, and directories that compiler processes left behind
+// pruneTrials deletes the oldest trials beyond maxTrials, and the directories and locks that processes left behind
 // in a crash.
 func (c *Cache) pruneTrials() {
 	files := c.files(filepath.Join(trialDir, "*"))
 	for _, f := range files[:max(0, len(files)-maxTrials)] {
 		c.remove(f.Path)
 	}
-	for _, f := range c.files(tempPrefix + "*") {
+	for _, f := range append(c.files(tempPrefix+"*"), c.files(lockDir+"/*")...) {
 		if time.Since(f.time) > staleTemp {
 			c.RemoveAll(f.Path)
 		}

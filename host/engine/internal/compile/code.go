@@ -31,7 +31,13 @@ type Code struct {
 	Compiled wazero.CompiledModule
 	Machine  *Machine
 	Note     string // why the rewriter did not understand the module, or ""
-	Shift    int    // the number of imports added before the module's own functions
+	Facts
+}
+
+// Facts is what reading and metering a module have found.
+type Facts struct {
+	Reading check.Reading
+	Shift   int // the number of imports added before the module's own functions
 
 	// NoImage says why instances cannot be made from the state of another one. If it is empty, the compiled
 	// code lacks its data segments and start function: the host writes data into the memory and, if Start is
@@ -53,38 +59,56 @@ func (c *Code) isUsable() bool {
 }
 
 // build compiles a core module into c. If the rewriter understands the module, it gets counters for its
-// deadline; otherwise it runs under wazero's own, slower check.
-func (s *Store) build(c *Code, core []byte, imported int) {
+// deadline; otherwise it runs under wazero's own, slower check. kept is nil unless the cache has the metered module.
+func (s *Store) build(c *Code, m *check.Module, kept *metered) {
 	s.compiling.Lock()
 	defer s.compiling.Unlock()
 	if s.isClosed() {
 		c.err = ErrClosed
 		return
 	}
+	if kept != nil && s.buildKept(c, kept) == nil { // after an error, the original says what is wrong
+		return
+	}
+	c.Reading = m.Reading
 	var failed error
 	if c.key.level != rewrite.Unchanged {
-		if failed = s.buildOptimized(c, core, imported); failed == nil {
+		if failed = s.buildOptimized(c, m.Core); failed == nil {
 			return
 		}
 	}
-	module, err := s.Read(core)
+	module, err := s.Read(m.Core)
 	switch {
 	case check.NotUnderstood(err):
 		c.Note = err.Error()
-		s.buildUnmetered(c, core)
+		s.buildUnmetered(c, m.Core)
 		return
 	case err != nil:
 		c.err = check.Invalid(err)
 		return
 	}
-	c.err = s.buildMetered(c, module, imported, false)
-	if c.err == nil && failed != nil {
+	wasm, err := s.buildMetered(c, module, false)
+	switch {
+	case err != nil:
+		c.err = err
+	case failed != nil: // not kept, so that each start says it
 		s.logger.Warn("could not optimize a module, running it as it is", logkey.Error, failed)
+	default:
+		s.keep(c, m.Core, wasm)
 	}
 }
 
+func (s *Store) buildKept(c *Code, kept *metered) (err error) {
+	if c.Compiled, err = s.compile(s.Metered, kept.wasm); err != nil {
+		return err
+	}
+	c.Machine = s.Metered
+	c.Facts = kept.Facts
+	return nil
+}
+
 // buildOptimized also fails for a module that is invalid. The original then tells the author why.
-func (s *Store) buildOptimized(c *Code, core []byte, imported int) error {
+func (s *Store) buildOptimized(c *Code, core []byte) error {
 	patch, err := s.Cache.Patch(core, c.key.level)
 	if err != nil {
 		return err
@@ -97,20 +121,26 @@ func (s *Store) buildOptimized(c *Code, core []byte, imported int) error {
 	if err != nil {
 		return err
 	}
-	return s.buildMetered(c, module, imported, hashes)
-}
-
-func (s *Store) buildMetered(c *Code, module *rewrite.Module, imported int, hashes bool) error {
-	metered, err := s.meter(c, module, hashes)
+	wasm, err := s.buildMetered(c, module, hashes)
 	if err != nil {
-		return check.Invalid(err)
-	}
-	if c.Compiled, err = s.compile(s.Metered, metered); err != nil {
 		return err
 	}
-	c.Machine = s.Metered
-	c.Shift = len(c.Compiled.ImportedFunctions()) - imported
+	s.keep(c, core, wasm)
 	return nil
+}
+
+// buildMetered returns the bytes that it has compiled.
+func (s *Store) buildMetered(c *Code, module *rewrite.Module, hashes bool) ([]byte, error) {
+	wasm, err := s.meter(c, module, hashes)
+	if err != nil {
+		return nil, check.Invalid(err)
+	}
+	if c.Compiled, err = s.compile(s.Metered, wasm); err != nil {
+		return nil, err
+	}
+	c.Machine = s.Metered
+	c.Shift = len(c.Compiled.ImportedFunctions()) - c.Reading.Outline.ImportedFunctions
+	return wasm, nil
 }
 
 func (s *Store) buildUnmetered(c *Code, core []byte) {

@@ -2,16 +2,21 @@ package compile
 
 import (
 	"context"
+	"crypto/sha256"
 
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 )
 
 // Flatten turns a component, or a core module for WASI 0.2, into an ordinary module. Another process does that under the
-// limits for compiling, unless the cache has the result. The error is a *check.Refusal, or that of ctx.
-func (c *Processes) Flatten(ctx context.Context, wasm []byte, cfg Settings) ([]byte, error) {
-	key := codecache.FlatKey(wasm)
-	done, err := c.claim(ctx, key)
+// limits for compiling, unless the cache has the result. digest is that of the file. The error is a *check.Refusal, or
+// that of ctx.
+func (c *Processes) Flatten(ctx context.Context, wasm []byte, digest [sha256.Size]byte, cfg Settings) ([]byte, error) {
+	key := codecache.FlatKey(digest)
+	if flat := c.cache.Flattened(key); flat != nil {
+		return flat, nil
+	}
+	done, err := c.claim(ctx, key, cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -98,19 +98,21 @@ func refusal(t codecache.Trial, memory uint64, cfg Settings) error {
 	return nil
 }
 
-// Try returns the level at which this process may compile a module. A module that is refused at cfg.Level gets a
+// tryLevels returns the level at which this process may compile a module. A module that is refused at cfg.Level gets a
 // second trial without the optimizer. That one has the full limits again, so that the optimizer never locks a module out.
 // But Go's code costs more without the optimizer, so a second trial would only delay the refusal of a large module.
-func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) (rewrite.Level, error) {
-	first := c.try(ctx, wasm, cfg)
+//
+// metered is the key of the metered module, which another cache may have.
+func (c *Processes) tryLevels(ctx context.Context, core []byte, metered string, cfg Settings) (rewrite.Level, error) {
+	first := c.try(ctx, core, metered, cfg)
 	if _, refused := errors.AsType[*check.Refusal](first); !refused || cfg.Level == rewrite.Unchanged {
 		return cfg.Level, first
 	}
-	if cfg.Level == rewrite.GoCode && sizeExplains(rewrite.SizesOf(wasm), cfg) {
+	if cfg.Level == rewrite.GoCode && sizeExplains(rewrite.SizesOf(core), cfg) {
 		return cfg.Level, first
 	}
 	cfg.Level = rewrite.Unchanged
-	err := c.try(ctx, wasm, cfg)
+	err := c.try(ctx, core, metered, cfg)
 	if err == nil {
 		c.logger.Warn("could not optimize a module, running it as it is", logkey.Job, cfg.Job, logkey.Error, first)
 	}
@@ -119,25 +121,22 @@ func (c *Processes) Try(ctx context.Context, wasm []byte, cfg Settings) (rewrite
 
 // try loads a new module in another process, unless it has been tried before. It returns a *check.Refusal if the
 // module exceeds a limit, or ctx's error. It leaves all other faults of the module for this process to find.
-func (c *Processes) try(ctx context.Context, wasm []byte, cfg Settings) error {
-	if c.start == nil || check.Header(wasm) != nil {
+func (c *Processes) try(ctx context.Context, core []byte, metered string, cfg Settings) error {
+	if c.start == nil {
 		return nil
 	}
-	core, _, err := rewrite.Strip(wasm)
-	if err != nil {
-		return nil // package check reports it
-	}
 	key := codecache.TrialKey(core, cfg.CallDepth, cfg.Level)
-	done, err := c.claim(ctx, key)
-	if err != nil {
-		return err
-	}
-	defer done()
 	t, known := c.cache.Trial(key)
-	if (known && t.Entry != "") || c.cache.Borrow(key, core, cfg.Level) {
+	if (known && t.Entry != "") || c.cache.Borrow(key, metered, core, cfg.Level) {
 		return nil
 	}
 	return c.tryAgain(ctx, key, t, core, cfg)
+}
+
+// passed reports whether the module of a trial may be loaded in this process without another trial.
+func (c *Processes) passed(trial string) bool {
+	t, known := c.cache.Trial(trial)
+	return c.start == nil || (known && t.Entry != "")
 }
 
 // tryAgain gives a module to another process, unless the earlier trial t shows that it would exceed a limit.
@@ -158,33 +157,6 @@ func (c *Processes) tryAgain(ctx context.Context, key string, t codecache.Trial,
 		c.cache.SetTrial(key, t)
 	}
 	return refusal(t, memory, cfg)
-}
-
-// claim waits until no other handler's trial of the same module is running, because the result will serve this one too.
-func (c *Processes) claim(ctx context.Context, key string) (done func(), err error) {
-	own := make(chan struct{})
-	for {
-		c.mu.Lock()
-		other := c.trying[key]
-		if other == nil {
-			c.trying[key] = own
-		}
-		c.mu.Unlock()
-		if other == nil {
-			break
-		}
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.trying, key)
-		close(own)
-	}, nil
 }
 
 // load loads a module in a compiler process that may use the given memory. The trial is empty if there is nothing to

@@ -4,12 +4,12 @@ package compile
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 
+	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -20,9 +20,11 @@ var ErrClosed = errors.New("engine is closed")
 
 // Store compiles modules, and keeps their code while it is used. Its methods may be called concurrently.
 type Store struct {
-	// Read is rewrite.Read. Every is rewrite.Options.Every; 0 is the default. Tests change both.
-	Read  func(core []byte) (*rewrite.Module, error)
-	Every int32
+	// Read is rewrite.Read. Every is rewrite.Options.Every; 0 is the default. Revision is part of the keys of metered
+	// modules. Tests change all three.
+	Read     func(core []byte) (*rewrite.Module, error)
+	Every    int32
+	Revision string
 	// Metered runs modules with injected counters.
 	Metered *Machine
 	Cache   *codecache.Cache
@@ -43,16 +45,17 @@ type Store struct {
 
 // NewStore makes a store, which owns the cache from then on.
 func NewStore(host Host, cache *codecache.Cache, logger *slog.Logger) (*Store, error) {
-	metered, err := newMachine(host, cache.Wazero(), false)
+	machine, err := newMachine(host, cache.Wazero(), false)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start wazero: %w", err), cache.Close())
 	}
 	return &Store{
-		Read: rewrite.Read, Metered: metered, Cache: cache, host: host, logger: logger, codes: map[codeKey]*Code{},
+		Read: rewrite.Read, Revision: revision(), Metered: machine, Cache: cache,
+		host: host, logger: logger, codes: map[codeKey]*Code{},
 	}, nil
 }
 
-// Stop makes Acquire return ErrClosed. Code that was acquired before stays usable.
+// Stop makes Load return ErrClosed. Code that was acquired before stays usable.
 func (s *Store) Stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +64,7 @@ func (s *Store) Stop() {
 
 // Close follows Stop, when no code runs any more. It closes the runtimes and the cache, and may be called twice.
 func (s *Store) Close() error {
-	s.compiling.Lock() // an Acquire that began earlier may still be compiling
+	s.compiling.Lock() // a Load that began earlier may still be compiling
 	defer s.compiling.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,10 +75,9 @@ func (s *Store) Close() error {
 	return errors.Join(s.Metered.close(), s.checked.close(), s.Cache.Close())
 }
 
-// Acquire returns the compiled code of a core module. It compiles the module unless another call already has,
-// or is doing so.
-func (s *Store) Acquire(ctx context.Context, core []byte, imported, depth int, level rewrite.Level) (*Code, error) {
-	key := codeKey{core: sha256.Sum256(core), depth: depth, level: level}
+// acquire returns the compiled code of a module that has been read. It compiles the module unless another call already
+// has, or is doing so.
+func (s *Store) acquire(ctx context.Context, key codeKey, m *check.Module, kept *metered) (*Code, error) {
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
@@ -89,7 +91,7 @@ func (s *Store) Acquire(ctx context.Context, core []byte, imported, depth int, l
 		c = &Code{key: key, refs: 1, ready: make(chan struct{})}
 		s.codes[key] = c
 		s.mu.Unlock()
-		s.build(c, core, imported)
+		s.build(c, m, kept)
 		close(c.ready)
 		ctx = context.WithoutCancel(ctx) // the code is ready
 	}
@@ -106,11 +108,11 @@ func (s *Store) Acquire(ctx context.Context, core []byte, imported, depth int, l
 	return c, nil
 }
 
-// Compiled is Acquire for code that is in use already, by the SHA-256 of its core module. It returns nil for other code.
-func (s *Store) Compiled(core [sha256.Size]byte, depth int, level rewrite.Level) *Code {
+// inUse is acquire for code that is in use already. It returns nil for other code.
+func (s *Store) inUse(key codeKey) *Code {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.codes[codeKey{core: core, depth: depth, level: level}]
+	c := s.codes[key]
 	if s.closed || c == nil || !c.isUsable() {
 		return nil
 	}

@@ -2,6 +2,7 @@ package inner
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -76,19 +77,13 @@ func shares(total time.Duration, carried [][]byte) (each []time.Duration) {
 
 // Compile compiles one module. The other process must call it too, or the trial would prove nothing.
 func (l Loader) Compile(ctx context.Context, wasm []byte, s compile.Settings) (Module, error) {
-	level, err := l.Compilers.Try(ctx, wasm, s)
-	if err != nil {
-		return Module{}, err
-	}
 	core, _, err := rewrite.Strip(wasm)
 	if err != nil {
 		return Module{}, check.Invalid(err)
 	}
-	cost, err := rewrite.CheckInner(core)
-	if err != nil {
-		return Module{}, check.Invalid(err)
-	}
-	code, err := l.Codes.Acquire(ctx, core, 1, s.CallDepth, level)
+	m := &check.Module{Core: core}
+	source := compile.Source{Module: m, Digest: sha256.Sum256(core), Accept: func() error { return accept(m) }}
+	code, err := compile.Load(ctx, l.Codes, l.Compilers, source, s)
 	if err != nil {
 		return Module{}, err
 	}
@@ -96,7 +91,18 @@ func (l Loader) Compile(ctx context.Context, wasm []byte, s compile.Settings) (M
 		l.Codes.Release(code)
 		return Module{}, check.Refuse("its time or its depth of calls cannot be limited")
 	}
-	return Module{code, cost}, nil
+	return Module{code, m.InnerCost}, nil
+}
+
+// accept checks the form of an inner module, unless an earlier load has.
+func accept(m *check.Module) (err error) {
+	if m.InnerCost > 0 {
+		return nil
+	}
+	if m.InnerCost, err = rewrite.CheckInner(m.Core); err != nil {
+		return check.Invalid(err)
+	}
+	return m.Read()
 }
 
 // Release gives up compiled modules.

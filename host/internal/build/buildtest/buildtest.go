@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/usercache"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/selfcompile"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -120,7 +121,9 @@ type Workshop struct {
 
 // New returns a Workshop for some languages. Its handler has a few values, a secret, and two queues to send to.
 func New(t testing.TB, languages ...build.Language) *Workshop {
-	e, err := engine.New(engine.Options{CacheDir: usercache.Dir("compiled"), Logger: slog.New(slog.DiscardHandler)})
+	// A host takes only code that a compiler process has made. Without one, the end-to-end tests would compile Python again.
+	e, err := engine.New(engine.Options{CacheDir: usercache.Dir("compiled"), Compiler: selfcompile.Command,
+		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,14 +3,11 @@ package python
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -21,7 +18,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/base/usercache"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/saved"
 )
@@ -31,7 +27,7 @@ const maxCompiled = 64 << 20 // the most bytes of bytecode that one file may com
 // compiler compiles source files to bytecode with guest.PythonCompiler, and caches the results for later builds. It is safe
 // for concurrent use.
 type compiler struct {
-	cache    string // the folder of the cache, or "" if there is no cache
+	cache    cache
 	module   func() (*engine.Module, error)
 	local    func() *localPython // returns nil if this machine has no suitable Python, or the build may not use it
 	progress *build.Progress
@@ -46,7 +42,7 @@ func newCompiler(ctx context.Context, r build.Request) (*compiler, func(), error
 	}
 	var module *engine.Module
 	var local *localPython
-	c := &compiler{cache: pythonCache(wasm), progress: r.Progress}
+	c := &compiler{cache: openCache(wasm), progress: r.Progress}
 	c.module = sync.OnceValues(func() (_ *engine.Module, err error) {
 		// Compiling a large file needs more memory and time than a handler's default limits allow.
 		module, err = r.Engine.Load(ctx, wasm, engine.Config{Job: "build", Memory: 512 << 20, Result: maxCompiled,
@@ -94,7 +90,7 @@ func (c *compiler) compileAll(ctx context.Context, modules []guest.PythonModule,
 			case m.Name != "":
 				results[i] = c.compileModule(ctx, m, installed)
 			case shrinks:
-				return c.shrink(m)
+				return c.shrink(ctx, m)
 			}
 			return ctx.Err()
 		})
@@ -128,7 +124,7 @@ func (c *compiler) compileModule(ctx context.Context, m *guest.PythonModule, ins
 // compiled by the machine's own Python, so that a handler without packages builds to the same bytes on every machine.
 func (c *compiler) compile(ctx context.Context, name string, source []byte, installed bool) ([]byte, error) {
 	file := append([]byte(name+"\n"), source...)
-	return c.cached(file, func() ([]byte, error) {
+	return c.cache.get(ctx, file, func() ([]byte, error) {
 		if installed && c.local() != nil {
 			output := c.local().compile(file)
 			if len(output) > 0 {
@@ -150,32 +146,6 @@ func (c *compiler) compile(ctx context.Context, name string, source []byte, inst
 		}
 		return r.Output, nil
 	})
-}
-
-// cached returns the result that convert had for this input in an earlier build. If there is none, cached calls convert and
-// stores the result.
-func (c *compiler) cached(input []byte, convert func() ([]byte, error)) ([]byte, error) {
-	if c.cache == "" {
-		return convert()
-	}
-	kept := filepath.Join(c.cache, fmt.Sprintf("%x", sha256.Sum256(input)))
-	if output, err := os.ReadFile(kept); err == nil {
-		return output, nil
-	}
-	output, err := convert()
-	if err == nil {
-		_ = build.ReplaceFile(kept, output) // a missing cache entry only slows the next build
-	}
-	return output, err
-}
-
-// pythonCache returns the cache folder for this version of the compiler, or "" if the folder cannot be made.
-func pythonCache(compiler []byte) string {
-	dir := usercache.Dir(fmt.Sprintf("python-%.8x", sha256.Sum256(compiler)))
-	if dir == "" || os.MkdirAll(dir, 0o700) != nil {
-		return ""
-	}
-	return dir
 }
 
 // localPython runs the compiler's script in a CPython 3.13 of this machine, which is many times faster than the interpreter

@@ -3,6 +3,7 @@ package python
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -45,7 +46,7 @@ func readsPackedServices(modules []guest.PythonModule) bool {
 
 // shrink removes the documentation from botocore's description of an AWS service, and compresses the rest. It leaves other
 // files alone. The module keeps all services, because a handler may choose a service at run time.
-func (c *compiler) shrink(m *guest.PythonModule) error {
+func (c *compiler) shrink(ctx context.Context, m *guest.PythonModule) error {
 	file, packed := strings.CutSuffix(m.File, ".gz")
 	base := path.Base(file)
 	if base != "service-2.json" && base != "endpoint-rule-set-1.json" {
@@ -53,7 +54,7 @@ func (c *compiler) shrink(m *guest.PythonModule) error {
 	}
 	// The cache key of a source file begins with the file's name. No name begins with a zero byte, so the keys cannot
 	// collide.
-	small, err := c.cached(append([]byte{0}, m.Source...), func() ([]byte, error) {
+	small, err := c.cache.get(ctx, append([]byte{0}, m.Source...), func() ([]byte, error) {
 		text := m.Source
 		if packed {
 			r, err := gzip.NewReader(bytes.NewReader(text))

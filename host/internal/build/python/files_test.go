@@ -61,7 +61,7 @@ func catalogue(text, translation string) string {
 func TestMovingDjangoProject(t *testing.T) {
 	libraries := os.Getenv("GUESTHAND_TEST_MOVING")
 	if libraries == "" {
-		t.Skip("it needs Django, which make test installs if it finds Python with pip")
+		t.Skip("it needs Django, which make test-all installs if it finds Python with pip")
 	}
 	t.Setenv("VIRTUAL_ENV", libraries)
 	w := newWorkshop(t)

@@ -2,12 +2,10 @@ package python
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,11 +22,11 @@ import (
 // cachedCompiler returns a compiler that needs no guest. Its cache has the given files, whose imports are
 // the lines "import NAME". Every other file fails to compile.
 func cachedCompiler(t *testing.T, trees ...tree) *compiler {
-	c := &compiler{cache: t.TempDir(), local: func() *localPython { return nil },
+	c := &compiler{cache: cache(t.TempDir()), local: func() *localPython { return nil },
 		module: func() (*engine.Module, error) { return nil, errors.New("no guest") }}
 	keep := func(file, source, imports string) {
-		key := sha256.Sum256([]byte(strings.TrimPrefix(file, "packages") + "\n" + source))
-		if err := os.WriteFile(filepath.Join(c.cache, fmt.Sprintf("%x", key)), []byte(imports+"\ncode"), 0o600); err != nil {
+		input := []byte(strings.TrimPrefix(file, "packages") + "\n" + source)
+		if _, err := c.cache.get(t.Context(), input, func() ([]byte, error) { return []byte(imports + "\ncode"), nil }); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,7 +15,7 @@ func TestPackagesAtThePlatformsEdges(t *testing.T) {
 	django := os.Getenv("GUESTHAND_TEST_SQL_PIP")
 	pillow := glob(os.Getenv("GUESTHAND_TEST_PILLOW"), "lib/python*/site-packages")
 	if django == "" || len(pillow) != 1 {
-		t.Skip("GUESTHAND_TEST_SQL_PIP or GUESTHAND_TEST_PILLOW is not set: make test installs real libraries")
+		t.Skip("GUESTHAND_TEST_SQL_PIP or GUESTHAND_TEST_PILLOW is not set: make test-all installs real libraries")
 	}
 	t.Setenv("PYTHONPATH", pillow[0]+string(filepath.ListSeparator)+django)
 	w := newWorkshop(t)

@@ -317,10 +317,10 @@ func TestDataFiles(t *testing.T) {
 	equal(t, "isUnused() of code", isUnused(guest.PythonModule{Name: "a", File: "django/static/a.py"}), false)
 
 	const service = "{ \"z\": \"a \\\" b\",\n\t\"documentation\": \"long\", \"a\": 1 }"
-	c := &compiler{cache: t.TempDir()}
+	c := &compiler{cache: cache(t.TempDir())}
 	m := guest.PythonModule{File: "s3/service-2.json", Source: []byte(service)}
 	for range 2 { // the second time, the file is packed already
-		if err := c.shrink(&m); err != nil {
+		if err := c.shrink(t.Context(), &m); err != nil {
 			t.Fatal(err)
 		}
 		r, err := gzip.NewReader(bytes.NewReader(m.Source))
@@ -338,12 +338,12 @@ func TestDataFiles(t *testing.T) {
 }
 
 func TestCompilerCache(t *testing.T) {
-	for cache, want := range map[string]string{t.TempDir(): "1 2 2 3", "": "1 2 3 4"} {
-		c := &compiler{cache: cache}
+	for dir, want := range map[string]string{t.TempDir(): "1 2 2 3", "": "1 2 3 4"} {
+		c := &compiler{cache: cache(dir)}
 		calls := 0
 		var got []string
 		for i, input := range []string{"a", "a", "a", "b"} {
-			output, err := c.cached([]byte(input), func() ([]byte, error) {
+			output, err := c.cache.get(t.Context(), []byte(input), func() ([]byte, error) {
 				calls++
 				if i == 0 {
 					return []byte("1"), errors.New("an error is not cached")
@@ -353,7 +353,7 @@ func TestCompilerCache(t *testing.T) {
 			equal(t, "whether cached() fails", err != nil, i == 0)
 			got = append(got, string(output))
 		}
-		equal(t, "the outputs with the cache "+cache, strings.Join(got, " "), want)
+		equal(t, "the outputs with the dir "+dir, strings.Join(got, " "), want)
 	}
 }
 
