@@ -96,6 +96,7 @@ func TestCancelledWhileItIsPutBack(t *testing.T) {
 
 // A message that another host runs is stopped there.
 func TestCancelOnAnotherHost(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, quick)
 	r.install("puppet")
 	busy := r.start()

@@ -353,6 +353,7 @@ func (w waiting) OpenBucket(ctx context.Context, _ drivers.BucketOptions) (drive
 
 // After a lost lease no follow-up messages are sent, because another worker sends them.
 func TestFollowUpsOfALostLease(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, sending+"[results]\nkeep = \"off\"\n") // the send would wait for the bucket
 	r.driver = waiting{r.driver}
 	var loses atomic.Bool

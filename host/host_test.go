@@ -378,6 +378,7 @@ func TestProducerLowersTheBudget(t *testing.T) {
 }
 
 func TestUnknownJob(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, strings.Replace(quick, "retry", "unknown_job = { wait = \"20ms\", tries = 3 }\nretry", 1))
 	r.install("puppet")
 	h := r.start()
@@ -392,6 +393,7 @@ func TestUnknownJob(t *testing.T) {
 }
 
 func TestHandlerAddedReplacedRemoved(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, strings.Replace(quick, "retry", "unknown_job = { wait = \"20ms\", tries = 0 }\nretry", 1))
 	h := r.start()
 	id := h.send("late", "0")

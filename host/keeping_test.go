@@ -351,6 +351,7 @@ func TestInterruptionThatTheBrokerCannotCarryOut(t *testing.T) {
 // A message whose lease cannot be renewed may wait too long for its handler's slot. It is put back, because its run
 // would outlive the lease.
 func TestLeaseThatWasSpentOnWaiting(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, quick+"[handlers.puppet]\ntimeout = \"20s\"\n")
 	var received, back atomic.Int32
 	r.with(stub{lease: time.Minute, caps: func(c *drivers.Caps) { c.Renewable = false },

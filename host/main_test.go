@@ -1,6 +1,7 @@
 package host_test
 
 import (
+	"flag"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -8,4 +9,11 @@ import (
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }
+func TestMain(m *testing.M) {
+	tests := loopbacktest.Confine(m)
+	// Most tests wait, so more of them run in parallel than there are processors, unless the command line sets -parallel.
+	if err := flag.Set("test.parallel", "8"); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(tests)
+}

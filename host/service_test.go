@@ -54,6 +54,7 @@ broker = "z"
 
 // If one broker does not answer, the others still count as available.
 func TestOneMuteBroker(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, threeBrokers)
 	r.open = func(_ context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		d, err := memdriver.Open(t.Context(), memdriver.Options{})
@@ -90,6 +91,7 @@ func TestOneMuteBroker(t *testing.T) {
 // Without a running host, a command opens the brokers itself. If one cannot be opened, the other queues are still
 // listed.
 func TestOneBrokerThatCannotBeOpened(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, threeBrokers)
 	waits := make(chan struct{})
 	r.open = func(ctx context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
@@ -201,6 +203,7 @@ func (deaf) OpenBucket(ctx context.Context, _ drivers.BucketOptions) (drivers.Bu
 
 // If a broker does not answer, the schedules of the other brokers' queues go on.
 func TestSchedulesWhileABrokerIsAway(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, threeBrokers+`
 [schedules.stuck]
 every = "1s"

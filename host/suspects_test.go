@@ -64,6 +64,7 @@ func (s *suspicious) stub() stub {
 // If a suspect kills this process, the broker also counts a stall for each message that is held with it, and for
 // each message that it gives to a request of the dead process.
 func TestOtherSuspectsArePutBackFirst(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, quick)
 	s := &suspicious{held: map[string]bool{}}
 	r.with(s.stub())
@@ -144,6 +145,7 @@ func TestSuspectsDoNotWaitBesideARun(t *testing.T) {
 }
 
 func TestPauseHoldsForThoseThatWaitForASlot(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, quick+"[handlers.puppet]\nconcurrency = 1\n")
 	var received atomic.Int64
 	r.with(stub{receive: func(ctx context.Context, q drivers.Queue, max int) ([]*drivers.Delivery, error) {

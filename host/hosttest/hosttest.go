@@ -6,13 +6,13 @@ package hosttest
 
 import (
 	_ "embed"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 //go:embed puppet/puppet.wasm
@@ -25,27 +25,12 @@ func Puppet(testing.TB) []byte { return []byte(puppet) }
 // over that total cost less.
 func Shop(t testing.TB, discountOver string) []byte {
 	t.Helper()
-	wasm, err := build("./host/hosttest/shop", "-ldflags=-X main.discountOver="+discountOver)
+	shop := filepath.Join(Root(), "host", "hosttest", "shop")
+	wasm, err := programtest.Guest(shop, programtest.Library, "-ldflags=-X main.discountOver="+discountOver)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return wasm
-}
-
-func build(pkg string, flags ...string) ([]byte, error) {
-	dir, err := os.MkdirTemp("", "guesthand-guest")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	out := filepath.Join(dir, "guest.wasm")
-	c := exec.Command("go", append(append([]string{"build", "-buildvcs=false", "-buildmode=c-shared", "-o", out}, flags...), pkg)...)
-	c.Dir = Root()
-	c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
-	if text, err := c.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build %s: %w\n%s", pkg, err, text)
-	}
-	return os.ReadFile(out)
 }
 
 // ShareCache creates a data directory whose compile cache all tests share, because it takes long to

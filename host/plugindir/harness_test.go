@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"flag"
 	"io"
 	"log/slog"
 	"os"
@@ -26,7 +27,12 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(loopbacktest.Confine(m))
+	tests := loopbacktest.Confine(m)
+	// Most tests wait, so more of them run in parallel than there are processors, unless the command line sets -parallel.
+	if err := flag.Set("test.parallel", "8"); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(tests)
 }
 
 // patience is how long a test waits for something that should take well under a second.

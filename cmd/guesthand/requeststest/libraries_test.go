@@ -11,7 +11,7 @@ import (
 
 func provided(t *testing.T, variable string) string {
 	if os.Getenv(variable) == "" {
-		t.Skip(variable + " is not set: make test installs real libraries if it finds Node with npm, and Python with pip")
+		t.Skip(variable + " is not set: make test-all installs real libraries if it finds Node with npm, and Python with pip")
 	}
 	return os.Getenv(variable)
 }

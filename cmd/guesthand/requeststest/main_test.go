@@ -169,7 +169,7 @@ func built(t *testing.T, args ...string) (file string) {
 
 func goModule(t *testing.T, dir string) []byte {
 	return must(os.ReadFile(built(t, "GOOS=wasip1", "GOARCH=wasm",
-		"go", "build", "-C", dir, "-buildvcs=false", "-ldflags=-s -w", "-buildmode=c-shared", "-o", "OUT")))
+		"go", "build", "-C", dir, "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-buildmode=c-shared", "-o", "OUT")))
 }
 
 // handler is a started module, and the client in it that gets the tasks.

@@ -20,7 +20,7 @@ const workerEnv = "GUESTHAND_TEST_WORKER"
 func WorkerProcess(t *testing.T, open func(url string) drivers.Queue) {
 	url := os.Getenv(workerEnv)
 	if url == "" {
-		t.Skip("the second process of TestKilledWorker, which starts it")
+		t.Skip("does not apply: the second process of TestKilledWorker, which starts it")
 	}
 	q := open(url)
 	ds := Take(t, q, 10)

@@ -61,7 +61,7 @@ func StartVersion(t testing.TB, version int, settings ...string) *Server {
 	variable := fmt.Sprintf("%s_%d", Binaries, version)
 	bin := os.Getenv(variable)
 	if bin == "" {
-		t.Skipf("no PostgreSQL %d in $%s; `make test` takes it from Debian, or from conda-forge with micromamba", version, variable)
+		t.Skipf("no PostgreSQL %d in $%s; `make test-all` takes it from Debian, or from conda-forge with micromamba", version, variable)
 	}
 	return startOwn(t, bin, settings)
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/servertest"
 )
 
-// Binary is the environment variable with the path of the rabbitmq-server script. `make test` sets it. Otherwise
+// Binary is the environment variable with the path of the rabbitmq-server script. `make test-all` sets it. Otherwise
 // the one in PATH is used.
 const Binary = "GUESTHAND_TEST_RABBITMQ"
 
@@ -76,7 +76,7 @@ func Find() (string, error) {
 	}
 	p, err := exec.LookPath("rabbitmq-server")
 	if err != nil {
-		return "", fmt.Errorf("no rabbitmq-server in $%s or PATH; `make test` unpacks Debian's", Binary)
+		return "", fmt.Errorf("no rabbitmq-server in $%s or PATH; `make test-all` unpacks Debian's", Binary)
 	}
 	return p, nil
 }

@@ -90,7 +90,7 @@ func TestOutputAndStatusOfBuild(t *testing.T) {
 func TestConfigurationFromDjangoSettings(t *testing.T) {
 	libraries := os.Getenv("GUESTHAND_TEST_MOVING")
 	if libraries == "" {
-		t.Skip("it needs Django, which make test installs if it finds Python with pip")
+		t.Skip("it needs Django, which make test-all installs if it finds Python with pip")
 	}
 	t.Setenv("VIRTUAL_ENV", libraries)
 	t.Chdir(buildtest.Plant(t, map[string]string{

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 func platformEngine(t *testing.T) *engine.Engine {
@@ -31,12 +32,7 @@ func platformModule(t *testing.T, file string) []byte {
 	var wasm []byte
 	var err error
 	if filepath.Ext(file) == ".go" {
-		out := filepath.Join(t.TempDir(), "h.wasm")
-		c := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", out, file)
-		c.Env, c.Stderr = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm"), os.Stderr
-		if err = c.Run(); err == nil {
-			wasm, err = os.ReadFile(out)
-		}
+		wasm, err = programtest.Guest(file, programtest.Library)
 	} else {
 		wasm, _ = buildtest.New(t, languages...).MustLink(file)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin/testdata/caller"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 // These scripts do what caller.Handle does.
@@ -117,15 +118,8 @@ func (signals) Answer(_ string, c *engine.OutsideCall) (engine.Answer, error) {
 	return engine.Answer{Body: []byte(long)}, nil
 }
 
-func goCaller(t *testing.T) ([]byte, error) {
-	out := filepath.Join(t.TempDir(), "caller.wasm")
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-trimpath", "-buildmode=c-shared", "-o", out,
-		"./testdata/caller/module")
-	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS="), os.Stderr
-	if err := cmd.Run(); err != nil {
-		return nil, err
-	}
-	return os.ReadFile(out)
+func goCaller(*testing.T) ([]byte, error) {
+	return programtest.Guest("testdata/caller/module", programtest.Library)
 }
 
 // conformanceHandler returns a committed module of abi/guest/conformance.

@@ -180,7 +180,7 @@ func TestKilledHostHandsOver(t *testing.T) {
 	t.Parallel()
 	eachShared(t, func(t *testing.T, broker string) {
 		if broker == sitetest.Embedded {
-			t.Skip("an embedded broker has one host")
+			t.Skip("does not apply: an embedded broker has one host")
 		}
 		config := strings.Replace(fmt.Sprintf(sitetest.KillConfig, broker, 4), `"2s"`, `"5s"`, 1)
 		one, other := sitetest.New(t, config), sitetest.New(t, config)

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 // soakVariable sets the duration of TestSoak, for example 30m. make soak sets it.
@@ -153,15 +153,8 @@ func soakModules(t *testing.T) map[string][]byte {
 		name := strings.TrimSuffix(filepath.Base(f), ".wasm")
 		all[name] = sitetest.Testdata(t, dir+"/"+name+".wasm")
 	}
-	for dialect, flags := range map[string][]string{"native": {"-buildmode=c-shared"}, "command": nil} {
-		out := filepath.Join(t.TempDir(), "out.wasm")
-		c := exec.Command("go", append(append([]string{"build", "-o", out}, flags...), "./"+dir+"/go/"+dialect)...)
-		c.Dir = hosttest.Root()
-		c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")
-		if text, err := c.CombinedOutput(); err != nil {
-			t.Fatalf("build the Go %s: %v\n%s", dialect, err, text)
-		}
-		if all["go-"+dialect], err = os.ReadFile(out); err != nil {
+	for dialect, flags := range map[string][]string{"native": {programtest.Library}, "command": nil} {
+		if all["go-"+dialect], err = programtest.Guest(filepath.Join(hosttest.Root(), dir, "go", dialect), flags...); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -105,8 +105,7 @@ func objectsHandler(s *sitetest.Site, language string) []byte {
 	var c *exec.Cmd
 	switch language {
 	case "go":
-		c = exec.Command("go", "build", "-C", "testdata/database/go", "-buildvcs=false", "-buildmode=c-shared", "-o", out, "./objects")
-		c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+		return sitetest.BuildGuest(s.T, "database/go/objects")
 	case "python":
 		c = s.Command("build", "objects.py", "-o", out)
 		c.Env = append(c.Env, "PYTHONPATH="+sitetest.Provided(s.T, "GUESTHAND_TEST_AWS_PIP"))

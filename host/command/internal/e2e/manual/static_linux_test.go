@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 // ordinary is the user id in the container image.
@@ -49,10 +50,8 @@ listen = "none"
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(root) })
-	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", filepath.Join(root, "guesthand"), ".")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := programtest.Install(filepath.Join(root, "guesthand")); err != nil {
+		t.Fatal(err)
 	}
 	static(t, filepath.Join(root, "guesthand"))
 	for _, name := range []string{"plugins", "data"} {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -44,12 +43,6 @@ func Main(tests testscript.TestingM) {
 	testscript.Main(suite{tests}, map[string]func(){"guesthand": guesthand})
 }
 
-// shortTests are the tests that -short runs: whole hosts with as many parts at work as possible, and the commands that
-// start goroutines. All tests would take too long under the race detector.
-const shortTests = "^Test(SameTableOnEveryBroker|TwoStepStop|Bench|DevDeploys|(Control|View|Status)OfAllHosts|SharedLimits|" +
-	"DatabaseSteps|DurableSleep|Signal|Events|OnDead|Schedules|Trace|MessageFromSendingToItsEnd|SendWaitsForAnotherHost|" +
-	"WorkerSessions)$"
-
 // suite runs the tests, and ends what they share.
 type suite struct{ tests testscript.TestingM }
 
@@ -58,11 +51,6 @@ func (s suite) Run() int {
 	// All subjects share cmd/guesthand/testdata.
 	if err := os.Chdir(filepath.Join(hosttest.Root(), "cmd", "guesthand")); err != nil {
 		panic(err)
-	}
-	if testing.Short() && flag.Lookup("test.run").Value.String() == "" {
-		if err := flag.Set("test.run", shortTests); err != nil {
-			panic(err)
-		}
 	}
 	status := pgtest.Run(s.tests)
 	if err := removeRabbit(); err != nil {

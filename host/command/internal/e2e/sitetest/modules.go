@@ -3,13 +3,12 @@ package sitetest
 import (
 	"bytes"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/programtest"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -20,13 +19,7 @@ const PostHandler = "host/command/internal/bench/handlers/post.wasm"
 // BuildGuest builds a Go handler in testdata.
 func BuildGuest(t testing.TB, name string, flags ...string) []byte {
 	t.Helper()
-	out := filepath.Join(t.TempDir(), name+".wasm")
-	c := exec.Command("go", slices.Concat([]string{"build", "-buildvcs=false", "-buildmode=c-shared", "-o", out}, flags, []string{"./testdata/" + name})...)
-	c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0")
-	if text, err := c.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", name, err, text)
-	}
-	wasm, err := os.ReadFile(out)
+	wasm, err := programtest.Guest(filepath.Join("testdata", name), append(flags, programtest.Library)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,18 +29,7 @@ func BuildGuest(t testing.TB, name string, flags ...string) []byte {
 // BuildGoHandler builds the package in a folder of testdata/database.
 func BuildGoHandler(t *testing.T, dir string) []byte {
 	t.Helper()
-	out := filepath.Join(t.TempDir(), "handler.wasm")
-	c := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", out, ".")
-	c.Dir = filepath.Join("testdata", "database", dir)
-	c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
-	if text, err := c.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", dir, err, text)
-	}
-	wasm, err := os.ReadFile(out)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return wasm
+	return BuildGuest(t, filepath.Join("database", dir))
 }
 
 // AwaitLoaded waits for a module that may take minutes to compile.

@@ -28,7 +28,7 @@ func Browse(t testing.TB, url string) *Tab {
 	t.Helper()
 	binary := os.Getenv("GUESTHAND_TEST_CHROMIUM")
 	if binary == "" {
-		t.Skip("GUESTHAND_TEST_CHROMIUM names no Chromium; make test sets it")
+		t.Skip("GUESTHAND_TEST_CHROMIUM names no Chromium; make test-all sets it")
 	}
 	o := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(binary), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.UserDataDir(t.TempDir()), chromedp.WindowSize(1200, 1040), chromedp.WSURLReadTimeout(Patience),

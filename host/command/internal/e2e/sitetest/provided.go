@@ -17,9 +17,9 @@ func Provided(t testing.TB, variable string) string {
 	if os.Getenv("CI") == "true" {
 		end = t.Fatalf
 	}
-	advice := "make test installs real libraries if it finds Node with npm, and Python with pip"
+	advice := "make test-all installs real libraries if it finds Node with npm, and Python with pip"
 	if variable == rustVariable {
-		advice = "run .make/rust once to get Rust for wasm32-wasip2, and make test finds it"
+		advice = "run .make/rust once to get Rust for wasm32-wasip2, and make test-all finds it"
 	}
 	end("%s is not set: %s", variable, advice)
 	return ""
