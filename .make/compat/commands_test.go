@@ -24,6 +24,8 @@ var lookingCommands = []commandCase{
 	{"runs", 0}, {"runs --id dead-0", 0}, {"runs --waiting", 0}, {"runs --unfinished", 0},
 	{"runs --id put --wait", 0}, {"runs --id dead-0 --wait", 1},
 	{"dead list work", 0}, {"dead list --by-cause", 0}, {"dead show work dead-0", 0}, {"dead show work none", 1},
+	{"messages work", 0}, {"messages work --delayed", 0}, {"logs", 0}, {"logs probe --id call", 0}, {"usage --by job", 0},
+	{"versions probe", 0}, {"canary probe", 1}, {"schema", 0}, {"schema --sidecar", 0},
 	{"record probe", 0}, {"record none", 2}, {"replay call", 0}, {"replay dead-0", 1}, {"replay none", 2},
 	{"compare ping.wasm --job probe", 1}, {"compare ping.wasm --job none", 2},
 	{"inspect plugins/probe.wasm", 0}, {"inspect ping.wasm", 0}, {"inspect config.toml", 1},
@@ -41,13 +43,16 @@ var changingCommands = []commandCase{
 	{"pause work/steps --for 1h", 0}, {"resume work/steps", 0}, {"pause held --here", 0}, {"resume held --here", 0},
 	{"promote work postponed", 0}, {"promote work none", 1}, {"cancel work unwanted", 0}, {"cancel work put", 1},
 	{"signal work go-await --payload yes", 0}, {"schedules run yearly", 0}, {"schedules run none", 1},
+	{"resend dead-2", 0}, {"resend none", 1},
 	{"dead replay work dead-0", 0}, {"dead drop work dead-1", 0}, {"dead drop work --all", 0},
 	{"deploy ping.wasm", 0}, {"reload", 0}, {"init other", 0},
+	{"deploy a.wasm --job ping", 0}, {"rollback ping", 0}, {"versions ping", 0}, {"secrets ping --delete KEY", 1}, {"remove ping", 0},
 	{"new greet --lang typescript", 0}, {"new greet --lang typescript", 2},
 	{"build greet/handler.ts -o greet/greet.wasm", 0}, {"build config.toml", 2},
 	{"test greet/greet.wasm", 0}, {"dev greet --once", 0},
 	{"profile plugins/probe.wasm", 0}, {"sdk shop", 0},
 	{"cohorts open held", 0}, {"cohorts", 0}, {"cohorts members COHORT", 0}, {"cohorts seal COHORT", 0}, {"cohorts cancel COHORT", 0},
+	{"cohorts delete none", 1},
 	{"bench --broker memory --count 200 --rate 100 --for 200ms", 0},
 }
 
@@ -78,6 +83,7 @@ func TestCommands(t *testing.T) {
 		check(t, os.Mkdir(filepath.Join(h.dir, "shop"), 0o700))
 		writeFile(t, filepath.Join(h.dir, "shop", "go.mod"), "module shop\n\ngo 1.24\n")
 		writeFile(t, filepath.Join(h.dir, "ping.wasm"), ping(t))
+		writeFile(t, filepath.Join(h.dir, "a.wasm"), lettered(t, "A"))
 		writeFile(t, filepath.Join(h.dir, "wrong.toml"), "no_such_key = 1\n")
 	}
 	compare := func(t *testing.T, c commandCase, repeat bool) {

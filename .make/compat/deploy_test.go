@@ -8,11 +8,12 @@ import (
 	"testing"
 )
 
-// Each version's deploy works with the other version's host.
+// The tree's deploy works with the hosts of releases, and their deploy with the tree's host.
 func TestDeployAcrossVersions(t *testing.T) {
 	t.Parallel()
 	const config = "[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n[admin]\nlisten = 'none'\n"
-	for command, server := range map[*version]*version{released: current, current: released} {
+	for _, pair := range [][2]*version{{released, current}, {current, released}, {older, current}, {current, older}} {
+		command, server := pair[0], pair[1]
 		dir := newSite(t, config, map[string][]byte{"other": ping(t)}) // a host without a handler is not ready
 		h := server.start(t, dir)
 		writeFile(t, filepath.Join(dir, "ping.wasm"), ping(t))
@@ -30,7 +31,7 @@ func TestDeployAcrossVersions(t *testing.T) {
 		says("deploy ping.wasm", 0, "ping serves "+digest[:12]+"\n")
 		says("deploy ping.wasm --json", 0, `"digest":"`+digest)
 		says("deploy bad.wasm --job ping", 1, digest[:12]+" keeps serving")
-		if command == current {
+		if server == older {
 			says("deploy ping.wasm", 0, "the label and the settings are not sent")
 			says("deploy bad.wasm --job ping --canary 10%", 1, "cannot run a canary")
 			for _, name := range []string{"versions", "rollback", "remove", "canary"} {

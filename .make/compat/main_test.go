@@ -16,10 +16,11 @@ import (
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-// The two versions, and a folder that the script removes after the tests.
+// The last release and the tree, and a folder that is removed after the tests. older is the last release whose hosts keep no
+// versions of handlers.
 var (
-	released, current *version
-	workDir           string
+	released, current, older *version
+	workDir                  string
 )
 
 func TestMain(m *testing.M) {
@@ -32,13 +33,14 @@ func TestMain(m *testing.M) {
 	}
 	released = &version{name: "release", binary: required("GUESTHAND_COMPAT_OLD"), tree: required("GUESTHAND_COMPAT_TREE")}
 	current = &version{name: "tree", binary: required("GUESTHAND_COMPAT_NEW"), tree: root}
+	older = &version{name: "older release", binary: required("GUESTHAND_COMPAT_OLDER")}
 	pgtest.Main(m)
 }
 
 func required(variable string) string {
 	value := os.Getenv(variable)
 	if value == "" {
-		fmt.Fprintf(os.Stderr, "compat: %s is not set; run these tests with .make/test-compat\n", variable)
+		fmt.Fprintf(os.Stderr, "compat: %s is not set; run these tests with make test-compat\n", variable)
 		os.Exit(2)
 	}
 	return value

@@ -11,6 +11,8 @@ import (
 )
 
 const pairConfig = slowMachine + `
+[ledger]
+payloads = "4KiB"
 [brokers.main]
 driver = "embedded"
 [queues.work]

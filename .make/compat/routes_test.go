@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -27,6 +26,7 @@ var routeCases = []routeCase{
 	{"GET /v1/runs?queue=work&job=probe&outcome=permanent&end=dead&text=asked&since=2020-01-01T00:00:00Z", "", 200},
 	{"GET /v1/history", "", 200}, {"GET /v1/history?step=hour&by=queue,job", "", 200},
 	{"GET /v1/waiting", "", 200}, {"GET /v1/problems", "", 200}, {"GET /v1/causes?queue=work", "", 200},
+	{"GET /v1/logs?job=probe", "", 200}, {"GET /v1/usage?month=this&by=job", "", 200}, {"GET /v1/queues/work/messages", "", 200},
 	{"GET /v1/overview", "", 200}, {"GET /v1/live", "", 200},
 	{"GET /v1/messages/put?wait=1s", "", 200}, {"GET /v1/messages/dead-0?queue=work", "", 200},
 	{"GET /v1/messages/hang", "", 200}, {"GET /v1/messages/fail", "", 200}, {"GET /v1/messages/none", "", 200},
@@ -56,7 +56,23 @@ var routeCases = []routeCase{
 	{"POST /v1/cohorts", `{"queue":"held","name":"import","then":{"job":"probe"}}`, 200},
 	{"POST /v1/cohorts/COHORT/messages", `{"messages":[{"job":"probe"}]}`, 200}, {"POST /v1/cohorts/COHORT/seal", "", 200},
 	{"GET /v1/cohorts", "", 200}, {"GET /v1/cohorts/COHORT", "", 200}, {"GET /v1/cohorts/COHORT/members", "", 200},
-	{"POST /v1/cohorts/COHORT/cancel", "", 200}, {"GET /v1/cohorts/none", "", 404},
+	{"POST /v1/cohorts/COHORT/cancel", "", 200}, {"GET /v1/cohorts/none", "", 404}, {"DELETE /v1/cohorts/none", "", 404},
+}
+
+// shippingCases follow routeCases. They go through the host's socket, which may deploy. A body of one letter stands for a
+// form with a module that answers with that letter.
+var shippingCases = []routeCase{
+	{"POST /v1/handlers/job/versions?label=first", "A", 200},
+	{"POST /v1/handlers/job/versions?canary=10", "B", 200}, {"POST /v1/handlers/job/canary/reject", "", 200},
+	{"POST /v1/handlers/job/versions?canary=10", "C", 200}, {"POST /v1/handlers/job/canary/accept", "", 200},
+	{"POST /v1/handlers/job/rollback", "", 200}, {"GET /v1/handlers/job/versions", "", 200},
+	{"POST /v1/handlers/job/secrets", `{"delete":["KEY"]}`, 422}, {"DELETE /v1/handlers/job", "", 200},
+}
+
+// lettered returns a module whose result is "version " and the letter.
+func lettered(t *testing.T, letter string) string {
+	module := string(readFile(t, current.tree, "host", "plugindir", "testdata", "version.wasm"))
+	return strings.Replace(module, "version A", "version "+letter, 1)
 }
 
 // The routes of the release answer with the same statuses and fields in the tree, and its metrics are all there.
@@ -67,6 +83,19 @@ func TestRoutes(t *testing.T) {
 		method, path, _ := strings.Cut(c.line, " ")
 		p.compare(t, question{name: c.line, status: c.status, repeat: method == "GET", facts: shapeOf,
 			ask: func(h *host) output { return p.ask(t, h, method, fillIn(t, h, path), c.body, secret) }})
+	}
+	for _, c := range shippingCases {
+		method, path, _ := strings.Cut(c.line, " ")
+		r := request{method: method, path: path, body: c.body}
+		if len(c.body) == 1 {
+			r.header = map[string]string{"Content-Type": "multipart/form-data; boundary=edge"}
+			r.body = "--edge\r\nContent-Disposition: form-data; name=\"module\"\r\n\r\n" + lettered(t, c.body) + "\r\n--edge--\r\n"
+		}
+		p.compare(t, question{name: c.line, status: c.status, repeat: method == "GET", facts: shapeOf, ask: func(h *host) output {
+			out, err := h.try(r)
+			check(t, err)
+			return out
+		}})
 	}
 	p.compare(t, question{name: "a wrong token", status: 401, facts: shapeOf,
 		ask: func(h *host) output { return p.ask(t, h, "GET", "/v1/queues", "", "wrong") }})
@@ -126,9 +155,6 @@ func TestEveryRouteIsCalled(t *testing.T) {
 	missing := map[string]bool{}
 	heading := regexp.MustCompile("(?m)^### `([A-Z]+ /.*)`$")
 	page := filepath.Join(released.tree, "docs", "reference", "api.md")
-	if _, err := os.Stat(page); err != nil { // up to 790523ea, the manual has no folders
-		page = filepath.Join(released.tree, "docs", "api.md")
-	}
 	for _, m := range heading.FindAllStringSubmatch(string(readFile(t, page)), -1) {
 		routes.Handle(m[1], http.NotFoundHandler())
 		missing[m[1]] = true
@@ -137,7 +163,7 @@ func TestEveryRouteIsCalled(t *testing.T) {
 		t.Fatalf("the release's api.md has no heading for GET /metrics, only %v", missing)
 	}
 	delete(missing, "GET /metrics") // has no case, because it is not JSON
-	for _, c := range routeCases {
+	for _, c := range slices.Concat(routeCases, shippingCases) {
 		method, path, _ := strings.Cut(c.line, " ")
 		_, pattern := routes.Handler(httptest.NewRequest(method, path, nil))
 		delete(missing, pattern)
