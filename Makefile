@@ -9,9 +9,10 @@ export CGO_ENABLED = 0
 
 VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-PACKAGES    := ./... ./.make/summary ./.make/compat ./.make/compute ./.make/packages ./.make/portable ./.make/rules ./.make/standards
+PACKAGES    := ./... ./.make/summary ./.make/loop ./.make/compat ./.make/compute ./.make/packages ./.make/portable ./.make/rules ./.make/standards
 E2E         := ./host/command/internal/e2e
 WASI        := GOOS=wasip1 GOARCH=wasm
+TEST        := .make/test $(if $(COSTS),-costs)
 DESCRIBE    := awk -F ':.*\#\# ' '{ printf "  make %-16s %s\n", $$1, $$2 }'
 
 # The folders with sources for WASI, testdata included, which ./... leaves out.
@@ -21,7 +22,7 @@ WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '
 .PHONY: $(shell grep -oE '^[a-z][a-z-]*' Makefile)
 
 # What a new contributor needs, in that order.
-FIRST := run build test check test-race test-compat test-long bench release clean
+FIRST := run build quick test test-all check test-race test-compat test-long bench release clean clean-caches
 
 help: ## list the main targets
 	@for target in $(FIRST); do grep "^$$target:.*## " Makefile; done | $(DESCRIBE)
@@ -42,14 +43,20 @@ plugins: build ## build the sample handlers into plugins/
 guests: ## rebuild the committed .wasm files whose toolchain is here
 	@found=$$(.make/rust --find); eval "$$found"; .make/guests
 
-test: ## run the tests, with real brokers and libraries; the last lines say what was skipped and why
-	@.make/test
+quick: ## test the changed packages and their importers, in about a minute; BASE=COMMIT says since when
+	@.make/test $(if $(BASE),-base '$(BASE)') quick
+
+test: ## test the host, the drivers on NATS, Redis and PostgreSQL, and each command and language; COSTS=1 shows the CPU time
+	@$(TEST)
+
+test-all: ## also test the other brokers, the page, libraries, toolchains and long combinations; PART=NAME runs one part alone
+	@$(TEST) $(or $(PART),all)
 
 test-compat: ## build the last release, and try its configuration, handlers and data on this tree
-	@.make/test-compat
+	@$(TEST) compat
 
 test-race: ## run the packages with concurrency under the race detector (needs a C compiler)
-	@.make/test-race
+	@$(TEST) race
 
 test-long: ## run short soaks: handlers and brokers with kills, a NATS cluster with faults, then 20,000 messages of mixed jobs
 	@.make/soak 2m 0 20000
@@ -106,7 +113,7 @@ test-python: ## run CPython's own regression tests in a handler (needs Debian)
 	@.make/test-python
 
 race: ## run all tests under the race detector (needs a C compiler)
-	@CGO_ENABLED=1 .make/test -race
+	@CGO_ENABLED=1 .make/test all -- -race
 
 test-race race: need-cc
 
@@ -152,7 +159,7 @@ check-scripts:
 	@.make/lint
 
 cover: ## run all tests and show what they cover; details in coverage.html
-	@.make/test -coverprofile=coverage.out -coverpkg=./...
+	@.make/test whole -- -coverprofile=coverage.out -coverpkg=./...
 	@go tool cover -html=coverage.out -o coverage.html
 	@go tool cover -func=coverage.out | tail -n 1
 
@@ -224,3 +231,6 @@ packages: ## build only the wheel, the npm package and the crate into dist/
 
 clean: ## remove what build and cover left; data/ and plugins/ stay
 	rm -rf bin dist coverage.out coverage.html
+
+clean-caches: ## remove the servers, libraries, toolchains, modules and passes that tests and checks have kept
+	@.make/clean-caches

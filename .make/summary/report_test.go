@@ -1,4 +1,4 @@
-package main
+package summary
 
 import (
 	"strings"
@@ -27,8 +27,8 @@ func TestReport(t *testing.T) {
 {"Action":"pass","Package":"p"}
 `,
 			ok:   true,
-			want: []string{"ok  \tp\t0.1s\n", "\n1 passed, 0 failed, 2 skipped\n", "skipped: p: TestB and 1 more: no broker: install one\n"},
-			not:  []string{"noise", "PASS"},
+			want: []string{"ok  \tp\t0.1s\n", "skipped 2, such as TestB: no broker: install one\nPASS: 1 passed, 0 failed, 2 skipped\n"},
+			not:  []string{"noise", "PASS\n"},
 		},
 		{
 			name: "failed",
@@ -37,12 +37,13 @@ func TestReport(t *testing.T) {
 {"Action":"output","Package":"p","Output":"FAIL\tp\t0.1s\n"}
 {"Action":"fail","Package":"p"}
 `,
-			want: []string{"a_test.go:3: got 1\n", "FAIL\tp\t0.1s\n", "0 passed, 1 failed, 0 skipped"},
+			want: []string{"a_test.go:3: got 1\n", "FAIL\tp\t0.1s\n", "failed: p TestA\n    again\nFAIL: 0 passed, 1 failed, 0 skipped"},
 		},
 		{
 			name: "does not build",
 			stream: `{"ImportPath":"p [p.test]","Action":"build-output","Output":"p.go:1: undefined: x\n"}
 {"ImportPath":"p [p.test]","Action":"build-fail"}
+{"Action":"fail","Package":"p","FailedBuild":"p [p.test]"}
 {"Action":"pass","Package":"q","Test":"TestQ"}
 `,
 			want: []string{"p.go:1: undefined: x\n"},
@@ -55,16 +56,28 @@ func TestReport(t *testing.T) {
 `,
 			want: []string{"panic: boom\n"},
 		},
+		{
+			name: "a subtest fails",
+			stream: `{"Action":"fail","Package":"p","Test":"TestA/x"}
+{"Action":"fail","Package":"p","Test":"TestA"}
+{"Action":"fail","Package":"p"}
+`,
+			want: []string{"\nfailed: p TestA/x\n    again\nFAIL: 0 passed, 1 failed"},
+		},
 		{name: "nothing", stream: "", want: []string{"no test ran"}},
 		{name: "not json", stream: "go: no such tool\n", want: []string{"go: no such tool\n", "no test ran"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var out strings.Builder
-			r := newReport(&out)
-			if err := r.read(strings.NewReader(tc.stream)); err != nil {
+			r := New(&out)
+			if err := r.Read(strings.NewReader(tc.stream)); err != nil {
 				t.Fatal(err)
 			}
-			if ok := r.finish(); ok != tc.ok {
+			ending := Ending{Results: r.Results}
+			for _, f := range r.Failures() {
+				ending.Failures = append(ending.Failures, Failure{f.Package + " " + f.Test, "again"})
+			}
+			if ok := ending.Print(&out); ok != tc.ok {
 				t.Errorf("ok is %v, want %v", ok, tc.ok)
 			}
 			for _, w := range tc.want {

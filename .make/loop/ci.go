@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/.make/summary"
+)
+
+// checks stands for make check, which has a pass like a part.
+var checks = &part{Name: "check", Needs: []string{".make/rust --find"}}
+
+// provided is what the needs of a part have given.
+type provided struct {
+	env []string
+	err error
+}
+
+// ci runs every part and the checks. mainPart always runs. The others do not if they have a pass.
+func (r *runner) ci(ctx context.Context) bool {
+	r.findFlaky = true
+	passes := openPasses(ctx, filepath.Join(r.cache, "passes"), r.again, r.out)
+
+	// The later parts download what they need while the first ones run.
+	all := slices.Concat(r.table.Parts[:1], []*part{checks}, r.table.Parts[1:])
+	needs := map[*part]chan provided{}
+	for _, p := range all {
+		needs[p] = make(chan provided, 1)
+	}
+	go func() {
+		for _, p := range all {
+			env, err := provide(ctx, os.Environ(), p.Needs...)
+			needs[p] <- provided{env, err}
+		}
+	}()
+	// Many tests wait for their brokers, so the checks run meanwhile on the processors that are idle.
+	checked := make(chan checkResult, 1)
+	go func() { checked <- check(ctx, passes, <-needs[checks]) }()
+
+	for _, p := range r.table.Parts {
+		need := <-needs[p]
+		switch {
+		case ctx.Err() != nil:
+		case need.err != nil:
+			r.failPart(p, need.err)
+		case p.Name == mainPart:
+			r.part(ctx, p, r.withNewCache(need.env))
+		case p.NewCache:
+			passes.unlessPassed(ctx, p.Name, need.env, func() bool { return r.part(ctx, p, r.withNewCache(need.env)) })
+		default:
+			passes.unlessPassed(ctx, p.Name, need.env, func() bool { return r.part(ctx, p, need.env) })
+		}
+	}
+	result := <-checked
+	fmt.Fprint(r.out, result.output)
+	r.ending.Failures = append(r.ending.Failures, result.failures...)
+	r.ending.Left = passes.reused
+	return r.finish(ctx)
+}
+
+// withNewCache gives tests a cache of compiled modules that was empty when this run began, as on a new machine.
+func (r *runner) withNewCache(env []string) []string {
+	return append(slices.Clone(env), "GUESTHAND_TEST_CACHE="+filepath.Join(r.work, "cache"))
+}
+
+type checkResult struct {
+	output   string
+	failures []summary.Failure
+}
+
+// failedTarget matches make's line for a target that has failed.
+var failedTarget = regexp.MustCompile(`(?m)^make(?:\[\d+\])?: \*\*\* \[.*: (check-[\w-]+)\]`)
+
+// check runs make check, unless that has a pass.
+func check(ctx context.Context, passes *passes, need provided) (result checkResult) {
+	fail := func(what, target string) {
+		result.failures = append(result.failures, summary.Failure{What: what, Repeat: "make " + target})
+	}
+	if need.err != nil {
+		fail("check: "+need.err.Error(), "check")
+		return result
+	}
+	passes.unlessPassed(ctx, checks.Name, need.env, func() bool {
+		began := time.Now()
+		// A part runs the tests of check-tree.
+		c := command(ctx, "nice", "-n", "19", "make", "--keep-going", "--assume-old=check-tree", "check")
+		c.Env = append(need.env, "LC_MESSAGES=C")
+		out, err := c.CombinedOutput()
+		result.output = fmt.Sprintf("== check\n%s== check took %.0f s beside the parts, and %.0f s of CPU time\n",
+			out, time.Since(began).Seconds(), cpuTime(c.ProcessState).Seconds())
+		for _, m := range failedTarget.FindAllSubmatch(out, -1) {
+			fail(string(m[1]), string(m[1]))
+		}
+		if err != nil && len(result.failures) == 0 {
+			fail("check: "+err.Error(), "check")
+		}
+		return err == nil
+	})
+	return result
+}
