@@ -27,10 +27,15 @@ const endToEndAtOnce = 2
 // groups divides packages into groups that run one after another. A group has one module. And the drivers' tests have short
 // leases, so they do not run beside the many processes of the end-to-end tests.
 func groups(p *part, chosen []chosenPackage) (all [][]chosenPackage) {
+	type kind struct {
+		module           string
+		endToEnd, driver bool
+	}
+	kindOf := func(c chosenPackage) kind {
+		return kind{c.module, c.isEndToEnd() && p.Name != wholePart, p.DriversApart && strings.HasSuffix(c.folder, "driver")}
+	}
 	for _, c := range chosen {
-		at := slices.IndexFunc(all, func(group []chosenPackage) bool {
-			return group[0].module == c.module && (group[0].isEndToEnd() == c.isEndToEnd() || p.Name == wholePart)
-		})
+		at := slices.IndexFunc(all, func(group []chosenPackage) bool { return kindOf(group[0]) == kindOf(c) })
 		if at < 0 {
 			at = len(all)
 			all = append(all, nil)

@@ -32,11 +32,12 @@ type part struct {
 	Tests   map[string][]string
 
 	// Of a part that has packages of its own, or repeats the tests of others.
-	Beside   bool
-	Packages string
-	Flags    []string
-	Env      []string
-	NewCache bool `toml:"new_cache"`
+	Beside       bool
+	Packages     string
+	Flags        []string
+	Env          []string
+	NewCache     bool `toml:"new_cache"`
+	DriversApart bool `toml:"drivers_apart"`
 }
 
 // everyTest in a list of tests stands for the whole package.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -44,4 +45,24 @@ func TestNoTestIsLostUnnoticed(t *testing.T) {
 	p.write(tableFile, strings.Replace(projectFiles[tableFile], "TestShared/more", "TestShared/renamed", 1))
 	p.run("an entry that names no test", parts("all"), false, "main",
 		"a TestShared/more may not be skipped in CI", "lists a TestShared/renamed, but no such test has run")
+}
+
+func TestGroups(t *testing.T) {
+	var chosen []chosenPackage
+	for _, folder := range []string{"host", "drivers/adriver", "host/e2e/a", "abi", "drivers/bdriver"} {
+		chosen = append(chosen, chosenPackage{goPackage: &goPackage{ImportPath: folder, folder: folder}})
+	}
+	for want, p := range map[string]*part{
+		"[[host drivers/adriver abi drivers/bdriver] [host/e2e/a]]":   {},
+		"[[host abi] [drivers/adriver drivers/bdriver] [host/e2e/a]]": {DriversApart: true},
+		"[[host drivers/adriver host/e2e/a abi drivers/bdriver]]":     {Name: wholePart},
+	} {
+		var got [][]string
+		for _, group := range groups(p, chosen) {
+			got = append(got, importPaths(group))
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("groups(%+v) = %v, want %s", p, got, want)
+		}
+	}
 }

@@ -43,7 +43,7 @@ var (
 
 // The nodes that tests share: one that always runs, one that is restarted, and one with small limits.
 var (
-	plain       = sharedNode{o: rabbittest.Options{Erlang: retrySoon}, places: make(chan struct{}, 12)}
+	plain       = sharedNode{o: rabbittest.Options{Erlang: retrySoon}, places: make(chan struct{}, 8)}
 	restartable = sharedNode{o: rabbittest.Options{Erlang: retrySoon}}
 	tuned       = sharedNode{o: rabbittest.Options{
 		Config: "max_message_size = 262144\nconsumer_timeout = 4000",
