@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -82,6 +84,17 @@ func (o *Operations) closeKept() {
 	if err := o.kept.file.Close(); err != nil {
 		o.logger().Warn("could not close the file of results", logkey.Error, err)
 	}
+}
+
+// keptProblems lists the stores that answer, but do not take this host's results.
+func (o *Operations) keptProblems(away map[string]error) (all []Problem) {
+	for broker, s := range o.kept.stores {
+		if outage := s.Outage(); outage != nil && away[broker] == nil {
+			text := fmt.Sprintf("broker %s does not take results; until it does, only this host has them: %v", broker, outage.Err)
+			all = append(all, problems.New(problems.Unkept, "", "", text, outage.Since))
+		}
+	}
+	return all
 }
 
 // keepCancelled keeps the ends of messages that a command has removed from their broker while no host runs here.

@@ -517,3 +517,37 @@ FROM generate_series(1, 5000) AS n`)
 		t.Errorf("%d values were read", read)
 	}
 }
+
+// A write into a full bucket reads only expired values, and deletes about as many of them as it needs.
+func TestFullBucket(t *testing.T) {
+	t.Parallel()
+	s := pgtest.Shared(t)
+	worker(t, s, pgdriver.Options{MaintainEvery: time.Hour}, drivers.QueueOptions{SendOnly: true})
+	c := client(t, s.URL)
+	for _, tc := range []struct {
+		name              string
+		expired, maxBytes int
+		answer, mostRead  int
+	}{
+		{name: "nothing has expired", answer: -1, mostRead: 10},
+		{name: "all have expired", expired: 5000, answer: 1, mostRead: 600},
+		{name: "the write needs the room of many", expired: 1000, maxBytes: 4 * 4200, answer: 1, mostRead: 2100},
+		{name: "too few have expired", expired: 500, maxBytes: 4 * 4200, answer: -1, mostRead: 1100},
+	} {
+		sql(t, c, "BEGIN")
+		sql(t, c, "SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off") // as in the driver's connections
+		sql(t, c, fmt.Sprintf(`INSERT INTO guesthand.bucket_values
+SELECT 'b', int4send(n), '', now() + CASE WHEN n <= %d THEN interval '-1 hour' ELSE '1 hour' END FROM generate_series(1, 5000) AS n;
+INSERT INTO guesthand.buckets VALUES ('b', 5000, 4 * 5000)`, tc.expired))
+		const reads = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'bucket_values'"
+		before := value[int](t, c, reads)
+		answer := value[int](t, c, fmt.Sprintf("SELECT guesthand.bucket_put('b', 'key', '', 0, 5000, %d, false)", tc.maxBytes))
+		if read := value[int](t, c, reads) - before; answer != tc.answer || read > tc.mostRead {
+			t.Errorf("%s: the write answers %d after reading %d values, want %d after at most %d", tc.name, answer, read, tc.answer, tc.mostRead)
+		}
+		if !value[bool](t, c, "SELECT keys = (SELECT count(*) FROM guesthand.bucket_values) FROM guesthand.buckets") {
+			t.Errorf("%s: the bucket's count of keys is wrong", tc.name)
+		}
+		sql(t, c, "ROLLBACK")
+	}
+}

@@ -246,6 +246,7 @@ func (f *File) owed(ctx context.Context, store string, most int) (entries []entr
 	return entries, rows.Err()
 }
 
+// remove deletes entries, unless they were written again with another value.
 func (f *File) remove(ctx context.Context, entries []entry) error {
 	db, err := f.open(ctx, false)
 	if db == nil {
@@ -253,7 +254,7 @@ func (f *File) remove(ctx context.Context, entries []entry) error {
 	}
 	return change(ctx, db, func(tx *sql.Tx) error {
 		for _, e := range entries {
-			if _, err := tx.ExecContext(ctx, "DELETE FROM entries WHERE key = ?", e.key[:]); err != nil {
+			if _, err := tx.ExecContext(ctx, "DELETE FROM entries WHERE key = ? AND value = ?", e.key[:], e.value); err != nil {
 				return err
 			}
 		}

@@ -34,7 +34,7 @@ const (
 	// hostWriteTime is the same for a write of a running host. It is shorter, because sends and settlements wait for the
 	// write, and because a host can use its file instead.
 	hostWriteTime = 3 * time.Second
-	// copyEvery is how often a host tries to copy entries from its file to a store that was away, copyStep how many at once.
+	// copyEvery is how often a host tries to copy entries from its file to a store that was away, copyStep the most at once.
 	copyEvery = 2 * time.Second
 	copyStep  = 2000
 )
@@ -58,6 +58,7 @@ type Store struct {
 	// away is true while the file has entries that belong in the store. New entries then go to the file too, in order.
 	away     atomic.Bool
 	wentAway chan struct{}
+	outage   atomic.Pointer[Outage] // set while the store fails to take entries
 	warnings rate.Sometimes
 	waiters  waiters
 
@@ -173,9 +174,27 @@ func (s *Store) write(entries []entry) error {
 		return errors.Join(storeErr, err)
 	}
 	s.warn("the store does not take the results of messages; until it does, only this host has them", storeErr)
+	s.noteOutage(storeErr)
 	s.away.Store(true)
 	signal(s.wentAway)
 	return nil
+}
+
+// Outage says since when the store has not taken this host's entries, and gives the latest error.
+type Outage struct {
+	Since time.Time
+	Err   error
+}
+
+// Outage returns nil unless entries stay in this host's file because the store does not take them.
+func (s *Store) Outage() *Outage { return s.outage.Load() }
+
+func (s *Store) noteOutage(err error) {
+	since := time.Now().UTC()
+	if earlier := s.outage.Load(); earlier != nil {
+		since = earlier.Since
+	}
+	s.outage.Store(&Outage{since, err})
 }
 
 func (s *Store) warn(text string, err error) {
@@ -201,54 +220,6 @@ func (s *Store) Run(ctx context.Context) {
 	running.Go(func() { s.watch(ctx) })
 	s.copyToStore(ctx)
 	running.Wait()
-}
-
-// copyToStore moves entries from the file to the store, also those from before the host's start.
-func (s *Store) copyToStore(ctx context.Context) {
-	for {
-		more, err := s.copySome(ctx)
-		var wake <-chan struct{}
-		var again <-chan time.Time
-		switch {
-		case ctx.Err() != nil:
-			return
-		case err != nil:
-			s.warn("could not move results from this host to the store; trying again", err)
-			again = time.After(copyEvery)
-		case more:
-			continue
-		default:
-			wake = s.wentAway
-		}
-		select {
-		case <-wake:
-		case <-again:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-func (s *Store) copySome(ctx context.Context) (more bool, err error) {
-	if s.away.Load() { // a store that is still away must not hold up the writes to the file
-		if _, err := s.shared.head(ctx); err != nil {
-			return false, err
-		}
-	}
-	s.writing <- struct{}{}
-	defer func() { <-s.writing }()
-	entries, err := s.o.File.owed(ctx, s.o.Broker, copyStep)
-	if err != nil {
-		return false, err
-	}
-	s.away.Store(len(entries) > 0)
-	if len(entries) == 0 {
-		return false, nil
-	}
-	if err := s.shared.put(entries, hostWriteTime); err != nil {
-		return false, err
-	}
-	return true, s.o.File.remove(ctx, entries)
 }
 
 // Close tells the other hosts about the last entries. Run must have returned.

@@ -37,6 +37,9 @@ type store struct {
 	gets atomic.Int64
 	// largest is the size of the largest value that it takes, if it is not 0.
 	largest int
+	// turn is held for slow by each write, if slow is not 0.
+	turn chan struct{}
+	slow atomic.Int64
 }
 
 var errAway = errors.New("the store is away")
@@ -52,6 +55,15 @@ func (s *store) Put(ctx context.Context, key, value []byte, ttl time.Duration) e
 	if s.away.Load() {
 		return errAway
 	}
+	if slow := time.Duration(s.slow.Load()); slow > 0 {
+		s.turn <- struct{}{}
+		defer func() { <-s.turn }()
+		select {
+		case <-time.After(slow):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	if s.largest > 0 && len(value) > s.largest {
 		return drivers.ErrTooLarge
 	}
@@ -64,7 +76,7 @@ func newStore(t *testing.T) *store {
 	t.Cleanup(func() { check(t, d.Close(context.Background())) })
 	b, err := d.OpenBucket(t.Context(), kept.BucketOptions(most))
 	check(t, err)
-	return &store{Bucket: b}
+	return &store{Bucket: b, turn: make(chan struct{}, 1)}
 }
 
 func check(t *testing.T, err error) {
@@ -285,6 +297,35 @@ func TestResultsReachAStoreThatWasAway(t *testing.T) {
 		shared.away.Store(false)
 		time.Sleep(5 * time.Second)
 		other.wantResult(ref("d"), []byte("salt"))
+	})
+}
+
+// The store can take only a few entries in the time of one write. Meanwhile nothing waits for it, and the host reports it.
+func TestResultsReachASlowStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := newStore(t)
+		h, other := start(t, t.TempDir(), shared), start(t, t.TempDir(), shared)
+		shared.away.Store(true)
+		for i := range 100 {
+			h.finish(ref(strconv.Itoa(i)), []byte("tea"))
+		}
+		shared.slow.Store(int64(400 * time.Millisecond))
+		shared.away.Store(false)
+		time.Sleep(2500 * time.Millisecond) // the host is in the middle of a copy
+		began := time.Now()
+		h.finish(ref("0"), []byte("cake"))
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("a result has waited %s for the copy of earlier ones", waited)
+		}
+		if outage := h.Outage(); outage == nil || !outage.Since.Before(began) {
+			t.Errorf("Outage() = %v, want one from before %s", outage, began)
+		}
+		time.Sleep(10 * time.Minute)
+		other.wantResult(ref("0"), []byte("cake"))
+		other.wantResult(ref("99"), []byte("tea"))
+		if outage := h.Outage(); outage != nil {
+			t.Errorf("Outage() = %v after the store has all results, want nil", outage)
+		}
 	})
 }
 
