@@ -126,7 +126,8 @@ type DeadLetters interface {
 	// ErrNotFound.
 	//
 	// The message starts over: its counts move into Tally.Prior, its state and errors are
-	// cleared, and its age counts from now. The header Guesthand-Replays counts its replays.
+	// cleared, and its age counts from now. The header Guesthand-Replays counts its replays, and
+	// Guesthand-First-Enqueued-At has the time of its first send.
 	ReplayDead(ctx context.Context, entry string) error
 	// DropDead deletes an entry. If there is no such entry, the error is ErrNotFound.
 	DropDead(ctx context.Context, entry string) error
@@ -329,6 +330,8 @@ type Info struct {
 	// DeliveryLimit is the broker's own limit on deliveries. The host warns if it is lower than
 	// what a job's policy needs.
 	DeliveryLimit DeliveryLimit
+	// ARN is the queue's name at AWS, or "". A function for Lambda gets it as the source of its event.
+	ARN string
 	// Findings are remarks about the broker's configuration, shown by `check` and at the start.
 	Findings []Finding
 }

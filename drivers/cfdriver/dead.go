@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/copying"
 	"github.com/guesthand/guesthand/drivers/internal/polling"
+	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
 // death is the part of a dead letter's envelope that is about the death.
@@ -105,6 +106,7 @@ func (q *queue) Replay(l *copying.Letter) (*copying.Outgoing, error) {
 	if e.Headers == nil {
 		e.Headers = map[string]values{}
 	}
+	e.Headers[abi.HeaderFirstEnqueued] = values{records.FirstEnqueued(l.Dead)}
 	e.Headers[abi.HeaderReplays] = values{strconv.Itoa(l.Dead.Replays + 1)}
 	e.ID, e.Death, e.Packed = l.Dead.ID, nil, copying.Packed{}
 	e.Prior = l.Dead.Tally.Replayed().Prior

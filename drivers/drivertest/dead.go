@@ -228,6 +228,7 @@ func deadReplay(s *suite) {
 	d := s.take(q, 1)[0]
 	carry := drivers.Carry{Tally: drivers.Tally{Failures: 3, Delays: 2, Interruptions: 1}, State: []byte("state"),
 		Errors: []drivers.RunError{{Attempt: 6, Outcome: "retry"}}}
+	firstSent := d.EnqueuedAt
 	// Let the message grow old, to see whether a replay resets its age.
 	s.settle(q, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Carry: carry, Delay: 2500 * time.Millisecond})
 	d = s.take(q, 1)[0]
@@ -247,6 +248,10 @@ func deadReplay(s *suite) {
 		d = s.take(b, 1)[0]
 		s.hasReplayed(d, replay, next, before)
 		s.hasHeaders(d.Headers, sent)
+		text, _ := d.Headers.Get(abi.HeaderFirstEnqueued)
+		if first, err := time.Parse(time.RFC3339Nano, text); err != nil || first.Sub(firstSent).Abs() > time.Second {
+			s.Errorf("%s is %q after replay %d, want %s", abi.HeaderFirstEnqueued, text, replay, firstSent)
+		}
 		// Runs after the replay count from zero, and keep their counts over a retry.
 		carry = drivers.Carry{Tally: drivers.Tally{Failures: 1, Prior: d.Carry.Prior}, State: []byte("new")}
 		s.settle(b, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Carry: carry})

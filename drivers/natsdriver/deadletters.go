@@ -165,6 +165,7 @@ func (dl *deadLetters) ReplayDead(ctx context.Context, entry string) error {
 	}
 	h := d.Headers.Clone()
 	h.Del(abi.HeaderNotBefore)
+	h.Set(abi.HeaderFirstEnqueued, records.FirstEnqueued(d))
 	h.Set(abi.HeaderReplays, fmt.Sprint(d.Replays+1))
 	h.Set(abi.HeaderPrior, fmt.Sprint(d.Tally.Replayed().Prior))
 	if d.ID != "" {

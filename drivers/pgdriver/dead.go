@@ -167,6 +167,7 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	h := l.Headers.Clone()
 	h.Del(abi.HeaderNotBefore)
 	prior := l.Tally.Replayed().Prior
+	h.Set(abi.HeaderFirstEnqueued, records.FirstEnqueued(l))
 	h.Set(abi.HeaderReplays, strconv.Itoa(l.Replays+1))
 	h.Set(abi.HeaderPrior, strconv.Itoa(prior))
 	headers, err := encodeHeaders(h)

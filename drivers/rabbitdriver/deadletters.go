@@ -95,6 +95,7 @@ func (q *queue) replayOf(l *letter) (*publication, error) {
 		}
 	}
 	m.Timestamp = t.enqueued
+	set(m.Headers, abi.HeaderFirstEnqueued, records.FirstEnqueued(l.d))
 	set(m.Headers, abi.HeaderReplays, int64(l.d.Replays+1))
 	r := record{Enqueued: t.enqueued.UnixMilli(), ID: l.d.ID, Job: l.d.Job}
 	r.SetCarry(drivers.Carry{Tally: l.d.Tally.Replayed()})

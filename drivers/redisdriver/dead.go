@@ -206,6 +206,7 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	h := l.Headers.Clone()
 	h.Del(abi.HeaderNotBefore)
 	tally := l.Tally.Replayed()
+	h.Set(abi.HeaderFirstEnqueued, records.FirstEnqueued(l))
 	h.Set(abi.HeaderReplays, strconv.Itoa(l.Replays+1))
 	h.Set(abi.HeaderPrior, strconv.Itoa(tally.Prior))
 	headers, err := records.EncodeHeaders(h)

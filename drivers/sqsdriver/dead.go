@@ -153,6 +153,7 @@ func (q *queue) Replay(l *copying.Letter) (*copying.Outgoing, error) {
 			delete(e.attrs, name)
 		}
 	}
+	e.attrs[abi.HeaderFirstEnqueued] = textAttribute(records.FirstEnqueued(l.Dead))
 	e.attrs[abi.HeaderReplays] = textAttribute(strconv.Itoa(l.Dead.Replays + 1))
 	if d := e.p.Death; d != nil { // a letter that a redrive policy has moved still has its group
 		e.group = d.Group

@@ -309,6 +309,9 @@ func TestFIFOWithoutStore(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, setting{fifo: true})
 	info := b.q.Info()
+	if !strings.HasPrefix(info.ARN, "arn:aws:sqs:") || strings.Count(info.ARN, ":") != 5 {
+		t.Errorf("Info().ARN = %q, want that of the queue", info.ARN)
+	}
 	if info.Caps != sqsdriver.FIFOCaps(false) || info.Caps.ExactCounts {
 		t.Errorf("caps %+v", info.Caps)
 	}

@@ -96,7 +96,7 @@ func (q *queue) describe(work, dead description) {
 	}
 	q.maxDelay = caps.MaxDelay
 	q.info = drivers.Info{
-		Caps: caps, Lease: q.lease,
+		Caps: caps, Lease: q.lease, ARN: work.arn,
 		// Base64 takes a third more.
 		MaxPayload: max(0, q.maxSize-reserve) / 4 * 3,
 		Findings:   q.findings(work, dead),

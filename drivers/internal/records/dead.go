@@ -137,3 +137,11 @@ func EntryToRemove(ctx context.Context, letters drivers.DeadLetters, entry strin
 	}
 	return long, nil
 }
+
+// FirstEnqueued returns the value of abi.HeaderFirstEnqueued for the replay of a dead letter.
+func FirstEnqueued(l drivers.DeadLetter) string {
+	if first, ok := l.Headers.Get(abi.HeaderFirstEnqueued); ok && l.Replays > 0 {
+		return first
+	}
+	return l.Enqueued.UTC().Format(time.RFC3339Nano)
+}
