@@ -53,6 +53,9 @@ const (
 // HeaderResentFrom has the id of the message that an operator has sent again as this one.
 const HeaderResentFrom = "Guesthand-Resent-From"
 
+// HeaderFirstEnqueued has the time at which a replayed message was first sent, in RFC 3339 with nanoseconds.
+const HeaderFirstEnqueued = "Guesthand-First-Enqueued-At"
+
 // The values of HeaderPriority.
 const (
 	PriorityHigh   = "high"

@@ -37,6 +37,7 @@ const (
 	secretsAtStart     = "secrets_at_start"
 	sendAsCustomer     = "send_as_customer"
 	scheduledElsewhere = "scheduled_elsewhere"
+	optionalPackages   = "optional_packages"
 	randomAtStart      = "random_at_start"
 	hidePayload        = "hide_payload"
 	redact             = "redact"
@@ -90,6 +91,7 @@ func handlerFields(h *Handler) fields {
 	known[folders.Key] = h.grantFolders
 	known[sendAsCustomer] = boolean(&h.SendAsCustomer)
 	known[scheduledElsewhere] = list(&h.ScheduledElsewhere, "cleanup", must(func(name string) bool { return name != "" }, "is empty"))
+	known[optionalPackages] = list(&h.OptionalPackages, "ujson", must(func(name string) bool { return name != "" }, "is empty"))
 	known[hidePayload] = boolean(&h.HidePayload)
 	known[redact] = redactedNames(&h.Redact)
 	known[secretsAtStart] = boolean(&h.SecretsAtStart)
@@ -179,7 +181,7 @@ var (
 	// individual are the keys, beside grants, that have no default in [limits].
 	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "priority",
 		"retry", "sha256", "function", "record", "durable",
-		folders.Key, randomAtStart, scheduledElsewhere}
+		folders.Key, randomAtStart, scheduledElsewhere, optionalPackages}
 )
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.

@@ -124,6 +124,7 @@ type Handler struct {
 	Redact      []string // names of headers and fields; see Redacted
 
 	ScheduledElsewhere []string // periodic jobs of its program that need no schedule; "*": all
+	OptionalPackages   []string // installed packages that its program may go on without; "*": all
 
 	SecretsAtStart bool     // the top level may read Secrets
 	RandomAtStart  []string // packages and lines whose random numbers from the start messages may share; nil if not written

@@ -35,7 +35,7 @@ func call(handle func(*Message) error) error {
 	err := handle(m)
 	returned = true
 	if err == nil {
-		left.finish()
+		err = left.finish()
 	}
 	for _, f := range onReturn {
 		if failed := f(); err == nil {
@@ -56,10 +56,15 @@ func call(handle func(*Message) error) error {
 var open = make(chan struct{}, 16)
 
 // exchange sends a request and waits for the response. Other goroutines continue meanwhile.
-func exchange(ctx context.Context, what, head string, body []byte) (*Response, error) {
+func exchange(ctx context.Context, what, head string, body []byte) (r *Response, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	defer func() {
+		if returned && ctx.Err() == nil {
+			noteLateAnswer(what, r, err)
+		}
+	}()
 	if alone() && timers.pending() == 0 { // nothing can happen meanwhile, and http_send costs the host less
 		tellSide()
 		return response(httpSend(head, addr(body), uint32(len(body))))

@@ -3,7 +3,9 @@
 package guesthand
 
 import (
+	"errors"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"slices"
 	"strconv"
@@ -105,8 +107,32 @@ type leftovers struct {
 	heard      time.Time // when that last changed, or the wait for it began
 }
 
-// finish returns when no work is left that may soon write something. The run's deadline bounds the calls.
-func (l *leftovers) finish() {
+// lateFailures has the requests that write and have failed after the handler's return, by their method and URL.
+var lateFailures = map[string]error{}
+
+// noteLateAnswer follows a request whose error the handler can no longer return. A library's own goroutine may report
+// metrics, and does not count. Most statuses below 500 may be what the goroutine expects, and a retry would not change them.
+func noteLateAnswer(what string, r *Response, err error) {
+	if counterOf(what) != &underWay.writes {
+		return
+	}
+	if err == nil && (r.Status >= 500 || r.Status == 429) {
+		err = errors.New("the server answered " + strconv.Itoa(r.Status))
+	}
+	if err == nil {
+		delete(lateFailures, what)
+		return
+	}
+	if _, own := parseStack(string(debug.Stack())).called(); own {
+		method, _, _ := strings.Cut(what, " ")
+		lateFailures[what] = errors.New("a " + method + " that the handler did not wait for has failed: " + err.Error())
+	}
+}
+
+// finish returns when no work is left that may soon write something. The run's deadline bounds the calls. The error is that
+// of a request.
+func (l *leftovers) finish() error {
+	clear(lateFailures)
 	l.received = underWay.received
 	for {
 		runOthers()
@@ -116,11 +142,15 @@ func (l *leftovers) finish() {
 		}
 		wait, ok := l.nextTimer()
 		if !ok {
-			return
+			break
 		}
 		l.slept += wait
 		time.Sleep(wait)
 	}
+	for _, err := range lateFailures {
+		return err
+	}
+	return nil
 }
 
 func awaitCall() {

@@ -2056,6 +2056,56 @@ fn sized(read: impl Fn(*mut u8, usize) -> i32) -> Option<Vec<u8>> {
     }
 }
 
+/// Stands in for the host in `cargo test`. The log goes to stderr, nothing is set, and no call is granted.
+#[cfg(not(target_family = "wasm"))]
+mod host {
+    macro_rules! answers {
+        ($($name:ident($($parameter:ty),*) = $answer:expr;)*) => {
+            $(pub unsafe extern "C" fn $name($(_: $parameter),*) -> i32 { $answer })*
+        };
+    }
+    type In = *const u8;
+    type Out = *mut u8;
+    const ABSENT: i32 = -1;
+    const NOT_GRANTED: i32 = -2;
+
+    answers! {
+        fd_close(i32) = 0;
+        payload_size() = 0;
+        payload_read(Out, usize, usize) = 0;
+        attribute_read(In, usize, Out, usize) = ABSENT;
+        result_write(In, usize) = 0;
+        error_write(In, usize) = 0;
+        state_read(Out, usize) = 0;
+        state_write(In, usize) = 0;
+        http_send(In, usize, In, usize) = NOT_GRANTED;
+        http_start(In, usize, In, usize) = NOT_GRANTED;
+        http_wait(i32) = ABSENT;
+        http_header_read(In, usize, Out, usize) = ABSENT;
+        http_body_size() = ABSENT;
+        http_body_read(Out, usize, usize) = ABSENT;
+        kv_get(In, usize, Out, usize) = NOT_GRANTED;
+        kv_put(In, usize, In, usize, i64) = NOT_GRANTED;
+        kv_create(In, usize, In, usize, i64) = NOT_GRANTED;
+        kv_delete(In, usize) = NOT_GRANTED;
+        signal_await(In, usize, Out, usize, i64) = NOT_GRANTED;
+        message_send(In, usize, In, usize) = NOT_GRANTED;
+        call_start(In, usize, In, usize, In, usize, i64) = NOT_GRANTED;
+        call_wait(i32, Out, usize) = ABSENT;
+    }
+
+    pub unsafe fn remaining() -> i64 {
+        3_600_000
+    }
+
+    #[allow(unused_variables)]
+    pub unsafe fn log_write(_level: i32, text: In, len: usize) {
+        #[cfg(not(feature = "no_std"))]
+        eprintln!("{}", String::from_utf8_lossy(core::slice::from_raw_parts(text, len)));
+    }
+}
+
+#[cfg(target_family = "wasm")]
 mod host {
     #[link(wasm_import_module = "wasi_snapshot_preview1")]
     extern "C" {

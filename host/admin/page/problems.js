@@ -64,7 +64,7 @@ const batchList = (batches) => batches.length > 0 && [heading('Replays and drops
 const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', deploy: 'Deploy', versions: 'Hosts differ',
   failing: 'Failing', 'no-handler': 'No handler',
   interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts',
-  results: 'Results not shared', dead: 'Dead letters', paused: 'Paused'};
+  package: 'Missing package', results: 'Results not shared', dead: 'Dead letters', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
 const small = (...c) => el('div', {class: 'muted'}, c);

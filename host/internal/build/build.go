@@ -137,5 +137,9 @@ func startAndReport(ctx context.Context, t *trial, findings report.Report) ([]by
 	if err = cmp.Or(err, findings.Err()); err != nil {
 		return nil, findings, err
 	}
-	return outcome.wasm, findings, nil
+	if t.module.ForLambda {
+		findings.SuggestLambda(t.Config.Job)
+	}
+	wasm, err := findings.Lacking().AppendTo(outcome.wasm)
+	return wasm, findings, err
 }

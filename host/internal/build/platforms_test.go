@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -252,4 +253,39 @@ func TestBullMQOptions(t *testing.T) {
 
 	w.Handler.KV = nil
 	w.Expect(w.Start(w.Write("h.js", `export default () => 1`), ""), added, "retry the options jobId and deduplication need kv...")
+}
+
+func TestLambdaOnAScheduleAndOnARealQueue(t *testing.T) {
+	buildtest.SkipIfShort(t)
+	const arn = "arn:aws:sqs:us-east-2:123456789012:Prod-Refunds"
+	w := newWorkshop(t)
+	scripts := []string{
+		w.Write("h.mjs", `export const handler = async (e, c) => e.keys ? Object.keys(e) :
+			[e.size ?? 0, e.source ?? "", ...(e.Records ? [e.Records[0].body, e.Records[0].eventSourceARN] : [])]`),
+		w.Write("h.py", `def lambda_handler(e, c):
+    records = [e["Records"][0]["body"], e.get("Records")[0]["eventSourceARN"]] if "Records" in e else []
+    return list(e) if e.get("keys") else [e.get("size", 0), e.get("source", ""), *records]`),
+	}
+	for _, file := range append(scripts, "testdata/scheduledgo/main.go") {
+		m := w.Start(file, "")
+		expect := func(payload, schedule, want string) {
+			in := message(payload)
+			if in.QueueARN = arn; schedule != "" {
+				in.Headers.Set("Schedule-Name", schedule)
+			}
+			w.Expect(m, in, "success "+strings.ReplaceAll(want, "ARN", arn))
+		}
+		expect(`{"size":2}`, "", `[0,"","{\"size\":2}","ARN"]`)
+		expect(`{"size":2}`, "fill", `[2,"","{\"size\":2}","ARN"]`)
+		expect(`{"size":2,"Records":null}`, "fill", `[2,""]`)
+		expect("", "fill", `[0,"aws.events","","ARN"]`)
+		expect("{text", "fill", `[0,"","{text","ARN"]`)
+		if slices.Contains(scripts, file) {
+			expect(`{"keys":true}`, "fill", `["keys"]`)
+		}
+	}
+	built := w.Build(build.Request{File: scripts[0]})
+	if got := built.Report.Config("job"); !strings.Contains(got, "\nconcurrency = 1 ") || !strings.Contains(got, "[queues.job]") {
+		t.Errorf("build suggests\n%s\nwant a queue and the concurrency", got)
+	}
 }

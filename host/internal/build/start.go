@@ -189,7 +189,8 @@ func (t *trial) lacksSettings(ctx context.Context, failure *engine.StartError, d
 		if err == nil {
 			return true
 		}
-		if err.Error() == failure.Error() { // the variables make no difference
+		// The variables make no difference, or a placeholder has only stopped the start before the missing function.
+		if err.Error() == failure.Error() || diagnosis.Unsupported {
 			return false
 		}
 		next := t.diagnose(ctx, cfg, err)

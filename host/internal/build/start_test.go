@@ -117,6 +117,8 @@ func TestTrial(t *testing.T) {
 		"an exception": {starts: []error{exception("timeout")}, calls: "start, diagnose, dry run", want: "h: timeout [no config] +jobs"},
 		"an exception with a hint": {starts: []error{other}, diagnoses: []Diagnosis{{Hint: "install it"}},
 			calls: "start, diagnose, dry run", want: "h: other [install it] +jobs"},
+		"a missing function that a placeholder only hides": {starts: []error{lacksA, other}, diagnoses: []Diagnosis{{Unsupported: true}},
+			calls: withURL + ", dry run", want: "h: first [no config] +jobs +placeholders"},
 		"a refused module": {module: opaque, starts: []error{refused}, calls: "start", want: "h: refused [no config]"},
 
 		"limits":             {starts: []error{memory, nil}, calls: raised, want: "h: limit [set the limits above, or use --no-start] +limits"},

@@ -3,6 +3,7 @@
 package declared
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 )
 
 // Kind says what a declaration is about.
@@ -22,6 +25,7 @@ const (
 	Sends    Kind = "sends"    // the program may enqueue jobs in the queue
 	Job      Kind = "job"      // the program has the job
 	Periodic Kind = "periodic" // under its own worker, the job would be enqueued at set times
+	Lacks    Kind = "lacks"    // the program's own code goes on without an installed package that it cannot import
 )
 
 // Declaration is one statement of a program. abi/ABI.md describes its JSON.
@@ -29,7 +33,8 @@ type Declaration struct {
 	Kind  Kind   `json:"kind"`
 	Queue string `json:"queue"` // the host's name
 	Job   string `json:"job"`
-	// Name is the program's own name for the queue, or for the periodic job.
+	// Name is the program's own name for the queue or the periodic job, or the name of the package. Note then has the file
+	// that imports the package.
 	Name string `json:"name"`
 
 	// The other fields describe a periodic job. Cron is "" and Every is 0 if no schedule can express its times.
@@ -53,6 +58,23 @@ type Program []Declaration
 // Of returns the declarations of one kind.
 func (p Program) Of(kind Kind) Program {
 	return slices.DeleteFunc(slices.Clone(p), func(d Declaration) bool { return d.Kind != kind })
+}
+
+// Section is the custom section with what `build` has found out about a module, as one declaration in each line.
+const Section = "guesthand.program"
+
+// AppendTo returns a module with the declarations in its Section.
+func (p Program) AppendTo(wasm []byte) ([]byte, error) {
+	if len(p) == 0 {
+		return wasm, nil
+	}
+	var lines bytes.Buffer
+	for _, d := range p {
+		if err := json.NewEncoder(&lines).Encode(d); err != nil {
+			return nil, err
+		}
+	}
+	return wasmsection.Append(slices.Clip(wasm), Section, lines.Bytes()), nil
 }
 
 // Set collects the declarations of all instances of a module. The zero value is empty. Its methods may be called concurrently.
@@ -105,7 +127,7 @@ func (d *Declaration) valid() bool {
 	case Job:
 		return d.Job != ""
 	}
-	return d.Kind == Periodic && d.Name != ""
+	return (d.Kind == Periodic || d.Kind == Lacks) && d.Name != ""
 }
 
 // List returns the declarations so far.

@@ -33,6 +33,7 @@ type conn struct {
 	in, out         side
 	unread          []byte // guarded by in.turn
 	closed          atomic.Bool
+	relayed         bool        // its errors reach a relay, and perhaps never the library
 	unwanted        atomic.Bool // set by its relay when the library has sent its last byte
 }
 
@@ -234,6 +235,9 @@ func (c *conn) failure(op string, err error) error {
 	if c.closed.Load() {
 		err = net.ErrClosed
 	} else if errors.As(err, &code) {
+		if c.relayed || guesthand.Returned() {
+			_, _ = guesthand.Call("tcp_unseen", c.target, nil, 0) // an older host does not have the call
+		}
 		if answer, unknown := guesthand.Call("tcp_error", c.target, nil, 0); unknown == nil {
 			name, text, _ := strings.Cut(string(answer), " ")
 			return &net.OpError{Op: op, Net: "tcp", Err: hostError{text, code, errnos[name]}}

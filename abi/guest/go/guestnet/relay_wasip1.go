@@ -111,6 +111,7 @@ func reset(library *net.TCPConn) {
 //
 // first was read from the library already. The error says why it was not sent.
 func relay(ctx context.Context, library *net.TCPConn, server *conn, first []byte) error {
+	server.relayed = true
 	defer context.AfterFunc(ctx, func() {
 		if !server.unwanted.Load() {
 			server.abandon()

@@ -96,7 +96,11 @@ func (e *event) fill(m *guesthand.Message) error {
 	r.BodySum = t.sum(r.Body)
 	r.ID = t.attribute("", "id")
 	r.Receipt = r.ID
-	r.SourceARN = t.attribute(r.SourceARN, "queue")
+	if arn := t.attribute("", "queue.arn"); strings.Count(arn, ":") == 5 {
+		r.SourceARN, r.Region = arn, strings.Split(arn, ":")[3]
+	} else {
+		r.SourceARN = t.attribute(r.SourceARN, "queue")
+	}
 	sent := t.attribute("", "enqueued_at")
 	r.System["ApproximateReceiveCount"] = t.attribute("", "attempt")
 	r.System["SentTimestamp"] = sent

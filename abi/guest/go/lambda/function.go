@@ -101,7 +101,7 @@ func (f *function) run(e *event, m *guesthand.Message) (response any, err error)
 	if f.direct != nil {
 		return f.direct(&e.ctx, e.sqs)
 	}
-	argument, err := f.convert(e)
+	argument, err := f.convert(e, m)
 	if err != nil {
 		return nil, guesthand.Permanent(err)
 	}
@@ -109,9 +109,16 @@ func (f *function) run(e *event, m *guesthand.Message) (response any, err error)
 }
 
 // convert returns an event as the handler's type.
-func (f *function) convert(e *event) (reflect.Value, error) {
+func (f *function) convert(e *event, m *guesthand.Message) (reflect.Value, error) {
 	if e.value.Type() == f.event {
 		return e.value, nil
+	}
+	if input := scheduled(m, e.sqs); input != nil {
+		text, err := json.Marshal(input)
+		if err != nil {
+			return reflect.Value{}, err
+		}
+		return f.decode(text)
 	}
 	text, err := json.Marshal(e.value.Interface())
 	if err != nil {
@@ -130,7 +137,7 @@ func (f *function) decode(text []byte) (reflect.Value, error) {
 	}
 	v := reflect.New(f.event)
 	if err := json.Unmarshal(text, v.Interface()); err != nil {
-		return reflect.Value{}, fmt.Errorf("decode the SQS event: %w", err)
+		return reflect.Value{}, fmt.Errorf("decode the event: %w", err)
 	}
 	return v.Elem(), nil
 }

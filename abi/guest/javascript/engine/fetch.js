@@ -296,7 +296,22 @@
     fill(response, content, lines);
     describe(response, lines);
     response.status = status;
+    if (status >= 400) watchStatus(response, exchange);
     return response;
+  }
+
+  // A status is unseen if nothing reads it, and the handler has not waited for the response.
+  function watchStatus(response, { doing, promise }) {
+    const { status } = response;
+    const late = Boolean(shared.loop.ending);
+    if (!late && host.handled(promise)) return;
+    let read = false;
+    const settle = (value) => {
+      read = true;
+      return Object.defineProperty(response, "status", { value, writable: true }).status;
+    };
+    Object.defineProperty(response, "status", { get: () => settle(status), set: settle });
+    shared.finish.refused(doing, status, () => !read && (late || !host.handled(promise)));
   }
   const bodiless = [204, 205, 304];
 

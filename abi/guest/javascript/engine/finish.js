@@ -44,6 +44,17 @@
   /** @type {Map<string, Error>} Why the latest connection to a server has failed, by address. Sockets fill it. */
   const unreachable = new Map();
 
+  /** @type {{text: string, unseen: () => boolean}[]} Writes that have failed, and whether the handler has missed that. */
+  const failedWrites = [];
+  const mostFailedWrites = 100;
+
+  /** @param {string} text @param {() => boolean} [unseen] */
+  function writeFailed(text, unseen = () => true) {
+    if (shared.worker) return; // its messages do not wait for such work
+    if (failedWrites.length === mostFailedWrites) failedWrites.splice(Math.max(0, failedWrites.findIndex((w) => !w.unseen())), 1);
+    failedWrites.push({ text, unseen });
+  }
+
   /** @type {boolean | undefined} valid until the script continues */
   let anyUnawaited;
   const unawaited = () => (anyUnawaited ??= Boolean(host.unawaited()));
@@ -155,7 +166,16 @@
   }
 
   shared.finish = {
-    unreachable, keepsHouse,
+    unreachable, keepsHouse, writeFailed, failedWrites,
+    /**
+     * Notes that a server has answered a request with the status of an error.
+     * @param {string} doing the method and the URL @param {number} status @param {() => boolean} [unseen]
+     */
+    refused(doing, status, unseen) {
+      const [method] = doing.split(" ");
+      if (["GET", "HEAD", "OPTIONS"].includes(method)) return;
+      writeFailed(`a ${method} that nothing awaited has failed: the server answered ${status}`, unseen);
+    },
     /** Returns what a run has to do next whose handler has succeeded, or nothing if it may end. */
     next() {
       anyUnawaited = undefined;
@@ -169,8 +189,10 @@
       const bug = e instanceof TypeError || e instanceof ReferenceError || e instanceof SyntaxError;
       return loop.ending.guard !== undefined && !host.noticed() && !bug;
     },
-    /** Returns an error if a client still holds commands for a server that it cannot reach. */
+    /** Returns an error if a write has failed unseen, or a client still holds commands for a server that it cannot reach. */
     failure() {
+      const write = failedWrites.find(({ unseen }) => unseen());
+      if (write) return new Error(write.text);
       if (!unreachable.size || !timers.some(({ timer }) => keepsHouse(timer)) || !unawaited()) return undefined;
       const [[address, cause]] = unreachable;
       return new Error(`commands for ${address} that nothing awaited were not carried out`, { cause });
@@ -178,6 +200,7 @@
     /** Warns of all that ends with the run. @param {boolean} succeeded */
     report(succeeded) {
       if (loop.ending) host.runAhead(-Infinity);
+      if (failedWrites.length) failedWrites.length = 0;
       if (!loop.busy() && !dropped.size) return;
       anyUnawaited = undefined;
       loop.reportUnsent();

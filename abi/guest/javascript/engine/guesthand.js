@@ -420,7 +420,7 @@
     },
     outcome() {
       if (worker) return outcomeInWorker();
-      if (outcome === undefined || !(uncaught || loop.touched() || shared.atExit)) return outcome;
+      if (outcome === undefined || !(uncaught || loop.touched() || shared.atExit || finish.failedWrites.length)) return outcome;
       if (outcome === 0 && (step = finish.next())) return undefined;
       if (outcome === 0 && uncaught?.size) {
         failUncaught();

@@ -41,6 +41,12 @@ static JSValue new_promise(JSValue *resolving) {
 	return JS_EXCEPTION;
 }
 
+/* handled(promise) reports whether anything has waited for a promise. */
+static JSValue js_handled(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	JSPromiseData *s = JS_GetOpaque(argv[0], JS_CLASS_PROMISE);
+	return JS_NewBool(ctx, s && s->is_handled);
+}
+
 /* Reports whether a promise was made after the start, is pending, and has nothing that waits for it. */
 static bool is_loose(JSValueConst promise) {
 	JSPromiseData *s = JS_GetOpaque(promise, JS_CLASS_PROMISE);

@@ -1,4 +1,4 @@
-// Runs a handler that was written for AWS Lambda and SQS. Its event has one record.
+// Runs a handler that was written for AWS Lambda and SQS. Its event has one record, or is that of a schedule.
 import { hex, lazy, prepared, runtime, textOf, unsupported } from "./runtime.js";
 
 /** @typedef {(error?: unknown, response?: unknown) => void} Callback */
@@ -6,6 +6,9 @@ import { hex, lazy, prepared, runtime, textOf, unsupported } from "./runtime.js"
 
 const account = "000000000000";
 const region = () => guesthand.config("AWS_REGION") ?? "us-east-1";
+
+/** @param {guesthand.Message} message */
+const sourceOf = (message) => guesthand.attribute("queue.arn") ?? `arn:aws:sqs:${region()}:${account}:${message.queue}`;
 
 /** @param {guesthand.Data} value */
 const md5 = (value) => hex(guesthand.digest("md5", value));
@@ -69,6 +72,40 @@ function attributesSum(message) {
       : [2, ...sized(Uint8Array.from(atob(a.binaryValue), (c) => c.charCodeAt(0)))]),
   ]);
   return all.length ? md5(new Uint8Array(all)) : null;
+}
+
+/**
+ * Returns what EventBridge passes: the schedule's object, or without a payload its own event.
+ * @param {guesthand.Message} message @param {string} name @returns {any}
+ */
+function scheduledInput(message, name) {
+  const text = textOf(message);
+  if (text === "") {
+    return {
+      version: "0", id: message.id, "detail-type": "Scheduled Event", source: "aws.events", account,
+      time: message.header("Schedule-Time"), region: region(),
+      resources: [`arn:aws:events:${region()}:${account}:rule/${name}`], detail: {},
+    };
+  }
+  try {
+    return text?.trimStart().startsWith("{") ? JSON.parse(text) : undefined;
+  } catch { // it is a text for a function that reads Records
+    return undefined;
+  }
+}
+
+/**
+ * Returns the event for a schedule's message, or nothing. A function for SQS that is on a schedule still finds its Records.
+ * @param {guesthand.Message} message @param {{Records: object[]}} ofSQS @returns {object | undefined}
+ */
+function scheduled(message, ofSQS) {
+  const name = message.header("Schedule-Name");
+  const input = name ? scheduledInput(message, name) : undefined;
+  if (input?.Records === null) delete input.Records;
+  else if (input && !("Records" in input)) {
+    Object.defineProperty(input, "Records", { value: ofSQS.Records, writable: true, configurable: true });
+  }
+  return input;
 }
 
 /**
@@ -141,8 +178,8 @@ function invocation(handler) {
     messageAttributes: () => Object.fromEntries(attributes(message)),
     md5OfBody: () => md5(message.bytes),
     md5OfMessageAttributes: () => attributesSum(message),
-    eventSourceARN: () => `arn:aws:sqs:${region()}:${account}:${message.queue}`,
-    awsRegion: region,
+    eventSourceARN: () => sourceOf(message),
+    awsRegion: () => sourceOf(message).split(":")[3],
   });
   // A processor for BullMQ finds nothing in an event, and must not succeed without its work.
   const event = new Proxy({ Records: [record] }, {
@@ -175,7 +212,7 @@ function invocation(handler) {
     /** @type {any} */
     let returned;
     try {
-      returned = handler(event, context, callback);
+      returned = handler(scheduled(m, event) ?? event, context, callback);
     } catch (e) {
       fail(e);
     }

@@ -116,6 +116,8 @@ def take_steps(run_threads: Callable[[], None]) -> None:
 def check() -> None:
     if _unfinished.failures:
         raise _unfinished.failures[0]
+    if _unfinished.refused:
+        raise _unfinished.refused.popitem()[1]
 
 
 def after_success() -> None:
@@ -162,6 +164,7 @@ def reset() -> None:
     _threads.drop()
     _unfinished.steps.clear()
     _unfinished.failures.clear()
+    _unfinished.refused.clear()
     _unfinished.returned = False
 
 

@@ -54,6 +54,7 @@ class Worker:
         finally:
             _side.end()
             _unfinished.steps.clear()
+            _unfinished.refused.clear()
             _unfinished.returned = False
             for thread in _threads.waiting:
                 thread.new = thread.busy = False

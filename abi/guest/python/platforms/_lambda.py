@@ -1,4 +1,4 @@
-"""Runs a handler that was written for AWS Lambda and SQS. Its event has one record."""
+"""Runs a handler that was written for AWS Lambda and SQS. Its event has one record, or is that of a schedule."""
 
 import json
 from binascii import a2b_base64
@@ -17,6 +17,10 @@ tell = guesthand._host.call_start
 
 def region() -> str:
     return guesthand.config("AWS_REGION") or "us-east-1"
+
+
+def source(message: Message) -> str:
+    return guesthand.attribute("queue.arn") or f"arn:aws:sqs:{region()}:{ACCOUNT}:{message.queue}"
 
 
 def details(part: str) -> dict[str, str]:
@@ -76,8 +80,8 @@ FIELDS: dict[str, Callable[[Message], Any]] = {
     "messageAttributes": attributes,
     "md5OfBody": lambda message: md5(message.payload).hexdigest(),
     "md5OfMessageAttributes": attributes_sum,
-    "eventSourceARN": lambda message: f"arn:aws:sqs:{region()}:{ACCOUNT}:{message.queue}",
-    "awsRegion": lambda message: region(),
+    "eventSourceARN": source,
+    "awsRegion": lambda message: source(message).split(":")[3],
 }
 
 
@@ -114,6 +118,41 @@ def completing(method: Callable[..., Any]) -> Callable[..., Any]:
 for _name in ("__contains__ __delitem__ __eq__ __iter__ __len__ __ne__ __or__ __repr__ __reversed__ __ror__ "
               "clear copy items keys pop popitem setdefault values").split():
     setattr(Record, _name, completing(getattr(dict, _name)))
+
+
+class Scheduled(dict[str, Any]):
+    """A schedule's input. A function for SQS that is on a schedule still finds its Records."""
+
+    records: list[Record]
+
+    def __missing__(self, name: str) -> Any:
+        if name != "Records":
+            raise KeyError(name)
+        return self.records
+
+    def __contains__(self, name: object) -> bool:
+        return name == "Records" or super().__contains__(name)
+
+    def get(self, name: str, default: Any = None) -> Any:
+        return self[name] if name in self else default
+
+
+def scheduled(message: Message, name: str, event: dict[str, Any]) -> dict[str, Any]:
+    """Returns what EventBridge passes: the schedule's object, or without a payload its own event."""
+    try:
+        given = json.loads(message.payload) if message.payload else {
+            "version": "0", "id": message.id, "detail-type": "Scheduled Event", "source": "aws.events",
+            "account": ACCOUNT, "time": guesthand.attribute("header.Schedule-Time"), "region": region(),
+            "resources": [f"arn:aws:events:{region()}:{ACCOUNT}:rule/{name}"], "detail": {}}
+    except ValueError:  # it is a text for a function that reads Records
+        return event
+    if not isinstance(given, dict):
+        return event
+    if "Records" in given:
+        return {key: value for key, value in given.items() if key != "Records" or value is not None}
+    both = Scheduled(given)
+    both.records = event["Records"]
+    return both
 
 
 class Context:
@@ -191,6 +230,8 @@ def adapt(handler: Callable[[dict[str, Any], Context], Any]) -> Callable[[Messag
         record, event, context = arguments() if used else first
         used = True
         record.message = message
+        if schedule := guesthand.attribute("header.Schedule-Name"):
+            event = scheduled(message, schedule, event)
         response = handler(event, context)
         return None if response is None else checked(response)
 

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import _guesthand as host
 import _lookups
-from guesthand import HostError
+from guesthand import HostError, _unfinished
 
 T = TypeVar("T")
 Header = tuple[bytes, bytes]
@@ -104,6 +104,7 @@ class Exchange:
 
     def take_response(self, call: int) -> tuple[int, bytes, list[Header]]:
         status = host.http_wait(call)
+        _unfinished.answered(self.doing, status)
         if status < 0 and isinstance(code := host.http_header(":error"), bytes):
             self.unreached = code
         self.checked(status)

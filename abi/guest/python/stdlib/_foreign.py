@@ -104,12 +104,22 @@ def stand_in(name: str, error: Exception) -> ModuleType | None:
     if not is_statement(waiting[0]) or any(map(has_another_way, waiting)):
         if _unfinished.is_own(file := waiting[0].f_code.co_filename):
             host.log(4, f"{file} cannot import {name}: {why}")
+        catcher = next(filter(has_another_way, waiting), waiting[0])
+        if is_in_try(catcher) and (catcher is waiting[0] or _unfinished.is_own(file)):
+            declare_lacking(name, catcher)
         raise failed_import(unavailable(why, name), load) from None
     if module := pure_part(name):
         return module
     if package not in advice:
         host.log(4, f"{name} was not imported for {waiting[0].f_code.co_filename}, and fails when it is used: {why}")
     return leaf(name, why)
+
+
+def declare_lacking(name: str, frame: FrameType) -> None:
+    """Tells the host that the author's code goes on without a package, and so perhaps without a part of its work."""
+    if _unfinished.is_own(file := frame.f_code.co_filename):
+        fact = {"kind": "lacks", "name": name.partition(".")[0], "note": file}
+        host.call_start("run_describe", "", __import__("json").dumps(fact), 0)  # an older host refuses it
 
 
 def leaf(name: str, why: str) -> ModuleType:
@@ -165,6 +175,7 @@ def find_spec(name: str, package: str | None = None) -> Any:
     except ModuleNotFoundError as e:
         if "absent" not in vars(e):
             raise
+        declare_lacking(name, sys._getframe(1))
         return None
     return spec
 

@@ -6,6 +6,7 @@ from time import monotonic
 
 import _guesthand as host
 import _threads
+from guesthand import _unfinished
 
 MAX_PIECE = 64 << 10  # of one write
 
@@ -102,9 +103,15 @@ class Connection:
         if name in self.calls:
             host.cancel(self.calls.pop(name))
 
+    def unseen(self) -> None:
+        """Tells the host that the handler does not learn of the connection's error."""
+        ask("tcp_unseen", self.target)
+
     def error(self) -> OSError:
         import socket
         import ssl
+        if _unfinished.returned:
+            self.unseen()
         name, _, text = (ask("tcp_error", self.target) or "ENOSYS this host has no tcp; a newer one may").partition(" ")
         if name == "ENOTFOUND":
             return socket.gaierror(socket.EAI_NONAME, text)

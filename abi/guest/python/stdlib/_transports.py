@@ -47,6 +47,13 @@ class Transport(asyncio.Transport):
             awaited = awaited or _unfinished.is_own(code.co_filename)
         return self.connection.answer_due(patient=awaited)
 
+    def is_watched(self) -> bool:
+        """Reports whether an error reaches the handler now. A stream only keeps it for a later call."""
+        if not isinstance(self.protocol, asyncio.StreamReaderProtocol):
+            return True
+        reader = getattr(self.protocol, "_stream_reader", None)
+        return bool(getattr(reader, "_waiter", None) or getattr(self.protocol, "_drain_waiters", None))
+
     async def call(self, name: str, body: bytes | str = b"") -> bytes:
         await answer(self.loop, self.connection, name, body)
         return self.connection.take(name)
@@ -59,6 +66,8 @@ class Transport(asyncio.Transport):
                 unseen = _unfinished.returned and not getattr(self.protocol, "_drain_waiters", None)
                 if unseen and (self.unsent or work == self.send):
                     _unfinished.failed(f"a write to {self.connection.address}", self.place, e)
+                if not self.is_watched():
+                    self.connection.unseen()
                 self.abort(e)
 
         task = self.tasks.get(work.__name__)

@@ -35,6 +35,7 @@ type Bundle struct {
 	Warnings []string // each says how the script differs from what Node would run
 
 	obstacles []report.Obstacle // the same facts as some warnings and errors, for the report of an application
+	caught    [][2]string       // see natives.caught
 }
 
 // Join bundles the handler in a file. After an error, the script of the bundle may be incomplete or empty, and is fit only for
@@ -114,15 +115,18 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 	if tsc.failure != nil {
 		builtin.first = append(builtin.first, "adapter:decorators.js")
 	}
-	if result, err = native.rebuild(bundler, result, builtin.require != "" || tsc.failure != nil); err != nil {
+	g, err := readGraph(npm.realDir, result.Metafile)
+	if err != nil {
 		return b, err
 	}
+	result = native.rebuild(bundler, result, g, builtin.require != "" || tsc.failure != nil)
 	code, sourceMap, err := outputs(dir, result)
 	if err != nil {
 		return b, err
 	}
 	b.Warnings = slices.Concat(npm.warnings(), native.warnings(), absent.warnings(), inside.warnings())
-	b.obstacles = slices.Concat(absent.obstacles, native.obstacles())
+	b.obstacles = slices.Concat(absent.obstacles, native.obstacles(), filesBesideScript(g))
+	b.caught = slices.SortedFunc(slices.Values(native.caught), func(x, y [2]string) int { return slices.Compare(x[:], y[:]) })
 	if tsc.failure != nil {
 		code = withDecoratorHooks(code)
 		what := noMetadata + ": " + tsc.failure.Error()

@@ -49,6 +49,9 @@ func (b *builder) Collect(ctx context.Context) (findings report.Report, err erro
 	if b.options.Processor != "" {
 		findings.AddJob(report.Job{Name: b.options.Processor})
 	}
+	for _, c := range bundle.caught {
+		findings.AddLacking(c[0], c[1])
+	}
 	if b.options.Processor != "" || analysis.UsesBullMQ(bundle.Script) {
 		findings.Merge(report.Report{Obstacles: bundle.obstacles})
 		var analyzed report.Report

@@ -24,6 +24,7 @@ type natives struct {
 	sources   map[string]string    // the source of each wrapper file
 	needed    map[string]bool      // the files that load an addon outside try
 	importers map[string][]string  // the importers of each native package, by the package's name
+	caught    [][2]string          // each package that one of the author's files goes on without, and that file
 }
 
 // These namespaces of esbuild begin with "guesthand:", so that the runtime leaves their files out of error texts.
@@ -148,6 +149,9 @@ func (n *natives) plan(g *graph) bool {
 		from := g.packageOf(file)
 		for _, e := range edges {
 			stops := unguarded[file] && !g.mayCatch(file, e)
+			if !stops && !native[from] {
+				n.noteCatchers(g, file, e, map[string]bool{})
+			}
 			if native[from] || (!stops && (from != "" || g.inTry(file, e))) {
 				continue
 			}
@@ -158,6 +162,27 @@ func (n *natives) plan(g *graph) bool {
 		}
 	}
 	return len(n.wrapped) > 0
+}
+
+// noteCatchers follows the error of a failed import upwards, to the author's files that catch it.
+func (n *natives) noteCatchers(g *graph, file string, failed edge, seen map[string]bool) {
+	if g.mayCatch(file, failed) {
+		if g.packageOf(file) == "" {
+			n.caught = append(n.caught, [2]string{cmp.Or(n.npm.nameOf(g.packageOf(failed.Path)), failed.Original), file})
+		}
+		return
+	}
+	if seen[file] {
+		return
+	}
+	seen[file] = true
+	for importer, input := range g.Inputs {
+		for _, e := range input.Imports {
+			if e.Path == file {
+				n.noteCatchers(g, importer, e, seen)
+			}
+		}
+	}
 }
 
 var (
@@ -207,15 +232,14 @@ func (n *natives) warnings() []string {
 
 // rebuild runs esbuild again with the wrappers for native packages, and returns the new result. If no wrapper is needed, it
 // returns the first result, unless outdated says that esbuild must run again for another reason.
-func (n *natives) rebuild(bundler api.BuildContext, first api.BuildResult, outdated bool) (api.BuildResult, error) {
-	g, err := readGraph(n.npm.realDir, first.Metafile)
-	if err != nil || (!n.plan(g) && !outdated) {
-		return first, err
+func (n *natives) rebuild(bundler api.BuildContext, first api.BuildResult, g *graph, outdated bool) api.BuildResult {
+	if !n.plan(g) && !outdated {
+		return first
 	}
 	second := bundler.Rebuild()
 	if hasMessage(second.Errors, "This require call is not allowed") { // a wrapper cannot require a package with a top-level await
 		n.wrapped = nil
-		return bundler.Rebuild(), nil
+		return bundler.Rebuild()
 	}
-	return second, nil
+	return second
 }

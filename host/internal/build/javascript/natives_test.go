@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 )
 
@@ -75,5 +76,17 @@ func TestAddonsOfRealPackages(t *testing.T) {
 	got := warningsOf(t, file)
 	if !strings.Contains(got, "handlers have no gRPC") || strings.Count(got, "imported by natives.mjs (use ") != 4 || strings.Contains(got, "msgpackr") {
 		t.Errorf("build says %q, want gRPC and four native packages", got)
+	}
+}
+
+func TestFilesBesideTheScriptAreAnObstacle(t *testing.T) {
+	dir := buildtest.Plant(t, map[string]string{
+		"h.js":     `import "./mails.js"; import "./other.js"; export const send = () => {}`,
+		"mails.js": `const folder = __dirname + "/templates/"; exports.read = (name) => require("fs").readFileSync(folder + name)`,
+		"other.js": `exports.read = () => require("fs").readFileSync("/data/prices") // not __dirname + name`,
+	})
+	obstacles := newWorkshop(t).Link(build.Request{File: filepath.Join(dir, "h.js"), Processor: "send"}).Report.Obstacles
+	if len(obstacles) != 1 || obstacles[0].Where != "mails.js" {
+		t.Errorf("the obstacles are %+v, want one for mails.js", obstacles)
 	}
 }

@@ -94,3 +94,24 @@ func (n *natives) obstacles() (all []report.Obstacle) {
 	}
 	return all
 }
+
+var (
+	readsFiles = lazy.Regexp(`\b(readFile|readFileSync|createReadStream|readdir|readdirSync)\b`)
+	ownFolder  = lazy.Regexp(`__dirname\s*[+}]|import\.meta\.dirname\s*[+}]|dirname\(\s*(\w+\.)?fileURLToPath\(\s*import\.meta\.url|dirname\(\s*__filename`)
+)
+
+// filesBesideScript returns an obstacle for each of the author's files that reads files, and puts a path together from its
+// own folder. Package analysis finds the calls of join, but the bundle no longer shows these other forms.
+func filesBesideScript(g *graph) (all []report.Obstacle) {
+	for _, file := range slices.Sorted(maps.Keys(g.Inputs)) {
+		if g.packageOf(file) != "" {
+			continue
+		}
+		source, loader := g.source(file)
+		if readsFiles.Match(source) && !ownWasm.Match(source) && findCode(ownFolder, source, loader) != nil {
+			all = append(all, report.Obstacle{Where: file, What: "the module has no files beside the script",
+				Remedy: "import the file, or grant its folder"})
+		}
+	}
+	return all
+}

@@ -40,16 +40,17 @@ type dryRunResult struct {
 		report.Obstacle
 		Exception *exception // takes the place of the remedy if the obstacle is an exception
 	}
-	Failure            exception  // in the mode findFailure, the exception that has ended the start
-	Draws              [][]string // for each draw of random numbers, the entries of random_at_start that would allow the draw
-	Required, Optional []string   // the environment variables that the start reads and the handler lacks
-	Broker, Backend    string     // the schemes of Celery's broker_url and result_backend
-	Queues             []string   // the queues that Celery's worker would read, and the queues that the code names when it sends tasks
-	Databases          []string   // the host names of the PostgreSQL databases in Django's settings
-	Servers            []string   // the other servers in Django's settings, as HOST:PORT
-	HTTP               bool       // whether a task makes HTTP requests
-	Written            []string   // the folders in which Django stores files
-	Folders            []string   // the folders of Django's templates and translations
+	Lacking            [][2]string // the installed packages that the author's code would go on without, each with its importer
+	Failure            exception   // in the mode findFailure, the exception that has ended the start
+	Draws              [][]string  // for each draw of random numbers, the entries of random_at_start that would allow the draw
+	Required, Optional []string    // the environment variables that the start reads and the handler lacks
+	Broker, Backend    string      // the schemes of Celery's broker_url and result_backend
+	Queues             []string    // the queues that Celery's worker would read, and the queues that the code names when it sends tasks
+	Databases          []string    // the host names of the PostgreSQL databases in Django's settings
+	Servers            []string    // the other servers in Django's settings, as HOST:PORT
+	HTTP               bool        // whether a task makes HTTP requests
+	Written            []string    // the folders in which Django stores files
+	Folders            []string    // the folders of Django's templates and translations
 
 	start *engine.StartInfo
 }
@@ -87,6 +88,9 @@ func (f *dryRunResult) addTo(r *report.Report, dir string, cfg engine.Config) {
 			o.Remedy = o.Exception.withoutSecrets(cfg).remedy(dir)
 		}
 		r.AddObstacle(o.Obstacle)
+	}
+	for _, l := range f.Lacking {
+		r.AddLacking(l[0], l[1])
 	}
 	f.reportDraws(r, cfg)
 	f.suggest(r, cfg)

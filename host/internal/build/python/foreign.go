@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // accelerated lists common packages whose machine code is optional, or that other packages import only if they are
@@ -63,4 +64,12 @@ func (l *loader) warnOfForeign(advice map[string]string) {
 		l.notices.obstacle("these packages have machine code that a handler cannot run: "+strings.Join(list, ", "),
 			"they can be imported, so replace only the ones that a job uses and that have no way in pure Python")
 	}
+}
+
+var importInTry = lazy.Regexp(`(?m)^[ \t]*try:.*\s+(#.*\s+)*(import|from) `)
+
+// mayLackPackages reports whether one of the author's files may catch the failed import of a package with machine code.
+func (l *loader) mayLackPackages() bool {
+	return slices.ContainsFunc(l.modules, func(m guest.PythonModule) bool { return m.Name == "_machine_code" }) &&
+		slices.ContainsFunc(l.ownModules(), func(m guest.PythonModule) bool { return importInTry.Match(m.Source) })
 }

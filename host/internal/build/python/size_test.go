@@ -56,3 +56,17 @@ def work(): pass`)
 	result := w.Build(build.Request{File: file, Config: buildtest.Unconfigured()})
 	wantObstacles(t, result.Report, []string{"needs the variable SHOP_SETTINGS"})
 }
+
+func TestErrorThatOffersAChoiceNeedsOneVariable(t *testing.T) {
+	buildtest.SkipIfShort(t)
+	w := newWorkshop(t)
+	file := w.Write("h.py", `import os, celery
+def connect():
+    if not any([os.getenv("SHOP_KEY"), os.getenv("SHOP_ADMIN_KEY")]): raise Exception("set SHOP_KEY or SHOP_ADMIN_KEY")
+    if not all([os.getenv("USER_A"), os.getenv("USER_B")]): raise Exception("set USER_A and USER_B")
+connect()
+@celery.Celery().task
+def work(): pass`)
+	result := w.Build(build.Request{File: file, Config: buildtest.Unconfigured()})
+	wantObstacles(t, result.Report, []string{"variable SHOP_KEY"}, []string{"variable USER_A"}, []string{"variable USER_B"})
+}

@@ -1,9 +1,12 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/declared"
 )
 
@@ -34,6 +37,33 @@ func (r *Report) AddDeclared(p declared.Program) {
 		r.AllowSends(d.Queue)
 	}
 	r.SuggestSchedules(p.Of(declared.Periodic), nil)
+	for _, d := range p.Of(declared.Lacks) {
+		r.AddLacking(d.Name, d.Note)
+	}
+}
+
+// AddLacking notes an installed package that one of the author's files imports in vain, and whose error that file catches.
+func (r *Report) AddLacking(name, file string) {
+	d := declared.Declaration{Kind: declared.Lacks, Name: name, Note: file}
+	r.lacking = add(r.lacking, d)
+	r.AddObstacle(Obstacle{Where: file, What: "it cannot import " + name + ", which needs machine code, and goes on without it",
+		Remedy: "replace the package; if no job needs it, add " + declared.Quote(name) + " to optional_packages"})
+}
+
+// Lacking returns the packages of AddLacking.
+func (r *Report) Lacking() declared.Program { return r.lacking }
+
+var notInQueueName = lazy.Regexp(`[^a-z0-9_-]`)
+
+// SuggestLambda suggests a queue for a function that was written for AWS Lambda.
+func (r *Report) SuggestLambda(job string) {
+	queue := "queues." + notInQueueName.ReplaceAllString(strings.ToLower(cmp.Or(job, "job")), "-")
+	r.Suggest("brokers.aws", `driver = "sqs"`, `region = "REGION"`)
+	r.Suggest(queue, `broker = "aws"`, `handler = "$JOB"`, `sqs = { queue = "NAME" }`,
+		"retry = { max_attempts = 5 } # the maxReceiveCount")
+	r.Suggest(Handler, "# Each message is an event of its own, so messages that were one batch run at the same time.",
+		"concurrency = 1 # on each host; raise it to the function's reserved concurrency, or remove it if there is none",
+		"# limits = [{ running = 1 }] # the same for all hosts together", `timeout = "30s" # the function's Timeout`)
 }
 
 // AllowSends adds queues to the handler's key send, unless Suggest has set that key.

@@ -18,9 +18,10 @@ type Report struct {
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 	Parts     []Part     `json:"parts,omitempty"` // the largest first
 
-	tables []table
-	limits []string
-	sends  []string
+	tables  []table
+	limits  []string
+	sends   []string
+	lacking declared.Program
 }
 
 // Job is a task, a processor or a worker of the project.
@@ -77,6 +78,7 @@ func (r *Report) Merge(other Report) {
 	r.Jobs = add(r.Jobs, other.Jobs...)
 	r.Parts = add(r.Parts, other.Parts...)
 	r.AllowSends(other.sends...)
+	r.lacking = add(r.lacking, other.lacking...)
 	for _, o := range other.Obstacles {
 		r.AddObstacle(o)
 	}

@@ -80,6 +80,9 @@ func troubles(wk *worker.Worker, job string) (all []Problem) {
 		text := "its periodic job " + d.Name + " has no schedule, so it never runs; guesthand check prints one"
 		all = append(all, New(Unscheduled, "", job, text, time.Time{}))
 	}
+	for _, text := range vet.LackingPackages(plugin.Handler(), plugin.Program()) {
+		all = append(all, New(Lacking, "", job, text, time.Time{}))
+	}
 	return all
 }
 

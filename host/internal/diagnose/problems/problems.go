@@ -29,6 +29,7 @@ const (
 	Interrupted ProblemKind = "interrupted" // messages start again and again, because their runs are cut off
 	Refused     ProblemKind = "refused"     // runs succeed although the host has refused a part of their work
 	Unscheduled ProblemKind = "unscheduled" // a program has a periodic job that no schedule starts
+	Lacking     ProblemKind = "package"     // a program goes on without an installed package that it cannot import
 	Unkept      ProblemKind = "results"     // the store does not take results, so only one host has them
 	DeadLetter  ProblemKind = "dead"        // dead letters with one cause
 	Starting    ProblemKind = "starting"    // a job spends most of its time on starting instances
@@ -75,7 +76,7 @@ func ByUrgency(all []Problem) []Problem {
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
 	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Deployed, Split, Failing, NoHandler, Unscheduled,
-		Interrupted, Refused, Unkept, Starting, DeadLetter, Paused}
+		Lacking, Interrupted, Refused, Unkept, Starting, DeadLetter, Paused}
 	slices.SortFunc(list, func(a, b Problem) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))
 	})

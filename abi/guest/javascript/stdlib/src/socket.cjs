@@ -21,6 +21,8 @@ const { withoutTLS } = require("./tls.cjs");
  * @property {() => void} ended
  * @property {(error: Error) => void} failed
  * @property {() => boolean} listens Reports whether the script looks at what arrives.
+ * @property {() => number} unwritten Returns how many bytes wait, with all of the current write. It is 0 after a timeout.
+ * @property {() => boolean} confirms Reports whether a callback of write or end is due. Few of them look for an error.
  * @property {{package: string}} [origin] Where the script has connected.
  *
  * @typedef {{buffer: Uint8Array | (() => Uint8Array), callback(size: number, buffer: Uint8Array): unknown}} OnRead
@@ -57,6 +59,8 @@ class Socket extends Duplex {
   /** @type {string | undefined} Only a socket with TLS has one. "" means its host. */
   #serverName;
   #connects = 0;
+  #timedOut = false;
+  #callsBack = false; // write or end has got a callback
 
   static optionsOf = optionsOf;
 
@@ -142,6 +146,8 @@ class Socket extends Duplex {
       connected: () => this.#connected(),
       received: (bytes) => this.#received(bytes),
       ended: () => this.#received(null),
+      unwritten: () => (this.#timedOut ? 0 : this.writableLength),
+      confirms: () => this.#callsBack && this.writableLength > 0,
       failed: (error) => this.destroy(error),
       listens: () => Boolean(this.#onread) || this.listenerCount("data") + this.listenerCount("readable") > 0,
     };
@@ -214,6 +220,18 @@ class Socket extends Duplex {
     this.#transport?.resume?.();
   }
 
+  /** @param {any} bytes @param {any} [encoding] @param {any} [callback] @returns {boolean} */
+  write(bytes, encoding, callback) {
+    this.#callsBack ||= typeof (callback ?? encoding) === "function";
+    return super.write(bytes, encoding, callback);
+  }
+
+  /** @param {any[]} args @returns {this} */
+  end(...args) {
+    this.#callsBack ||= typeof args.at(-1) === "function";
+    return super.end(...args);
+  }
+
   /** @param {Buffer} bytes @param {string} encoding @param {Done} done @returns {void} */
   _write(bytes, encoding, done) {
     if (this.connecting) {
@@ -273,7 +291,11 @@ class Socket extends Duplex {
   setTimeout(ms, listener) {
     if (this.#idle) clearTimeout(this.#idle);
     this.timeout = ms;
-    this.#idle = ms > 0 && !this.destroyed ? shared.loop.setLimit(() => this.emit("timeout"), ms) : undefined;
+    const expire = () => {
+      this.#timedOut = true;
+      this.emit("timeout");
+    };
+    this.#idle = ms > 0 && !this.destroyed ? shared.loop.setLimit(expire, ms) : undefined;
     if (listener) this[ms > 0 ? "once" : "off"]("timeout", listener);
     return this;
   }

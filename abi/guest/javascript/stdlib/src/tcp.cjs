@@ -45,6 +45,7 @@ class TCPTransport {
   #closed = false;
   /** @type {((error?: Error) => void) | undefined} */
   #written;
+  #handed = 0; // the bytes of the current write that the host has
   #origin;
   #address;
   #dialogue = new Dialogue();
@@ -131,6 +132,7 @@ class TCPTransport {
     const [code, ...words] = (ask("error", this.#target) || "ENOSYS this host has no tcp; a newer one may").split(" ");
     const error = Object.assign(new Error(words.join(" ")), { code, syscall, address: this.#name, port: this.#port });
     this.#readable = false;
+    if (shared.loop.ending || this.#peer.confirms()) ask("unseen", this.#target);
     shared.finish.unreachable.set(this.#address, error);
     const report = this.#speaker.follow(() => this.#closed || this.#peer.failed(error));
     // Libraries add their listeners some promises after connect has returned.
@@ -177,6 +179,7 @@ class TCPTransport {
     this.#speaker.speaks();
     this.#dialogue.wrote(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
     this.#expect();
+    this.#handed = 0;
     this.#send(bytes, done);
   }
 
@@ -184,6 +187,7 @@ class TCPTransport {
   #send(bytes, done) {
     const more = bytes.length > maxPiece;
     this.#written = done;
+    this.#handed += Math.min(bytes.length, maxPiece);
     this.#call("write", more ? bytes.subarray(0, maxPiece) : bytes, () => {
       this.#written = undefined;
       if (more) this.#send(bytes.subarray(maxPiece), done);
@@ -200,6 +204,10 @@ class TCPTransport {
   close(error) {
     this.#readable = false;
     this.#closed = true;
+    // Node gives the system more bytes at once, so code that destroys a socket after its writes works there.
+    if (!error && this.#written && this.#peer.unwritten() > this.#handed) {
+      shared.finish.writeFailed(`a socket to ${this.#address} was destroyed before its bytes were sent; call end instead`);
+    }
     for (const verb of this.#calls.keys()) this.#cancel(verb);
     ask("close", this.#target);
     this.#written?.(error ?? Object.assign(new Error("the socket was closed during a write"), { code: "ECANCELED" }));

@@ -16,7 +16,7 @@ import guesthand
 from _null import Null
 from guesthand import _run
 
-from . import failure, lenient, reach, settings
+from . import failure, lenient, optional, reach, settings
 from .found import found, obstacle
 
 
@@ -35,6 +35,7 @@ def start(load: Callable[[], object]) -> Callable[[], int]:
             obstacle("", "the start cannot go on after these errors, so the tasks are not known",
                      "correct the errors, and build again")
         lenient.attempt(settings.describe)
+        found["lacking"] = optional.lacking()
     text = json.dumps(found)
     return lambda: 0 if host.result_write(text) >= 0 else 1
 

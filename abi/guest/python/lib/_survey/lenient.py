@@ -87,7 +87,8 @@ def note(error: BaseException) -> bool:
     names = blamed(error, text)
     if not names:
         obstacle(where, text, facts(errors))
-    new = [name for name in names if name not in found["required"]]
+    # An error that names several may offer a choice. If it needs them all, it comes again.
+    new = sorted((name for name in names if name not in found["required"]), key=text.find)[:1]
     for name in new:
         add("required", name)
         obstacle(where, f"the start needs the variable {name}",

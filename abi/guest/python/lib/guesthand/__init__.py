@@ -26,6 +26,7 @@ Times are in seconds, or a timedelta."""
 from __future__ import annotations
 
 import json as _json
+import sys as _sys
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta, timezone
 from math import ceil
@@ -353,6 +354,13 @@ def _request(url: str, method: str, headers: Mapping[str, str] | None, body: Dat
     return _check(doing, _host.http_start(head, body))
 
 
+def _response(request: int, method: str, url: str) -> Response:
+    status = _host.http_wait(request)
+    if unfinished := _sys.modules.get(__name__ + "._unfinished"):  # only handlers have it
+        unfinished.answered(f"{method} {url}", status)
+    return Response(_check(f"{method} {url}", status), url)
+
+
 def fetch(url: str, *, method: str = "GET", headers: Mapping[str, str] | None = None, body: Data = b"",
           json: Any = None, timeout: Seconds | None = None, follow_redirects: bool = True) -> Response:
     """Makes an HTTP request and waits for the response. `json` is a value to send as JSON instead of a body. After
@@ -361,7 +369,7 @@ def fetch(url: str, *, method: str = "GET", headers: Mapping[str, str] | None = 
     if timeout is not None and not _host.wait(min(2**31 - 1, _ms(timeout)), [request]):
         _host.cancel(request)
         raise HostError(f"{method} {url}", -6)
-    return Response(_check(f"{method} {url}", _host.http_wait(request)), url)
+    return _response(request, method, url)
 
 
 async def fetch_async(url: str, *, method: str = "GET", headers: Mapping[str, str] | None = None, body: Data = b"",
@@ -378,7 +386,7 @@ async def fetch_async(url: str, *, method: str = "GET", headers: Mapping[str, st
             await wait_for(loop.response(request), None if timeout is None else max(1, _ms(timeout)) / 1000)
         except TimeoutError:
             raise HostError(f"{method} {url}", -6) from None
-        return Response(_check(f"{method} {url}", _host.http_wait(request)), url)
+        return _response(request, method, url)
 
 
 def send(queue: str, job: str, payload: Any = b"", *, key: str | None = None, delay: Seconds = 0,

@@ -5,7 +5,7 @@ from json import JSONEncoder
 from types import AsyncGeneratorType, GeneratorType
 
 from . import HostError, Message, Outcome, Permanent, ResponseError, _check, _host
-from ._unfinished import failures, steps
+from ._unfinished import failures, refused, steps
 
 words = {1: "retry", 10: "retry-after", 11: "delay", 12: "permanent", 13: "reject", 14: "pause"}
 plain = Outcome, HostError, ResponseError  # errors that do not need their name or place
@@ -30,7 +30,7 @@ def run(handle, finish=lambda error: None):
             value = None
         if value is not None and issubclass(type(value), no_results):
             raise value if isinstance(value, BaseException) else Permanent(generator)
-        if background or steps or failures:
+        if background or steps or failures or refused:
             finish(None)
         if value is not None:
             try:

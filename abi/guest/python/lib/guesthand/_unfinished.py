@@ -15,6 +15,7 @@ LIBRARY_TIMER = 0.5  # seconds; a library's longer timer is taken for a keep-ali
 
 steps: dict[object, Callable[[], object]] = {}  # what the end of this run must call, by its owner
 failures: list[BaseException] = []  # the first one fails the run
+refused: dict[str, Exception] = {}  # the author's writing requests that have failed after the return, by method and URL
 returned = False  # the handler can no longer see an error
 
 _RUNTIME = {*getattr(sys, "stdlib_module_names", ()), "guesthand", "_threads", "_executors", "_ending", "_refusals",
@@ -60,3 +61,25 @@ def failed(what: str, place: str, error: BaseException, fatal: bool = True) -> N
         failures[-1].__cause__ = error
     else:
         _host.log(WARN, f"{text}: {error!r}")
+
+
+def own_place() -> str:
+    """Returns the author's line that has begun the current task or thread, or "" if a library works by itself."""
+    loop = "asyncio" in sys.modules and sys.modules["asyncio"]._get_running_loop()
+    if task := loop and sys.modules["asyncio"].current_task(loop):
+        return getattr(task, "begun_at", "") or origin()[0]
+    thread = "_threads" in sys.modules and sys.modules["_threads"].stack[-1]
+    return str(thread.place) if thread and thread.own else origin()[0]
+
+
+def answered(doing: str, status: int) -> None:
+    """Notes a request's status, or the host's error. Most statuses below 500 may be what the caller expects, and a
+    retry would not change them."""
+    method = doing.partition(" ")[0]
+    if not (returned or refused) or method in ("GET", "HEAD", "OPTIONS"):
+        return
+    if 0 < status < 500 and status != 429:
+        refused.pop(doing, None)
+    elif returned and (place := own_place()):
+        why = f"the server answered {status}" if status > 0 else "it has no response"
+        refused[doing] = Exception(f"{FAILED}{begun('a ' + method, place)}: {why}")

@@ -255,7 +255,9 @@ class ClientRequest extends Writable {
     });
     this.res = IncomingMessage.to(this, await promise);
     this.socket.moved();
-    if (!this.emit("response", this.res)) this.res.resume();
+    if (this.emit("response", this.res)) return;
+    this.res.resume();
+    if (this.res.statusCode >= 400) shared.finish.refused(doing, this.res.statusCode);
   }
 
   setHeader(name, value) {

@@ -95,8 +95,8 @@ const process = {
   platform: "linux",
   arch: "wasm32",
   title: "guesthand",
-  version: "v20.0.0",
-  versions: { node: "20.0.0" },
+  version: "v22.0.0", // AWS's SDK refuses older ones, and uses nothing that handlers lack
+  versions: { node: "22.0.0" },
   release: { name: "node" },
   features: {},
   execPath: "/guesthand",
