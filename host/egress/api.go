@@ -59,7 +59,8 @@ type Request struct {
 	// Close must interrupt its Read.
 	Upload io.ReadCloser
 	Length int64
-	// Stream allows a Response with a Rest. A body of up to Ahead bytes is still read whole.
+	// Stream allows a Response with a Rest. A body of up to Ahead bytes is still read whole. If Ahead is negative,
+	// the Response comes with its headers, however small its body is.
 	Stream bool
 	Ahead  int
 }

@@ -50,7 +50,7 @@ func (c *Client) responseBody(res *http.Response, r *Request) (body []byte, rest
 		most = c.o.MaxDownload
 		whole = int(min(int64(min(whole, max(r.Ahead, smallBody))), most))
 	}
-	streamsAtOnce := r.Stream && r.Ahead == 0 && res.ContentLength < 0
+	streamsAtOnce := r.Stream && (r.Ahead < 0 || (r.Ahead == 0 && res.ContentLength < 0))
 	if res.ContentLength <= int64(whole) && !streamsAtOnce {
 		if body, err = read(res, r, whole); err != nil || len(body) <= whole {
 			return body, nil, err

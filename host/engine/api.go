@@ -77,6 +77,8 @@ type Input struct {
 	// Mark distinguishes the message from other messages with the same id and payload, so that each of them opens its own
 	// cohorts. It may be "".
 	Mark string
+	// QueueARN is the drivers.Info.ARN of the queue.
+	QueueARN string
 	// Bucket serves the kv_* functions. If it is nil, they are not granted.
 	Bucket drivers.Bucket
 	// OnHTTP, if set, is called after each request, with the status of the answer or the error. Several

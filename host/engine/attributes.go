@@ -131,6 +131,8 @@ func (a *attributes) text(name []byte) (value string, ok, known bool) {
 		return c.job(), true, true
 	case "queue":
 		return c.Queue, true, true
+	case "queue.arn":
+		return c.QueueARN, c.QueueARN != "", true
 	case "headers":
 		return strings.Join(c.Headers.Names(), "\n"), true, true
 	case abi.HeaderTraceparent:
@@ -167,7 +169,7 @@ func (a *attributes) number(name []byte) (int64, bool) {
 		}
 		return 0, true
 	case "enqueued_at":
-		return unixMilli(c.EnqueuedAt), true
+		return unixMilli(c.firstSent()), true
 	case "deadline":
 		return c.run.recording.deadline(), true
 	}
@@ -187,4 +189,15 @@ func cutPrefix(b []byte, prefix string) ([]byte, bool) {
 		return b[len(prefix):], true
 	}
 	return nil, false
+}
+
+// firstSent returns when the message was sent. For the host, the age of a replayed message counts from its replay.
+func (in *Input) firstSent() time.Time {
+	if len(in.Headers[abi.HeaderReplays]) > 0 { // only hosts set this header
+		text, _ := in.Headers.Get(abi.HeaderFirstEnqueued)
+		if first, err := time.Parse(time.RFC3339Nano, text); err == nil && !first.IsZero() {
+			return first
+		}
+	}
+	return in.EnqueuedAt
 }

@@ -30,6 +30,7 @@ type calls struct {
 	open     []*exchange    // the calls that the guest has begun and not yet waited for
 	answered chan *exchange // receives each call whose goroutine has ended
 	lastID   uint32         // the id of the instance's latest call, or 0
+	undone   string         // why a success does not stand, because a write has failed unseen; or ""
 	crowded  bool           // a call was refused because too many were open
 
 	lastAnswer    time.Time            // when the guest last got an answer
@@ -345,34 +346,6 @@ func (cs *calls) releaseBodies(x *capability.Exchange) {
 	if x != nil && x.Held > 0 {
 		cs.memory.dropBody(x.Held)
 		x.Held = 0
-	}
-}
-
-// awaitWrites waits for the open calls that change something outside, because a success must not cut them off. If such a
-// call outlasts the deadline, awaitWrites aborts the run.
-func (cs *calls) awaitWrites() {
-	r := &cs.c.run
-	for _, x := range cs.open {
-		if x.accepted || x.Replayed || !x.writes(r.m.cfg.Reads) {
-			continue
-		}
-		cs.await(&x.Exchange)
-		if x.Err == nil {
-			continue
-		}
-		// A command has already forced its end with proc_exit, and the checks below must be able to replace that end.
-		exited := r.ending.forced
-		r.ending.forced = false
-		if x.hostFull {
-			r.watchdog.abortHostFull()
-		}
-		if cs.c.stop.Cause() == "" && r.watchdog.timeLeft() <= 0 {
-			cs.c.abort(abi.Timeout, r.watchdog.timeoutText()+"; the handler had returned, but its "+x.Name+" was not finished")
-		}
-		r.watchdog.check()
-		r.ending.forced = exited
-		x.accepted = true
-		cs.reportAnswer(x)
 	}
 }
 

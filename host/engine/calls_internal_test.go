@@ -183,6 +183,10 @@ func TestWhichOpenCallsAreAwaited(t *testing.T) {
 		want(t, "the wait", time.Since(began), 2*time.Second)
 		want(t, "the announced waits", s.waits, 2)
 		want(t, "the answers", fmt.Sprint(s.answered), "[too large: raise the limit]")
+		end := abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}
+		cs.judgeWrites(&end)
+		want(t, "the outcome", end.Outcome.Kind, abi.Retry)
+		want(t, "the error", end.Text, "the handler has returned, but a write that it did not wait for has failed: too large: raise the limit")
 		s.begin(r, slowWrite, OutsideCall{TTL: time.Hour})
 		r.wantAbort(abi.Timeout, "deadline of 30s exceeded; the handler had returned, but its write was not finished", cs.awaitWrites)
 		s.answered = nil

@@ -32,6 +32,8 @@ func (r *capabilityRun) Durable() bool           { return r.run.recording.durabl
 func (r *capabilityRun) Taped() bool             { return r.run.recording.active() }
 func (r *capabilityRun) GiveUpRecord(why string) { r.run.recording.giveUp(why) }
 
+func (r *capabilityRun) Afterwork() *capability.Afterwork { return r.run.m.engine.afterwork }
+
 func (r *capabilityRun) Hold(size int) bool             { return r.run.calls.memory.holdBody(uint64(size)) }
 func (r *capabilityRun) Drop(size int)                  { r.run.calls.memory.dropBody(uint64(size)) }
 func (r *capabilityRun) Release(x *capability.Exchange) { r.run.calls.releaseBodies(x) }

@@ -2,10 +2,12 @@ package engine
 
 import (
 	"maps"
+	"strings"
 	"sync"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/declared"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // The bounds of what a module may declare: the number of names, and the bytes of a name or value.
@@ -16,8 +18,9 @@ const (
 
 // declarations are the settings of an application that its start has told the host with the call "run_declare".
 type declarations struct {
-	mu     sync.Mutex
-	values map[string]string
+	mu      sync.Mutex
+	values  map[string]string
+	ofBuild sync.Once // reads declared.Section
 }
 
 func (d *declarations) add(name, value []byte) int32 {
@@ -60,5 +63,16 @@ func describeProgram(c *Call, text []byte) int32 {
 	return noticeID
 }
 
-// Program returns the queues and jobs that the module's instances have named so far.
-func (m *Module) Program() declared.Program { return m.report.program.List() }
+// Program returns what the module's build has declared, and what its instances have declared so far.
+func (m *Module) Program() declared.Program {
+	m.declared.ofBuild.Do(func() {
+		section, _ := m.program.sections.text([]byte(declared.Section))
+		for line := range strings.Lines(section) {
+			if err := m.report.program.Add([]byte(line), m.scrub.String); err != nil {
+				m.report.warn("could not read all of the section "+declared.Section, logkey.Error, err)
+				return
+			}
+		}
+	})
+	return m.report.program.List()
+}

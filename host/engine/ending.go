@@ -211,7 +211,7 @@ func (e *ending) crashText(end abi.End) string {
 	explainsItself := crashed || r.output.errorText != "" || r.starting
 	switch {
 	case text != "" && explainsItself && e.trap.Unreachable: // languages end a crashed program with this instruction
-		return e.explain(text)
+		return e.explain(text + e.trap.Caller(text))
 	case text != "":
 		return e.explain(text) + " (" + end.Text + ")"
 	case end.Cause == abi.Trap && r.m.program.dialect == Extism && !r.m.program.runsOnce() && check.IsProgram(&r.m.program.outline):

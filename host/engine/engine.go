@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/peek"
 	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -35,6 +36,7 @@ type Engine struct {
 	bases     bases
 	sampler   profile.Sampler
 	scheduler cpu.Scheduler
+	afterwork *capability.Afterwork
 
 	mu      sync.Mutex
 	closed  bool
@@ -49,7 +51,7 @@ func New(o Options) (*Engine, error) {
 	}
 	cache := codecache.Open(o.CacheDir, logger)
 	cache.Other = o.OtherCacheDir
-	e := &Engine{
+	e := &Engine{afterwork: capability.NewAfterwork(),
 		sampler:   profile.Sampler{Clock: compile.ProcessorTime},
 		logger:    logger,
 		compilers: compile.NewProcesses(o.Compiler, cache, logger),
@@ -88,6 +90,7 @@ func (e *Engine) Close(ctx context.Context) error {
 			return fmt.Errorf("close engine: runs still in flight: %w", ctx.Err())
 		}
 	}
+	e.afterwork.Close(ctx)
 	e.bases.close()
 	e.compilers.Close()
 	return errors.Join(e.scheduler.Close(), e.codes.Close())

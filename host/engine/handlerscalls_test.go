@@ -29,6 +29,7 @@ var abilities = []struct{ name, calls string }{
 	{"[TCP](../handlers/tcp.md)", "tcp_connect tcp_read tcp_write tcp_shutdown tcp_close tcp_error"},
 	{"TLS by the host for TCP", "tcp_tls"},
 	{"the list of TCP servers", "tcp_allowed"},
+	{"noting a TCP error that the handler has missed", "tcp_unseen"},
 	{"[lookups](../handlers/http.md#lookups)", "dns_lookup"},
 }
 

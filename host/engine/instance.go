@@ -238,6 +238,7 @@ func (i *instance) Serve(run context.Context, end *abi.End) {
 		if err == nil && c.run.recording.active() {
 			catchAbort(c.run.recording.catchUp)
 		}
+		i.awaitDeliveries(c, err)
 	}
 	i.detach(c, err, c.finish(), end)
 }
@@ -289,6 +290,14 @@ func (i *instance) detach(c *Call, err error, stopCause abi.Cause, end *abi.End)
 	c.run.log.Flush()
 	i.kernel.collect(c)
 	c.run.ending.ofMessage(i, err, stopCause, end)
+	c.run.calls.judgeWrites(end)
+}
+
+// awaitDeliveries follows callEntry, whose error is err.
+func (i *instance) awaitDeliveries(c *Call, err error) {
+	if len(c.run.calls.sessions) > 0 && c.run.ending.reportsSuccess(i, err) {
+		catchAbort(c.run.calls.awaitDeliveries)
+	}
 }
 
 // leftSomethingRunning asks the guest whether something that the message has started would go on during the next message.

@@ -8,6 +8,9 @@ import (
 // lambdaSection marks a module that was written for AWS Lambda.
 const lambdaSection = "guesthand.lambda"
 
+// untraced is what Lambda tells X-Ray's SDKs about a function without active tracing. They then send nothing.
+const untraced = "Root=1-00000001-000000000000000000000001;Parent=0000000000000001;Sampled=0"
+
 // withLambdaVariables gives a module for AWS Lambda the environment variables that Lambda sets, unless the handler sets
 // them itself. It invents no region, because AWS clients would send their requests to that region.
 func withLambdaVariables(cfg Config, sections map[string][]byte) Config {
@@ -26,6 +29,7 @@ func withLambdaVariables(cfg Config, sections map[string][]byte) Config {
 		"LAMBDA_TASK_ROOT":                "/",
 		"LAMBDA_RUNTIME_DIR":              "/",
 		"_HANDLER":                        name,
+		"_X_AMZN_TRACE_ID":                untraced,
 	}
 	if region := cmp.Or(cfg.Values["AWS_REGION"], cfg.Values["AWS_DEFAULT_REGION"]); region != "" {
 		values["AWS_REGION"] = region

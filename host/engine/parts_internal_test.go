@@ -103,7 +103,7 @@ func TestLambdaVariables(t *testing.T) {
 		"AWS_LAMBDA_FUNCTION_NAME": "resize", "AWS_LAMBDA_FUNCTION_VERSION": "$LATEST", "AWS_LAMBDA_FUNCTION_MEMORY_SIZE": "128",
 		"AWS_LAMBDA_INITIALIZATION_TYPE": "on-demand", "AWS_LAMBDA_LOG_GROUP_NAME": "/aws/lambda/resize", "AWS_LAMBDA_LOG_STREAM_NAME": "resize",
 		"AWS_EXECUTION_ENV": "AWS_Lambda_guesthand", "LAMBDA_TASK_ROOT": "/app", "LAMBDA_RUNTIME_DIR": "/",
-		"AWS_REGION": "eu-west-1", "AWS_DEFAULT_REGION": "eu-west-1",
+		"AWS_REGION": "eu-west-1", "AWS_DEFAULT_REGION": "eu-west-1", "_X_AMZN_TRACE_ID": untraced,
 	}
 	if got := withLambdaVariables(given, map[string][]byte{lambdaSection: nil}).Values; !maps.Equal(got, want) {
 		t.Errorf("with the section, the values are %v, want %v", got, want)

@@ -78,7 +78,7 @@ func (r *Record) Size() int { return (*tape.Record)(r).Size() }
 // Input returns the message of the record, to be replayed.
 func (r *Record) Input() Input {
 	return Input{ID: r.ID, Job: r.Job, Queue: r.Queue, Tally: r.Tally, MaxAttempts: r.MaxAttempts, EnqueuedAt: r.EnqueuedAt,
-		Headers: r.Headers, Payload: r.Payload, State: r.State, Mark: r.Mark, Replay: r}
+		Headers: r.Headers, Payload: r.Payload, State: r.State, Mark: r.Mark, QueueARN: r.QueueARN, Replay: r}
 }
 
 // NewOrigin returns an Origin with new random numbers and the current time.

@@ -223,6 +223,7 @@ func (w *worker) Serve(run context.Context, end *abi.End) {
 	var err error
 	if w.inst.attach(own) {
 		err = w.inst.callEntry(own)
+		w.inst.awaitDeliveries(own, err)
 	}
 	w.inst.detach(own, err, own.stop.Cause(), end)
 	unfollow()

@@ -138,6 +138,13 @@ type Holder interface {
 	Ends(end *abi.End) (reusable bool)
 }
 
+// Deliverer is a Session whose calls return before their work is done outside.
+type Deliverer interface {
+	// Deliver is called when the guest has reported a success. It waits for that work, but not after Run.Context has ended.
+	// Its error says what has not arrived, and the message is then retried.
+	Deliver() error
+}
+
 // Stepper is the Session of a capability with Tentative calls. In a durable run, the ones between two other calls or long
 // sleeps are a step. The journal stores the step, and then CommitStep commits it under a name, or ends the run. If a crash
 // comes between, Entry.Step tells the next run whether the step stands.

@@ -62,6 +62,8 @@ type Streams interface {
 	GiveUpRecord(why string)
 	// Context ends with the run.
 	Context() context.Context
+	// Afterwork returns the owner of goroutines that end a transfer after the run. Any goroutine may use it.
+	Afterwork() *Afterwork
 	// Hold reports whether the host has that many more bytes for the run, until Drop. Any goroutine may call these two.
 	Hold(size int) bool
 	Drop(size int)

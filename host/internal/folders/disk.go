@@ -219,7 +219,10 @@ func (d *Disk) Rename(from, to Place) error {
 		return err
 	}
 	if from.Folder == to.Folder {
-		return root.Rename(from.Name, to.Name)
+		if err := root.Rename(from.Name, to.Name); !errors.Is(err, syscall.EEXIST) {
+			return err
+		}
+		return renameOntoFolder(root, from.Name, to.Name)
 	}
 	info, err := root.Lstat(from.Name)
 	if err != nil {

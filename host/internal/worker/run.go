@@ -26,7 +26,7 @@ func (a *attempt) fillInput() {
 	a.Input = engine.Input{
 		ID: a.ID, Job: a.Job, Queue: a.q.Name, Tally: a.Carry.Tally, MaxAttempts: budget, EnqueuedAt: a.EnqueuedAt,
 		Headers: a.Headers, Payload: a.Payload, State: a.Carry.State, Logger: w.Logger,
-		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a, KeepLog: keepLog,
+		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a, KeepLog: keepLog, QueueARN: a.Queue.Info.ARN,
 	}
 }
 

@@ -90,16 +90,19 @@ func reserved(export string) bool {
 // helpers are prefixes of functions that compilers and SDKs export from programs.
 var helpers = []string{
 	"_", "asyncify_", "emscripten_", "stack", "hs_", "rts_", "mono_", "swift_", "swjs_", "wasm_", UnfinishedExport,
+	"wasi_", "cabi_", "canonical_abi_", "teavm_", "ruby_", "rb_",
 }
 
 // otherFunction returns an exported function that the author may have meant as the entry, or "". The module is
 // not a plug-in by its imports, so the function may call nothing of the host's: only its name can be judged.
+// Among several, any choice would be a guess, because the runtimes of languages export many.
 func otherFunction(o *rewrite.Outline) string {
-	for _, ex := range o.Exports {
-		isHelper := slices.ContainsFunc(helpers, func(prefix string) bool { return strings.HasPrefix(ex.Name, prefix) })
-		if !isHelper && (ex.Type == returnsI32 || ex.Type == returnsNothing) {
-			return ex.Name
-		}
+	others := slices.DeleteFunc(slices.Clone(o.Exports), func(ex rewrite.Export) bool {
+		isFunction := strings.HasPrefix(ex.Type, "(")
+		return !isFunction || slices.ContainsFunc(helpers, func(prefix string) bool { return strings.HasPrefix(ex.Name, prefix) })
+	})
+	if len(others) == 1 && (others[0].Type == returnsI32 || others[0].Type == returnsNothing) {
+		return others[0].Name
 	}
 	return ""
 }

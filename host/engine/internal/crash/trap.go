@@ -23,6 +23,8 @@ type Trap struct {
 	Stack string
 	// Unreachable is true if the guest has executed the instruction of that name.
 	Unreachable bool
+
+	caller string // see outsideCaller
 }
 
 // Describe turns wazero's error into a Trap. wazero exports no types for its traps, so Describe must parse the error's
@@ -41,15 +43,23 @@ func (f Functions) Describe(err error) Trap {
 	var calls []string
 	for frame := range strings.Lines(frames) {
 		name, added := f.frameName(frame)
-		if !added && name != "" && len(calls) < maxFrames {
+		if !added && name != "" {
 			calls = append(calls, name)
 		}
 	}
+	all := len(calls)
+	calls = withoutPanic(calls)
+	t.caller = outsideCaller(calls)
+	isPanic := len(calls) < all
+	calls = calls[:min(len(calls), maxFrames)]
 	if len(calls) > 0 {
 		t.Text += " in " + calls[0]
 	}
-	if len(calls) > 1 && !isNumber(calls[0]) && !isNumber(calls[1]) {
+	hasCaller := len(calls) > 1 && !isNumber(calls[0]) && !isNumber(calls[1])
+	if hasCaller {
 		t.Text += ", called by " + calls[1]
+	}
+	if isPanic || hasCaller {
 		t.Stack = "  at " + strings.Join(calls, "\n  at ") + "\n"
 	}
 	return t
@@ -73,7 +83,7 @@ func (f Functions) Calls(err error) (calls []int) {
 func (f Functions) Stack(calls []int) (stack string) {
 	for _, n := range calls[:min(len(calls), maxFrames)] {
 		if name := rewrite.FunctionName(f.Names, uint32(n+f.Outline.ImportedFunctions)); name != "" {
-			stack += "  at " + name + "\n"
+			stack += "  at " + PlainName(name) + "\n"
 		}
 	}
 	return stack
@@ -109,7 +119,7 @@ func (f Functions) frameName(frame string) (name string, added bool) {
 		return "", true
 	}
 	if name := rewrite.FunctionName(f.Names, original); name != "" {
-		return name, false
+		return PlainName(name), false
 	}
 	for _, ex := range f.Outline.Exports {
 		if ex.Kind == rewrite.KindFunction && ex.Index == original {

@@ -152,6 +152,9 @@ func (w *lineWriter) summary() string {
 	tail := w.tail[max(0, len(w.tail)-tailSize):]
 	last, frame := "", ""
 	lines := strings.Split(string(tail), "\n")
+	if report := crash.Report(lines); report != "" {
+		return report
+	}
 	for i := len(lines) - 1; i >= 0; i-- {
 		line := strings.TrimSpace(lines[i])
 		if crash.Begins(line) {
@@ -161,7 +164,7 @@ func (w *lineWriter) summary() string {
 			return line
 		}
 		switch {
-		case last != "" || line == "":
+		case last != "" || line == "" || crash.IsRustsNote(line):
 		case crash.IsFrame(lines[i]):
 			frame = cmp.Or(frame, line)
 		default:

@@ -8,6 +8,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
 
+	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 )
 
@@ -82,7 +83,7 @@ func (g *Guest) name(index int) Frame {
 	if f, ok := g.named[index]; ok {
 		return f
 	}
-	f := Frame{Function: rewrite.FunctionName(g.Names, uint32(index)), Own: true}
+	f := Frame{Function: crash.PlainName(rewrite.FunctionName(g.Names, uint32(index))), Own: true}
 	if f.Function == "" {
 		f = Frame{Function: fmt.Sprint("function ", index), Package: "(no names)"}
 	}

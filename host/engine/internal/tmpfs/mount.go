@@ -81,6 +81,22 @@ func (c call) place(fd, arg int) (folders.Place, bool) {
 	return c.disk.Find(name)
 }
 
+// namesFolder reports whether the path in an argument can only be that of a folder. A Place no longer shows that.
+func (c call) namesFolder(arg int) bool {
+	name, _ := c.path(arg) // place has accepted it
+	return strings.HasSuffix(name, "/") || strings.HasSuffix(name, "/.")
+}
+
+// refuseFile returns an error if the path in an argument can only be that of a folder, and p is something else.
+func (c call) refuseFile(arg int, p folders.Place) error {
+	if c.namesFolder(arg) {
+		if info, err := c.disk.Stat(p, true); err == nil && !info.IsDir() {
+			return errNotdir
+		}
+	}
+	return nil
+}
+
 // onDisk returns the work of a function if its file is in a granted folder, and nil otherwise.
 func (c call) onDisk(function string) func() error {
 	if do := diskFileFuncs[function]; do != nil {
@@ -89,7 +105,12 @@ func (c call) onDisk(function string) func() error {
 		}
 	} else if fn, ok := diskPathFuncs[function]; ok {
 		if p, ok := c.place(0, fn.path); ok {
-			return func() error { return fn.do(c, p) }
+			return func() error {
+				if err := c.refuseFile(fn.path, p); err != nil && function != "path_create_directory" {
+					return err
+				}
+				return fn.do(c, p)
+			}
 		}
 	}
 	if function == "path_rename" {
@@ -111,6 +132,9 @@ func (c call) moveToDisk(to folders.Place) error {
 	}
 	if from.node.isDir() {
 		return errXdev
+	}
+	if c.namesFolder(4) {
+		return errNotdir
 	}
 	size := int64(from.node.size)
 	content := io.NewSectionReader(from.node, 0, size)

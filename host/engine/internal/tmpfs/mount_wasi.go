@@ -71,6 +71,9 @@ func diskOpen(c call, p folders.Place) error {
 			return errNotdir
 		}
 	}
+	if how&openCreate != 0 && c.namesFolder(2) {
+		return errIsdir
+	}
 	o, err := c.disk.Open(p, flags, c.creation(false))
 	if err != nil {
 		return err
@@ -93,6 +96,9 @@ func diskRename(c call, from folders.Place) error {
 	if !ok {
 		return errXdev
 	}
+	if err := c.refuseFile(4, from); err != nil {
+		return err
+	}
 	return c.disk.Rename(from, to)
 }
 
@@ -114,7 +120,8 @@ var kinds = map[fs.FileMode]uint64{fs.ModeDir: 3, 0: 4, fs.ModeSymlink: 7}
 func filestat(info fs.FileInfo, p folders.Place) []byte {
 	device, inode, links := folders.Identity(info, p.Path())
 	modified := uint64(info.ModTime().UnixNano())
-	return words(device, inode, kinds[info.Mode().Type()], links, uint64(info.Size()), modified, modified, modified)
+	accessed := uint64(folders.Accessed(info).UnixNano())
+	return words(device, inode, kinds[info.Mode().Type()], links, uint64(info.Size()), accessed, modified, modified)
 }
 
 func diskPathStat(c call, p folders.Place) error {

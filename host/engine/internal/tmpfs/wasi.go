@@ -183,7 +183,7 @@ func on(right uint64, do func(call, *file) Errno) func(call) Errno {
 
 func noLinks(fd int) func(call) Errno {
 	return func(c call) Errno {
-		if _, e := c.folder(fd); e != 0 {
+		if _, e := c.folder(fd); e != 0 && c.diskFile(c.args[fd]) == nil {
 			return e
 		}
 		c.owner.Refused("ot supported", "a handler can make no links")

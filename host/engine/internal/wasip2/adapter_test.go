@@ -139,7 +139,8 @@ func TestWorkerInstancesAreRefused(t *testing.T) {
 }
 
 func TestFiles(t *testing.T) {
-	const want = "one TWO three fou, 86400, 400, NotFound AlreadyExists DirectoryNotEmpty NotADirectory IsADirectory ok"
+	const want = "one TWO three fou, 86400, 400, NotFound AlreadyExists DirectoryNotEmpty NotADirectory IsADirectory " +
+		"NotADirectory NotADirectory NotADirectory DirectoryNotEmpty IsADirectory ok ok"
 	granted, other := t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(other, "private"), []byte("private"), 0o600); err != nil {
 		t.Fatal(err)

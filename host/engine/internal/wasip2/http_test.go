@@ -134,6 +134,15 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/stalls":
 		http.NewResponseController(w).Flush()
 		<-r.Context().Done()
+	case "/busy":
+		w.WriteHeader(http.StatusServiceUnavailable)
+	case "/short-stalls", "/short-breaks":
+		w.Header().Set("Content-Length", "2")
+		w.Write([]byte("o"))
+		http.NewResponseController(w).Flush()
+		if r.URL.Path == "/short-stalls" {
+			<-r.Context().Done()
+		}
 	case "/breaks":
 		http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
@@ -155,6 +164,9 @@ func TestRequests(t *testing.T) {
 		"/moved 0":                      "302 ",
 		"/silent 0 first-byte":          readTimeout,
 		"/stalls 0 between-bytes":       "200 " + readTimeout,
+		"/short-stalls 0 between-bytes": "200 " + readTimeout,
+		"/short-breaks 0":               "200 " + responseIncomplete,
+		"/ 0 drop":                      "200 GET / 0 ",
 		"/breaks 0":                     "200 " + responseIncomplete,
 	} {
 		h.run("request %s %s", s.address, request).wantResult(want)
@@ -232,6 +244,8 @@ func TestForgottenRequestIsDeliveredOrFailsTheRun(t *testing.T) {
 	if n := s.complete.Load(); n != 1 {
 		t.Errorf("the server got %d requests, want 1", n)
 	}
+	h.run("request %s /busy 1", s.address).wantResult("503 ")
+	h.run("forget %s /busy", s.address).wantOutcome(abi.Retry, "a POST that it did not wait for has failed: the server answered 503")
 	s.Close()
 	h.run("request %s / 0", s.address).wantResult(connectionRefused)
 	h.run("forget %s /", s.address).wantOutcome(abi.Retry, "a POST that it did not wait for has failed")

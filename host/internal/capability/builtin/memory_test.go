@@ -32,6 +32,7 @@ func (*hoarder) Durable() bool                      { return false }
 func (*hoarder) Taped() bool                        { return false }
 func (*hoarder) Header(string) (string, bool)       { return "", false }
 func (*hoarder) Started(*capability.Kind) *sync.Map { return new(sync.Map) }
+func (*hoarder) Afterwork() *capability.Afterwork   { return capability.NewAfterwork() }
 func (h *hoarder) Bucket() drivers.Bucket           { return h.bucket }
 func (h *hoarder) Drop(size int)                    { h.reserved -= size }
 

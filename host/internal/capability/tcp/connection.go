@@ -40,17 +40,20 @@ type stream interface {
 
 // connection is a guest's connection to a server.
 type connection struct {
-	to     server
-	grant  *grant
-	buffer []byte                    // of the call that reads
-	asked  atomic.Pointer[time.Time] // when the guest has connected or written; nil if the server has spoken since
+	to        server
+	grant     *grant
+	afterwork *capability.Afterwork
+	buffer    []byte                    // of the call that reads
+	asked     atomic.Pointer[time.Time] // when the guest has connected or written; nil if the server has spoken since
 
 	mu       sync.Mutex
-	socket   stream // nil until it is connected
-	stream   stream // set by a call that has both sides, so that other calls can use it without mu
+	socket   *socket // nil until it is connected
+	stream   stream  // set by a call that has both sides, so that other calls can use it without mu
 	busy     sides
 	watchdog *time.Timer // runs while a side is busy, if the grant has a timeout
-	broken   error       // why the host has closed the socket
+	broken   error       // why the guest can no longer use the connection
+	closing  bool        // the connection will linger when no call uses it
+	delivery delivery
 }
 
 // use runs a call on its sides, and puts its error into words.
@@ -63,6 +66,7 @@ func (c *connection) use(s sides, doing string, call func() error) error {
 	defer c.mu.Unlock()
 	c.busy &^= s
 	c.watch()
+	c.lingerIfUnused()
 	switch {
 	case err == nil:
 		return nil
@@ -116,9 +120,14 @@ func (c *connection) breakLocked(cause error) {
 	if c.broken == nil {
 		c.broken = cause
 	}
-	if c.socket != nil {
-		c.socket.Close() // it fails only if it is closed already
+	c.closing = false
+	if c.socket == nil {
+		return
 	}
+	if waits, _ := c.underWayLocked(); waits {
+		c.delivery.lost = cause
+	}
+	c.socket.Close() // it fails only if it is closed already
 }
 
 func (c *connection) connect(ctx context.Context) error {
@@ -126,13 +135,13 @@ func (c *connection) connect(ctx context.Context) error {
 	if c.grant.timeout > 0 {
 		d.Timeout = c.grant.timeout
 	}
-	socket, err := d.DialContext(ctx, "tcp", c.to.String())
+	conn, err := d.DialContext(ctx, "tcp", c.to.String())
 	if err != nil {
 		return dialError(c.to, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.socket = socket.(stream)
+	c.socket = &socket{TCPConn: conn.(*net.TCPConn)}
 	c.stream = c.socket
 	c.asked.Store(new(time.Now()))
 	if c.broken != nil { // the guest has closed it meanwhile
@@ -173,8 +182,11 @@ func (c *connection) read(ctx context.Context) (piece []byte, err error) {
 		if n == len(c.buffer) && n < maxPiece {
 			c.buffer = make([]byte, maxPiece)
 		}
-		if n > 0 || err == io.EOF {
+		switch {
+		case n > 0:
 			return nil
+		case err == io.EOF:
+			return c.endOfStream(ctx)
 		}
 		return err
 	})
@@ -187,15 +199,18 @@ func (c *connection) write(ctx context.Context, piece []byte, begun func()) erro
 	return c.use(writing, "write to", func() error {
 		defer interrupt(ctx, c.socket.SetWriteDeadline, grace)()
 		c.asked.Store(new(time.Now()))
+		c.note(func(d *delivery) { d.writing, d.gotAt = true, time.Now() })
 		begun()
 		_, err := c.stream.Write(piece)
+		c.note(func(d *delivery) { d.wrote(c.socket.written.Load(), err, ctx.Err() != nil) })
 		return err
 	})
 }
 
 func (c *connection) shutdown(ctx context.Context) error {
 	return c.use(writing, "write to", func() error {
-		defer context.AfterFunc(ctx, func() { c.breakWith(c.closed()) })() // crypto/tls would replace a deadline
+		// The last message of TLS may wait for room, and crypto/tls would replace a deadline.
+		defer context.AfterFunc(ctx, func() { time.AfterFunc(grace, func() { c.socket.CloseWrite() }) })()
 
 		c.stream.CloseWrite() // it fails if the server is gone, which the next read reports
 		return nil
@@ -220,16 +235,4 @@ func interrupt(ctx context.Context, setDeadline func(time.Time) error, after tim
 
 func (c *connection) closed() error {
 	return fmt.Errorf("%w: the connection to %s is closed", capability.ErrUnavailable, c.to)
-}
-
-// close waits at most until the given time, for the last message of TLS to go out.
-func (c *connection) close(latest time.Time) {
-	c.mu.Lock()
-	secure, ok := c.stream.(*tls.Conn)
-	c.mu.Unlock()
-	if ok {
-		defer time.AfterFunc(time.Until(latest), func() { c.breakWith(c.closed()) }).Stop()
-		secure.Close() // the server may be gone, and the guest wants nothing more from it
-	}
-	c.breakWith(c.closed())
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -126,6 +127,8 @@ type grant struct {
 	connections       int           // at once
 	bytes             uint64        // read and written in a run
 	timeout           time.Duration // 0: none
+
+	lingering atomic.Int64 // connections
 }
 
 func grantOf(s drivers.Settings) *grant {

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -27,9 +26,10 @@ const connectionCost = 4 * maxPiece
 
 // session is the capability's part in a run.
 type session struct {
-	kind  *capability.Kind
-	run   capability.Run
-	grant *grant // nil: not granted
+	kind      *capability.Kind
+	run       capability.Run
+	grant     *grant // nil: not granted
+	afterwork *capability.Afterwork
 
 	// Only the run's goroutine uses these. They follow from calls and answers, so a replay has the same.
 	connects int
@@ -42,6 +42,7 @@ type session struct {
 
 	mu       sync.Mutex
 	open     map[string]*connection // by target
+	closed   []*connection          // those that the guest has closed before their bytes had arrived
 	reserved int                    // for how many connections at once the run has memory
 	refused  bool                   // a connection was over tcp.connections since the last AppendHoldings
 }
@@ -57,6 +58,7 @@ func begin(k *capability.Kind, r capability.Run, g any) capability.Session {
 			shared, _ = r.Started(k).LoadOrStore(k.Key, grantOf(settings))
 		}
 		s.grant = shared.(*grant)
+		s.afterwork = r.Afterwork()
 	}
 	return s
 }
@@ -116,6 +118,10 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.
 		a.Body = s.allowed(x.Target)
 	case errorOp:
 		a.Body = []byte(s.explain(x.Target))
+	case unseenOp:
+		if c := s.find(x.Target); c != nil {
+			c.note(func(d *delivery) { d.unseen = true })
+		}
 	case closeOp:
 		if c := s.find(x.Target); c != nil {
 			s.remove(x.Target, c)
@@ -137,6 +143,7 @@ func (s *session) connect(ctx context.Context, x *capability.Exchange) error {
 		return err
 	}
 	x.Copied()
+	s.awaitRoom(ctx)
 	if err = c.connect(ctx); err != nil {
 		s.remove(x.Target, c)
 	}
@@ -197,7 +204,7 @@ func (s *session) add(x *capability.Exchange) (*connection, error) {
 		}
 		s.reserved++
 	}
-	s.open[target] = &connection{to: to, grant: s.grant}
+	s.open[target] = &connection{to: to, grant: s.grant, afterwork: s.afterwork}
 	return s.open[target], nil
 }
 
@@ -208,9 +215,12 @@ func (s *session) find(target string) *connection {
 }
 
 func (s *session) remove(target string, c *connection) {
-	c.close(time.Now().Add(grace))
+	c.close(c.closed())
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !c.delivered() {
+		s.closed = append(s.closed, c)
+	}
 	if s.open[target] == c { // the guest may have used the number again
 		delete(s.open, target)
 	}
@@ -221,6 +231,7 @@ func (s *session) Answered(x *capability.Exchange) {
 	if !x.Op.Taped() || errors.Is(x.Err, capability.ErrLeft) {
 		return
 	}
+	s.noteAnswer(x)
 	if x.Target == s.awaited && (x.Op != writeOp || x.Err != nil) { // after a write, a read may still wait
 		s.awaited = ""
 	}
@@ -261,10 +272,14 @@ func (*session) Waits() {}
 // Ends implements capability.Holder. All calls are over by then. An instance with open or failed connections is not
 // used again, because its libraries would wait for sockets and timers that are gone.
 func (s *session) Ends(end *abi.End) (reusable bool) {
-	latest := time.Now().Add(grace)
-	for _, c := range s.open {
-		c.close(latest)
+	for _, c := range s.connections() {
+		if end.Cause == abi.Returned {
+			c.close(c.closed())
+		} else {
+			c.breakWith(c.closed())
+		}
 	}
+	s.forgetDeliveries()
 	s.explainEnd(end)
 	return len(s.open) == 0 && s.failure == nil && s.awaited == ""
 }

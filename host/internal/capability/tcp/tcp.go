@@ -4,7 +4,8 @@
 //	guest's call ─▶ session ─▶ tape ─▶ connection ─▶ server
 //	                session.go, login.go  connection.go
 //
-// The host reads only when the guest asks. So a server that never stops fills no buffer here.
+// The host reads only when the guest asks. So a server that never stops fills no buffer here. delivery.go decides
+// whether a run's bytes have arrived, and linger.go closes a connection without a reset.
 package tcp
 
 import (
@@ -20,7 +21,7 @@ const maxConnections = 100
 // Kind describes the capability.
 var Kind = &capability.Kind{
 	Name: "tcp", Key: "tcp", Begin: begin, Prepare: prepare, Errors: knownErrors, ListsAddresses: true,
-	Ops:   []*capability.Op{connectOp, tlsOp, readOp, writeOp, shutdownOp, closeOp, allowedOp, errorOp},
+	Ops:   []*capability.Op{connectOp, tlsOp, readOp, writeOp, shutdownOp, closeOp, allowedOp, errorOp, unseenOp},
 	Words: `\b(import|from) +(smtplib|pymysql)\b|\b(Redis|createTransport)\(|\brediss?://`,
 	Settings: []drivers.Setting{
 		{Name: "allow", Form: drivers.List, Example: exampleServer, Check: checkWith(parseEntry)},
@@ -48,6 +49,8 @@ var (
 
 	// errorOp returns why the connection's latest call has failed, because a call itself returns only a number.
 	errorOp = &capability.Op{Name: "tcp_error", Effect: capability.Relays}
+	// unseenOp says that the connection's error has reached only the guest's runtime, and not the handler.
+	unseenOp = &capability.Op{Name: "tcp_unseen", Effect: capability.Relays}
 )
 
 // allowedOp returns the entries of allow for the host in its target, or all of them. With it, a guest's sockets tell

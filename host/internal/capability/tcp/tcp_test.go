@@ -31,10 +31,14 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 // run takes the place of the engine, for one connection.
 type run struct {
 	capability.Run
-	t       *testing.T
-	session capability.Session
-	target  string
+	t         *testing.T
+	session   capability.Session
+	target    string
+	afterwork *capability.Afterwork
 }
+
+func (r *run) Afterwork() *capability.Afterwork { return r.afterwork }
+func (r *run) Context() context.Context         { return r.t.Context() }
 
 func (r *run) Session(k *capability.Kind) capability.Session { return k.Begin(k, r, nil) }
 func (*run) Kept(*capability.Kind) *any                      { return nil }
@@ -55,7 +59,8 @@ func begin(t *testing.T, address string, s drivers.Settings) *run {
 	if key, err := tcp.Kind.Prepare(s); err != nil {
 		t.Fatal(key, err)
 	}
-	r := &run{t: t, target: address + "/1"}
+	r := &run{t: t, target: address + "/1", afterwork: capability.NewAfterwork()}
+	t.Cleanup(func() { r.afterwork.Close(t.Context()) })
 	r.session = tcp.Kind.Begin(tcp.Kind, r, s)
 	t.Cleanup(func() { r.end(new(abi.End)) })
 	return r

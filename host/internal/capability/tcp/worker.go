@@ -25,6 +25,7 @@ func (s *session) Renew() {
 	s.failure = nil
 	s.awaited = ""
 	s.moved.Store(0)
+	s.forgetDeliveries()
 }
 
 // Settle implements capability.Settler.

@@ -51,13 +51,15 @@ func (s *session) receive(ctx context.Context, x *capability.Exchange, a *capabi
 	d.changed.L = &d.mu
 	d.buffer = make([]byte, 0, firstBuffer)
 	s.bodies.moving.Go(func() { d.pump(rest) })
+	o := x.Own.(*options) // only options make a response stream
 	if s.taped && !s.streamed.Load() {
-		if whole, err := d.gather(ctx, a, x.Reserve); whole || err != nil {
+		whole, err := d.gather(ctx, a, x.Reserve, o)
+		if whole || err != nil {
 			d.close()
 			return err
 		}
 		s.streamed.Store(true)
-	} else if len(a.Body) == 0 && a.Header["Content-Length"] == nil {
+	} else if len(a.Body) == 0 && (o.early || a.Header["Content-Length"] == nil) {
 		select {
 		case <-d.ended:
 			_, most := s.limits()
@@ -81,14 +83,20 @@ func (s *session) receive(ctx context.Context, x *capability.Exchange, a *capabi
 // want only the status, and a record must not change how the run ends.
 const recordWait = time.Second
 
+// timedRecordWait takes its place if the guest limits the time until the status.
+const timedRecordWait = 20 * time.Millisecond
+
 // gather reads a body into the answer, for as long as a record can have it and wait for it.
-func (d *download) gather(ctx context.Context, a *capability.Answer, reserve func(int) bool) (whole bool, _ error) {
+func (d *download) gather(ctx context.Context, a *capability.Answer, reserve func(int) bool, o *options) (whole bool, _ error) {
 	_, most := d.s.limits()
 	most = min(most, capability.MaxRecord)
 	if stated, err := strconv.Atoi(a.Header.Get("Content-Length")); err == nil && stated > most {
 		return false, nil
 	}
 	wait := recordWait
+	if o.timed {
+		wait = timedRecordWait
+	}
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/10)
 	}
@@ -96,6 +104,9 @@ func (d *download) gather(ctx context.Context, a *capability.Answer, reserve fun
 	defer cancel()
 	for len(a.Body) <= most && d.ready(patience) {
 		piece, err := d.next(ctx)
+		if err != nil && o.early { // the guest gets the error when it reads the body
+			break
+		}
 		if len(piece) == 0 {
 			return err == nil, err
 		}

@@ -29,6 +29,8 @@ type options struct {
 	peer        bool
 	redirected  bool   // see leads
 	stream      bool   // the guest can read the response in pieces
+	early       bool   // the guest wants the status before the body, also if the body then fails
+	timed       bool   // it measures the time until then
 	accept      string // the Accept-Encoding of a raw request
 	upload      *upload
 	// run is nil unless bodies may stream. They outlast the call that began them.
@@ -51,6 +53,10 @@ func (s *session) takeOptions(c *capability.Call) (*options, error) {
 			o.peer = true
 		case "stream":
 			o.stream = true
+		case "early":
+			o.early = true
+		case "timed":
+			o.timed = true
 		case "upload":
 			if o.upload, _ = s.bodies.find(number).(*upload); o.upload == nil {
 				return nil, errNoBody
@@ -79,8 +85,12 @@ func (o *options) request(c *capability.Call) egress.Request {
 	if o.accept != "" {
 		c.Header.Set("Accept-Encoding", o.accept)
 	}
-	return egress.Request{Method: c.Name, URL: c.Target, Header: c.Header, Body: c.Body,
+	r := egress.Request{Method: c.Name, URL: c.Target, Header: c.Header, Body: c.Body,
 		Style: o.style, NoRedirects: o.noRedirects, Redirected: o.redirected, Peer: o.peer}
+	if o.early {
+		r.Ahead = -1
+	}
+	return r
 }
 
 // answerOf returns a response as records and journals have it.

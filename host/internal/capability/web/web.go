@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -58,6 +59,8 @@ type session struct {
 	leads    leads
 	warned   bool
 	latest   *capability.Exchange // the one whose response the guest can read, or nil
+
+	warnedOfStream bool
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
@@ -215,6 +218,11 @@ func (s *session) Answered(x *capability.Exchange) {
 	if s.taped && x.Answer != nil && x.Answer.Header[bodyName] != nil {
 		s.run.GiveUpRecord(notRecorded)
 	}
+	if s.durable && x.Op == request && x.Answer != nil && isStream(x.Answer.Header) && !s.warnedOfStream {
+		s.warnedOfStream = true
+		s.run.Log(slog.LevelWarn, "a durable run gets a streamed response only as a whole, at its end; "+
+			"to pass on its pieces, make the request in a job that is not durable", slog.String("host", hostOf(x.Target)))
+	}
 	switch {
 	case x.Op != request:
 		if x.Err != nil && !errors.Is(x.Err, capability.ErrLeft) {
@@ -227,6 +235,14 @@ func (s *session) Answered(x *capability.Exchange) {
 		s.run.Log(slog.LevelDebug, "HTTP response", slog.String("method", x.Name), slog.String("host", hostOf(x.Target)),
 			slog.Int("status", x.Answer.Status), slog.Duration(logkey.Duration, x.Took))
 	}
+}
+
+// streamTypes are the types of responses whose pieces mean something before their end.
+var streamTypes = []string{"text/event-stream", "application/x-ndjson", "application/jsonl", "application/vnd.amazon.eventstream"}
+
+func isStream(h http.Header) bool {
+	kind, _, _ := strings.Cut(h.Get("Content-Type"), ";")
+	return slices.Contains(streamTypes, strings.ToLower(strings.TrimSpace(kind)))
 }
 
 func (s *session) failureLevel() slog.Level {

@@ -21,6 +21,7 @@ type Record struct {
 	Payload        []byte
 	State          []byte // the state that an earlier run has left
 	Mark           string `json:",omitempty"` // tells the message from others with its id and payload
+	QueueARN       string `json:",omitempty"`
 
 	Start           Origin // the origin of the memory that the run began with
 	Seed            []byte // the seed of the random numbers

@@ -36,9 +36,11 @@ fn files(dir: &str) -> io::Result<String> {
     file.seek(SeekFrom::Start(4))?;
     file.write_all(b"TWO")?;
     file.set_len(17)?;
+    file.set_times(fs::FileTimes::new().set_accessed(std::time::UNIX_EPOCH + Duration::from_secs(60)))?;
     file.set_modified(std::time::UNIX_EPOCH + Duration::from_secs(86400))?;
     file.sync_all()?;
     let modified = file.metadata()?.modified()?.duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
+    assert_eq!(file.metadata()?.accessed()?, std::time::UNIX_EPOCH + Duration::from_secs(60));
     for number in 0..400 {
         File::create(at(&format!("d/a file with a long name {number}")))?;
     }
@@ -49,6 +51,12 @@ fn files(dir: &str) -> io::Result<String> {
         kind(fs::remove_dir(at("d"))),
         kind(File::open(at("b/c"))),
         kind(File::create(at("d"))),
+        kind(File::open(at("b/"))),
+        kind(fs::remove_file(at("b/"))),
+        kind(fs::rename(at("b"), at("c/"))),
+        kind(fs::create_dir(at("empty")).and_then(|()| fs::rename(at("empty"), at("d")))),
+        kind(fs::rename(at("b"), at("empty"))),
+        kind(fs::rename(at("d"), at("empty")).and_then(|()| fs::rename(at("empty"), at("d")))),
         kind(fs::remove_dir_all(at("d"))),
     ];
     Ok(format!("{}, {modified}, {listed}, {}", fs::read_to_string(at("b"))?, errors.join(" ")))
@@ -188,6 +196,9 @@ fn perform(payload: &str) -> io::Result<String> {
         ["sql", ..] => sql(&payload[4..]),
         ["connect", server] => Ok(kind(TcpStream::connect(server))),
         ["echo", server, size] => echo(server, size.parse().unwrap()),
+        ["write", server, size] => {
+            TcpStream::connect(server).and_then(|mut s| s.write_all(&vec![0; size.parse().unwrap()])).map(|()| String::new())
+        }
         ["leave", server, enough] => leave(server, enough.parse().unwrap()),
         ["listen"] => Ok([kind(TcpListener::bind("127.0.0.1:0")), kind(UdpSocket::bind("127.0.0.1:0"))].join(" ")),
         ["ssl", server] => {

@@ -14,14 +14,16 @@ use crate::tasks::{self, Delivery, Task};
 use crate::text::{self, Text};
 use crate::{host, streams};
 
-/// As in wasmtime, the guest follows redirects and decompresses by itself.
-const OPTIONS: &str = ":options: manual raw stream";
+/// As in wasmtime, the guest follows redirects and decompresses by itself, and gets the status before the body.
+const OPTIONS: &str = ":options: manual raw stream early";
 
 enum Stage {
     /// The body goes to the host.
     Writing,
     Waiting,
     Answered(Result<IncomingResponse, Error>),
+    /// The guest has dropped the future of a request that writes, and the server has answered with this status of an error.
+    Refused(u32),
     /// The guest has got the answer, or has given up.
     Over,
 }
@@ -43,6 +45,9 @@ pub struct Exchange {
 impl Exchange {
     pub fn begin(mut head: Text, body: Shared<Pipe>, options: Options) -> Shared<Exchange> {
         head.extend(OPTIONS.bytes());
+        if options.until_response().or(options.between_bytes).is_some() {
+            head.extend(b" timed");
+        }
         let exchange = shared(Exchange {
             head,
             body: body.clone(),
@@ -71,7 +76,28 @@ impl Exchange {
     /// A guest may wait for the response before it finishes a body that can have no more bytes.
     fn is_complete(&self, body: &Pipe) -> bool {
         let is_full = body.stated.map_or(self.only_reads() && body.written == 0, |stated| stated == body.written);
-        matches!(body.state, State::Finished) || body.refusal.is_some() || (self.awaited && is_full)
+        let is_ended = matches!(body.state, State::Finished) || self.needs_no_body(body);
+        is_ended || body.refusal.is_some() || (self.awaited && is_full)
+    }
+
+    /// As in wasmtime, a GET is sent although its empty body was dropped without finish.
+    fn needs_no_body(&self, body: &Pipe) -> bool {
+        let is_empty = body.written == 0 && body.stated.unwrap_or(0) == 0;
+        self.only_reads() && is_empty && matches!(body.state, State::Aborted(_))
+    }
+
+    /// Returns the status of a request that writes, if it is an error and the guest has not got it.
+    fn refusal(&self) -> Option<u32> {
+        match &self.stage {
+            Stage::Answered(Ok(response)) if response.status >= 400 && !self.only_reads() => Some(response.status),
+            Stage::Refused(status) => Some(*status),
+            _ => None,
+        }
+    }
+
+    /// Frees the response of a dropped future.
+    fn drop_response(&mut self) {
+        self.end(self.refusal().map_or(Stage::Over, Stage::Refused));
     }
 
     fn end(&mut self, stage: Stage) {
@@ -87,7 +113,7 @@ impl Exchange {
     /// Begins the next call, and reports whether there is one.
     fn write_next(&mut self) -> Result<bool, Error> {
         let mut body = self.body.borrow_mut();
-        if let (State::Aborted(error), None) = (body.state, &body.refusal) {
+        if let (State::Aborted(error), None, false) = (body.state, &body.refusal, self.needs_no_body(&body)) {
             return Err(error);
         }
         let is_complete = self.is_complete(&body);
@@ -130,7 +156,10 @@ impl Exchange {
             (Stage::Waiting, Some(answer)) if answer.code < 0 => Err(Error::of_request(&answer)),
             (Stage::Waiting, Some(answer)) => {
                 let response = IncomingResponse::new(answer, self.options.between_bytes);
-                self.end(if self.forgotten { Stage::Over } else { Stage::Answered(Ok(response)) });
+                self.end(Stage::Answered(Ok(response)));
+                if self.forgotten {
+                    self.drop_response();
+                }
                 Ok(false)
             }
             _ => Ok(false),
@@ -138,11 +167,13 @@ impl Exchange {
     }
 
     /// Is called when the guest drops the future. After a wait, that cancels the request. Without one, the guest means
-    /// to send it and forget it, so a request that writes goes on.
+    /// to send it and forget it, so a request that writes goes on. A request that has failed cannot be cancelled.
     pub fn give_up(&mut self) {
         self.forgotten = true;
-        if self.awaited || self.only_reads() || matches!(self.stage, Stage::Answered(Ok(_))) {
-            self.end(Stage::Over);
+        match self.stage {
+            Stage::Answered(Ok(_)) => self.drop_response(),
+            Stage::Writing | Stage::Waiting if self.awaited || self.only_reads() => self.end(Stage::Over),
+            _ => {}
         }
     }
 
@@ -177,7 +208,7 @@ impl Task for Exchange {
         match self.stage {
             Stage::Writing | Stage::Waiting => false,
             Stage::Answered(Err(_)) => self.only_reads() || self.is_aborted(),
-            Stage::Answered(Ok(_)) | Stage::Over => true,
+            Stage::Answered(Ok(_)) | Stage::Refused(_) | Stage::Over => self.refusal().is_none(),
         }
     }
 
@@ -185,10 +216,12 @@ impl Task for Exchange {
         if self.only_reads() || self.is_over() {
             return Delivery::Done;
         }
+        let failed = |why: Text| Delivery::Lost(text!("a ", self.method(), " that it did not wait for has failed: ", why));
+        if let Some(status) = self.refusal() {
+            return failed(text!("the server answered ", u64::from(status)));
+        }
         match &self.stage {
-            Stage::Answered(Err(error)) => {
-                Delivery::Lost(text!("a ", self.method(), " that it did not wait for has failed: ", error.text()))
-            }
+            Stage::Answered(Err(error)) => failed(text!(error.text())),
             Stage::Writing if !self.is_complete(&self.body.borrow()) => {
                 Delivery::Lost(text!("a ", self.method(), " was not sent, because its body was not finished"))
             }

@@ -63,7 +63,7 @@ impl Source for Download {
 }
 
 pub struct IncomingResponse {
-    status: u32,
+    pub status: u32,
     headers: Fields,
     body: Option<Input>,
 }

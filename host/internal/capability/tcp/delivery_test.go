@@ -1,0 +1,92 @@
+//go:build linux
+
+package tcp_test
+
+import (
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/capability"
+)
+
+func (r *run) deliver() string {
+	if err := r.session.(capability.Deliverer).Deliver(); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// stalled returns a run that has written more than its server's system takes, and the server's end of the connection.
+func stalled(t *testing.T, s drivers.Settings) (*run, *net.TCPConn) {
+	l, address, _ := silent(t)
+	r := begin(t, address, s)
+	r.want("connect", "", "", "")
+	server, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { server.Close() })
+	for range 6 {
+		r.want("write", strings.Repeat("x", 64<<10), "", "")
+	}
+	return r, server.(*net.TCPConn)
+}
+
+func TestWaitForDeliveryIsBounded(t *testing.T) {
+	r, _ := stalled(t, drivers.Settings{"timeout": time.Second})
+	if got := r.deliver(); !strings.HasSuffix(got, "the server has taken none for 1s (tcp.timeout)") {
+		t.Errorf("Deliver() = %q, want the server's silence", got)
+	}
+}
+
+func TestClosedConnectionStillDelivers(t *testing.T) {
+	r, server := stalled(t, drivers.Settings{})
+	r.want("shutdown", "", "", "")
+	r.want("close", "", "", "")
+	got := make(chan int64)
+	go func() {
+		io.WriteString(server, "hello") // a closed socket would answer with a reset
+		n, _ := io.Copy(io.Discard, server)
+		got <- n
+	}()
+	if lost, n := r.deliver(), <-got; lost != "" || n != 6*64<<10 {
+		t.Errorf("Deliver() = %q after %d bytes, want no error and all bytes", lost, n)
+	}
+}
+
+func TestLossCountsUnlessTheHandlerKnows(t *testing.T) {
+	for calls, isLost := range map[string]bool{
+		"": true, "close": true, "read": false, "read unseen": true, "read unseen close": true, "read unseen close connect": false,
+		"close connect": true,
+	} {
+		r, server := stalled(t, drivers.Settings{})
+		server.Close() // with unread bytes, that is a reset
+		for verb := range strings.FieldsSeq(calls) {
+			r.call(verb, "")
+		}
+		if got := r.deliver(); (got != "") != isLost || (isLost && !strings.HasSuffix(got, "have not arrived: connection reset by peer")) {
+			t.Errorf("after %q, Deliver() = %q, want an error: %t", calls, got, isLost)
+		}
+	}
+}
+
+// Guests take the end of the stream for a confirmation.
+func TestEndOfStreamWithoutTheBytesIsAnError(t *testing.T) {
+	l, address, _ := silent(t)
+	r := begin(t, address, drivers.Settings{})
+	r.want("connect", "", "", "")
+	server, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	server.Close()
+	r.want("write", "QUIT\r\n", "", "")
+	r.want("read", "", "ECONNRESET", "reset by peer")
+	if got := r.deliver(); got != "" {
+		t.Errorf("Deliver() = %q after the guest has seen the error, want none", got)
+	}
+}
