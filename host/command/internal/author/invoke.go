@@ -244,7 +244,7 @@ func printInvocation(g *cli.Globals, out io.Writer, info engine.ModuleInfo, r en
 		err = cli.JSONLine(out, v)
 	} else {
 		err = printInvocationText(out, v)
-		printTimeoutStack(out, r)
+		printStack(out, r)
 	}
 	if err == nil && v.Outcome != abi.Success.String() {
 		return cli.ErrNotFine
@@ -252,14 +252,19 @@ func printInvocation(g *cli.Globals, out io.Writer, info engine.ModuleInfo, r en
 	return err
 }
 
-// printTimeoutStack prints where a run was when the host ended it. The handler has had no chance to log that.
-func printTimeoutStack(w io.Writer, r engine.Result) {
-	if r.End.Cause != abi.Timeout && r.End.Cause != abi.Limit {
+// printStack prints where a run was when it trapped, or the host ended it. The handler has had no chance to log that.
+func printStack(w io.Writer, r engine.Result) {
+	indent := "  "
+	switch r.End.Cause {
+	case abi.Timeout, abi.Limit:
+	case abi.Trap:
+		indent = "  at "
+	default:
 		return
 	}
 	label := "stack"
 	for line := range strings.Lines(r.Log) {
-		if strings.HasPrefix(line, "  ") {
+		if strings.HasPrefix(line, indent) {
 			fmt.Fprintf(w, "%-9s %s\n", label, cli.Printable(strings.TrimSpace(line)))
 			label = ""
 		}

@@ -42,8 +42,12 @@ func invokedSends(sends []engine.Send) []invokedSend {
 	return out
 }
 
+// The text for people shows this many sent messages, and this many bytes of each payload. --json has all.
+const shownSends, shownPayload = 50, 500
+
 func printSends(w io.Writer, v Invocation) {
-	for _, s := range v.Sends {
+	shortened := len(v.Sends) > shownSends
+	for _, s := range v.Sends[:min(len(v.Sends), shownSends)] {
 		label := "send     "
 		if v.Outcome != abi.Success.String() && !v.sendsKept && !s.AtOnce {
 			label = "not sent "
@@ -63,6 +67,10 @@ func printSends(w io.Writer, v Invocation) {
 		if s.PayloadBase64 != "" {
 			payload = "base64 " + s.PayloadBase64
 		}
-		fmt.Fprintf(w, "%s %s: %s\n", label, cli.PrintableLines(b.String()), cli.PrintableLines(payload))
+		fmt.Fprintf(w, "%s %s: %s\n", label, cli.PrintableLines(b.String()), cli.PrintableLines(drivers.Abridge(payload, shownPayload)))
+		shortened = shortened || len(payload) > shownPayload
+	}
+	if shortened {
+		fmt.Fprintf(w, "messages  %d in all; --json shows each of them whole\n", len(v.Sends))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -52,10 +53,14 @@ func (x sampleCall) answer() engine.Answer {
 	return engine.Answer{Status: cmp.Or(x.Status, http.StatusOK), Header: header, Body: []byte(x.Body.text)}
 }
 
-// findError sets x.err to the known error whose text the sample gives in its key error.
-func (x *sampleCall) findError(known []error) error {
+// check refuses fields that a test would ignore, and sets x.err to the known error whose text the sample gives.
+func (x *sampleCall) check(known []error) error {
 	i := slices.IndexFunc(known, func(err error) bool { return err.Error() == x.Error })
 	switch {
+	case x.Name != "" && x.Method != "":
+		return errors.New("name and method mean the same; write one of them")
+	case x.Target != "" && x.URL != "":
+		return errors.New("target and url mean the same; write one of them")
 	case i >= 0:
 		x.err = known[i]
 	case x.Error != "":
@@ -83,32 +88,68 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 	e.calls = map[string][]sampleCall{}
 	fields := map[string]any{"outcome": &e.Outcome, "result": &e.Result, "error": &e.Error, "headers": &e.Headers}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		var calls []sampleCall
 		name := strings.ToLower(key)
 		into, plain := fields[name]
 		known, isCapability := sampled()[name]
+		var err error
 		switch {
 		case plain:
-		case isCapability:
-			into = &calls
-		default: // a misspelt key must be an error, or the sample would silently expect nothing
+			err = decodeStrictly(keys[key], into)
+		case !isCapability: // a misspelt key must be an error, or the sample would silently expect nothing
 			return fmt.Errorf("unknown field %q; a sample has outcome, result, error, headers, %s", key, capabilityKeys())
+		case string(keys[key]) == "null":
+			err = errors.New("null is not a list; write [] to expect no calls")
+		case name == sendCapability:
+			e.sends, e.calls[name], err = readSends(keys[key], known)
+		default:
+			e.calls[name], err = readCalls(keys[key], known)
 		}
-		d := json.NewDecoder(bytes.NewReader(keys[key]))
-		d.DisallowUnknownFields()
-		if err := d.Decode(into); err != nil {
+		if err != nil {
 			return fmt.Errorf("%s: %w", key, err)
-		}
-		for i := range calls {
-			if err := calls[i].findError(known); err != nil {
-				return fmt.Errorf("%s: %w", key, err)
-			}
-		}
-		if calls != nil {
-			e.calls[name] = calls
 		}
 	}
 	return nil
+}
+
+func readCalls(list json.RawMessage, known []error) (calls []sampleCall, err error) {
+	err = decodeStrictly(list, &calls)
+	for i := 0; err == nil && i < len(calls); i++ {
+		err = calls[i].check(known)
+	}
+	return calls, err
+}
+
+func decodeStrictly(text []byte, into any) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	return d.Decode(into)
+}
+
+// repeatedKey returns a key that an object in the next value has twice, or "". Package json would keep only the last one, and the
+// test would not check the first. depth is 0 for the object of all samples, whose names may differ only in case.
+func repeatedKey(d *json.Decoder, depth int) (string, error) {
+	opening, err := d.Token()
+	if err != nil || (opening != json.Delim('{') && opening != json.Delim('[')) {
+		return "", err
+	}
+	for seen := map[string]bool{}; d.More(); {
+		if opening == json.Delim('{') {
+			token, err := d.Token()
+			key, _ := token.(string)
+			if depth == 1 {
+				key = strings.ToLower(key)
+			}
+			if err != nil || seen[key] {
+				return key, err
+			}
+			seen[key] = true
+		}
+		if key, err := repeatedKey(d, depth+1); key != "" || err != nil {
+			return key, err
+		}
+	}
+	_, err = d.Token()
+	return "", err
 }
 
 // standIn answers the calls that a sample lists, in place of the real servers.
@@ -156,7 +197,7 @@ func (s *standIn) mismatch() string {
 	for _, capability := range slices.Sorted(maps.Keys(s.left)) {
 		left := s.left[capability]
 		if len(left) > 0 {
-			return "a request " + strings.TrimSpace(left[0].name()+" "+left[0].target())
+			return "a request " + cmp.Or(strings.TrimSpace(left[0].name()+" "+left[0].target()), "under "+capability)
 		}
 	}
 	return ""

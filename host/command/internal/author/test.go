@@ -58,6 +58,8 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
 			"The fields " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
 			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
+			"With `send`, the run must send exactly the listed follow-up messages, in any order. `queue`, `job`, `sent`\n" +
+			"(the payload), `headers`, `key` and `delay` describe a message. The handler needs its grant send.\n\n" +
 			"As with invoke, the section [handlers.JOB] of the configuration applies. Only that handler's secrets are needed." + rollBackHelp + warmHelp,
 		RunE: func(c *cobra.Command, args []string) error {
 			how.cost = !g.JSON
@@ -82,6 +84,7 @@ type expectation struct {
 	Error   string // a substring of the error's text
 	Headers map[string]string
 	calls   map[string][]sampleCall // the expected calls, by the name of their capability
+	sends   []sampleSend            // nil if the sample says nothing about follow-up messages
 }
 
 // content is an expected result or body in ExpectedFile. A JSON string stands for that very text, and any other JSON value
@@ -229,6 +232,14 @@ func readExpected(file string) (want map[string]expectation, err error) {
 	if len(bytes.TrimSpace(b[end:])) > 0 {
 		return nil, fmt.Errorf("%s:%d: text follows the closing brace", file, 1+bytes.Count(b[:end], []byte("\n")))
 	}
+	tokens := json.NewDecoder(bytes.NewReader(b))
+	tokens.UseNumber()
+	if key, err := repeatedKey(tokens, 0); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	} else if key != "" {
+		line := 1 + bytes.Count(b[:tokens.InputOffset()], []byte("\n"))
+		return nil, fmt.Errorf("%s:%d: %q comes twice, and only one would be checked", file, line, key)
+	}
 	for name, e := range want {
 		words := abi.Words()
 		if e.Outcome != "" && !slices.Contains(words, e.Outcome) {
@@ -299,6 +310,8 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		in.Logger = log
 		outside := newStandIn(s.want.calls)
 		in.StandIn = outside
+		outbox := newRefusingOutbox(s.want.sends)
+		in.Outbox = outbox
 		if runs.wanted() {
 			in.Record = new(engine.Record)
 			in.Sample = true
@@ -309,7 +322,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		}
 		runs.add(s.name, in.Record, r)
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
-		t.Want = cmp.Or(outside.mismatch(), s.want.mismatch(t.Invocation, r.Output))
+		t.Want = cmp.Or(outside.mismatch(), s.want.mismatch(t.Invocation, r.Output), sendsMismatch(s.want.sends, outbox, r))
 		t.Passed = t.Want == ""
 		if !t.Passed {
 			t.Note = s.encodingNote()

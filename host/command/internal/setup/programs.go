@@ -35,7 +35,7 @@ func checkProgram(ctx context.Context, c *config.Config, d *plugindir.Directory,
 	}
 	defer plugin.Release()
 	p := plugin.Program()
-	mayGrow := len(p) > 0 && s.Instances == engine.Worker
+	mayGrow := len(p) > len(p.Of(declared.Lacks)) && s.Instances == engine.Worker
 	for i := 0; mayGrow && i < mostQuietTimes && ctx.Err() == nil; i++ {
 		time.Sleep(quietTime)
 		before := len(p)
@@ -75,6 +75,9 @@ func programFindings(c *config.Config, h *config.Handler, file string, p declare
 			additions.Suggest("queues."+d.Queue, queueLines(c, h.Job, d)...)
 		}
 		additions.AllowSends(append(slices.Clone(h.Send), d.Queue)...)
+	}
+	for _, text := range vet.LackingPackages(h, p) {
+		add("error", "%s", text)
 	}
 	unscheduled := vet.Unscheduled(c, h, p)
 	for _, d := range unscheduled {

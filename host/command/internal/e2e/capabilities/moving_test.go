@@ -181,6 +181,13 @@ func TestMovingWithLibrariesOfAWS(t *testing.T) {
 	}
 }
 
+func TestMovingWithTheTracerOfPowertools(t *testing.T) {
+	libraries := sitetest.MovingLibraries(t)
+	s := sitetest.New(t, sitetest.Embedded+sitetest.DatabaseQueue+"[handlers.h]\nstart_timeout = '2m'\n")
+	s.BuildMoved(libraries, "tracer.ts", "h")
+	s.Says("invoke plugins/h.wasm --payload x", 0, `result    ["work","a","b",null]`)
+}
+
 // Celery itself sends 1,000 tasks of a Django project, and its worker gets one back on a queue that has not moved.
 func TestMovingWithCelery(t *testing.T) {
 	libraries, url := sitetest.MovingLibraries(t), sitetest.RabbitURL(t)

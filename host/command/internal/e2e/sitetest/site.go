@@ -60,6 +60,9 @@ func New(t testing.TB, config string) *Site {
 
 func (s *Site) Write(name, text string) {
 	s.T.Helper()
+	if err := os.MkdirAll(filepath.Dir(filepath.Join(s.Dir, name)), 0o700); err != nil {
+		s.T.Fatal(err)
+	}
 	if err := os.WriteFile(filepath.Join(s.Dir, name), []byte(text), 0o600); err != nil {
 		s.T.Fatal(err)
 	}
