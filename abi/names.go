@@ -50,6 +50,9 @@ const (
 	HeaderResult      = "Guesthand-Result" // "none" if the sender will not ask for the result
 )
 
+// HeaderCanary is on a message that a canary has sent to its own handler. It names the canary, and the version that served.
+const HeaderCanary = "Guesthand-Canary"
+
 // HeaderResentFrom has the id of the message that an operator has sent again as this one.
 const HeaderResentFrom = "Guesthand-Resent-From"
 

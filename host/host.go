@@ -192,7 +192,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	stages := builtin.Stages(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
 		Cohorts: cohortstage.Cohorts{StoreOf: h.cohortsOf, Opened: h.cohortsOpened}, Journals: h.journal, Merges: h.mergesOf,
-		Records: h.records, Kept: h.keptOf, Canaries: &h.shipping.Canaries, Usage: &h.shipping.Usage, Meter: h.meter})
+		Records: h.records, Kept: h.keptOf, Canaries: &h.shipping.Canaries, Usage: &h.shipping.Usage, Meter: h.meter,
+		Hosts: func(queue string) int { return h.peers.Of(queue).Size() }})
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
 		Customers: h.shipping.Owners.CustomerOf,
 		Events:    h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,

@@ -26,8 +26,8 @@ const (
 	headerTTL = "Nats-TTL"
 	// headerOperation is the header by which NATS marks a key as deleted.
 	headerOperation = "KV-Operation"
-	// headerExpires says when a value expires, in Unix ms. The driver needs its own header, because the server's time
-	// to live is in whole seconds, and older servers have no time to live.
+	// headerExpires says when a value expires, in Unix ms by the server's clock. The driver needs its own header, because
+	// the server's time to live is in whole seconds, and older servers have no time to live.
 	headerExpires = "Guesthand-Expires"
 	// A time to live of longestTTL or more means that the value never expires. The server's arithmetic overflows beyond
 	// 292 years from 1970.
@@ -76,6 +76,7 @@ type bucket struct {
 	prefix string // begins the subject of each key
 	quota  *quota
 	keeper roomKeeper
+	skew   skew
 	log    *slog.Logger
 	// own is true if guesthand created the stream. Only then does the driver enforce the quota.
 	own atomic.Bool
@@ -111,6 +112,7 @@ func (b *bucket) setup(ctx context.Context) error {
 		return err
 	}
 	want := b.streamConfig()
+	sent := time.Now()
 	s, err := b.d.stream(ctx, b.stream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		if b.o.Existing {
@@ -145,6 +147,7 @@ func (b *bucket) setup(ctx context.Context) error {
 		}
 		have = s.CachedInfo().Config
 	}
+	b.skew.note(s.CachedInfo(), sent, time.Now())
 	b.own.Store(ours(have.Metadata))
 	b.rollup.Store(have.AllowRollup)
 	b.direct.Store(have.AllowDirect && !clustered(s.CachedInfo()))
@@ -180,6 +183,7 @@ func (b *bucket) doOn(ctx context.Context, what, subject string, op func(subject
 		return err
 	}
 	b.d.awaitConnection(ctx, requestTimeout)
+	b.measureSkew(ctx)
 	err := op(subject)
 	for try, began := 0, time.Now(); streamGone(err); try++ {
 		if try > 0 && (!b.d.cluster || time.Since(began) > requestTimeout || writeBackoff(ctx, try) != nil) {
@@ -199,7 +203,7 @@ func (b *bucket) doOn(ctx context.Context, what, subject string, op func(subject
 type stored struct {
 	value   []byte
 	seq     uint64
-	expires int64 // Unix ms; 0: never
+	expires int64 // Unix ms by this host's clock; 0: never
 	deleted bool  // the message is a deletion marker, not a value
 }
 
@@ -229,7 +233,7 @@ func (b *bucket) last(ctx context.Context, subject string) (*stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &stored{value: m.Data, seq: m.Seq, expires: expiry(m.Header), deleted: isDeletion(m.Header)}, nil
+	return &stored{value: m.Data, seq: m.Seq, expires: b.skew.own(expiry(m.Header)), deleted: isDeletion(m.Header)}, nil
 }
 
 // lastDirect returns the last message of a subject, or nil. It uses the stream's direct get in place of the API.
@@ -250,7 +254,7 @@ func (b *bucket) lastDirect(ctx context.Context, subject string) (*stored, error
 	if err != nil {
 		return nil, fmt.Errorf("the server's answer cannot be read: %w", err)
 	}
-	return &stored{value: m.Data, seq: seq, expires: expiry(m.Header), deleted: isDeletion(m.Header)}, nil
+	return &stored{value: m.Data, seq: seq, expires: b.skew.own(expiry(m.Header)), deleted: isDeletion(m.Header)}, nil
 }
 
 // isDeletion reports whether a message is a deletion marker, which NATS' own tools store when they delete a key.
@@ -306,7 +310,7 @@ func (b *bucket) writeOnce(ctx context.Context, subject string, value []byte, tt
 		m.Header[headerRollup] = rollupSubject
 	}
 	if ttl > 0 && ttl < longestTTL {
-		m.Header[headerExpires] = []string{strconv.FormatInt(time.Now().Add(ttl+time.Millisecond-1).UnixMilli(), 10)}
+		m.Header[headerExpires] = []string{strconv.FormatInt(time.Now().Add(ttl+time.Millisecond-1).UnixMilli()+b.skew.ahead.Load(), 10)}
 		if b.ttl.Load() {
 			m.Header[headerTTL] = []string{strconv.FormatInt(int64((ttl+time.Second-1)/time.Second), 10) + "s"}
 		}
@@ -375,7 +379,7 @@ func (b *bucket) sweep(ctx context.Context) bool {
 			return swept > 0
 		}
 		seq = m.Seq
-		s := (&stored{expires: expiry(m.Header)})
+		s := (&stored{expires: b.skew.own(expiry(m.Header))})
 		if s.expired() {
 			if removed, err := b.d.purge(ctx, b.stream, m.Subject, seq); err == nil && removed {
 				swept++

@@ -109,6 +109,23 @@ func statusOfChange(err error) int {
 // rollbackRequest is the body of a rollback.
 type rollbackRequest struct {
 	Version versionName `json:"version,omitempty"`
+	Number  *int        `json:"number,omitempty"`
+	Label   *string     `json:"label,omitempty"`
+}
+
+// name returns the version that the request means. An empty number or label must not mean the previous version.
+func (r rollbackRequest) name() (n shipping.Name, err error) {
+	switch {
+	case r.Number == nil && r.Label == nil:
+		n.Any = string(r.Version)
+	case r.Version == "" && r.Label == nil && *r.Number > 0:
+		n.Number = *r.Number
+	case r.Version == "" && r.Number == nil && *r.Label != "":
+		n.Label = *r.Label
+	default:
+		err = fmt.Errorf("name a version with only one of version, number (from 1) and label (not empty): %w", drivers.ErrInvalid)
+	}
+	return n, err
 }
 
 // versionName is a version's number, its label, or the beginning of its digest.
@@ -129,7 +146,11 @@ func rollback(w http.ResponseWriter, r *http.Request, shipper *shipping.Shipper,
 	if err := readOptionalJSON(w, r, &req); err != nil {
 		return shipping.Change{}, err
 	}
-	return shipper.Rollback(r.Context(), job, string(req.Version), callerOf(r).name)
+	name, err := req.name()
+	if err != nil {
+		return shipping.Change{}, err
+	}
+	return shipper.Rollback(r.Context(), job, name, callerOf(r).name)
 }
 
 // decisionRequest is the body of a decision about a canary.

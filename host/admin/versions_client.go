@@ -41,6 +41,9 @@ func (s remoteShipper) Deploy(ctx context.Context, u shipping.Upload) (done ship
 		q.Set("canary", strconv.FormatFloat(u.Canary.Percent, 'f', -1, 64))
 		q.Set("successes", strconv.Itoa(u.Canary.Successes))
 		q.Set("failures", strconv.Itoa(u.Canary.Failures))
+		if u.Canary.PatienceMS != 0 {
+			q.Set("patience_ms", strconv.Itoa(u.Canary.PatienceMS))
+		}
 	}
 	form, contentType, err := formOf(u)
 	if err != nil {
@@ -78,8 +81,15 @@ func formOf(u shipping.Upload) (form io.Reader, contentType string, err error) {
 	return io.MultiReader(head, u.Module, &frame), parts.FormDataContentType(), err
 }
 
-func (s remoteShipper) Rollback(ctx context.Context, job, version string) (shipping.Change, error) {
-	return s.change(ctx, http.MethodPost, handlerPath(job)+"/rollback", rollbackRequest{versionName(version)})
+func (s remoteShipper) Rollback(ctx context.Context, job string, version shipping.Name) (shipping.Change, error) {
+	req := rollbackRequest{Version: versionName(version.Any)}
+	if version.Number != 0 {
+		req.Number = &version.Number
+	}
+	if version.Label != "" {
+		req.Label = &version.Label
+	}
+	return s.change(ctx, http.MethodPost, handlerPath(job)+"/rollback", req)
 }
 
 func (s remoteShipper) Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error) {

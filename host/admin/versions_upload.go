@@ -62,7 +62,7 @@ func (s *Server) addVersion(w http.ResponseWriter, r *http.Request, shipper *shi
 // describeUpload returns what the query says about a new version.
 func describeUpload(r *http.Request, job string) (shipping.Upload, error) {
 	u := shipping.Upload{Job: job, Token: callerOf(r).name}
-	q, err := strictQuery(r, "label", "canary", "successes", "failures", "plan", "customer")
+	q, err := strictQuery(r, "label", "canary", "successes", "failures", "patience_ms", "plan", "customer")
 	if err != nil {
 		return u, err
 	}
@@ -73,8 +73,8 @@ func describeUpload(r *http.Request, job string) (shipping.Upload, error) {
 		return u, fmt.Errorf("plan or customer is empty; name one, or leave it out: %w", drivers.ErrInvalid)
 	}
 	if !q.Has("canary") {
-		if q.Get("successes") != "" || q.Get("failures") != "" {
-			return u, fmt.Errorf("successes and failures need canary, for example canary=10: %w", drivers.ErrInvalid)
+		if q.Get("successes") != "" || q.Get("failures") != "" || q.Get("patience_ms") != "" {
+			return u, fmt.Errorf("successes, failures and patience_ms need canary, for example canary=10: %w", drivers.ErrInvalid)
 		}
 		return u, u.Validate()
 	}
@@ -82,7 +82,7 @@ func describeUpload(r *http.Request, job string) (shipping.Upload, error) {
 	if u.Canary.Percent, err = strconv.ParseFloat(q.Get("canary"), 64); err != nil {
 		return u, fmt.Errorf("canary is %.100q, but must be a number, such as 10 for 10%%: %w", q.Get("canary"), drivers.ErrInvalid)
 	}
-	for name, to := range map[string]*int{"successes": &u.Canary.Successes, "failures": &u.Canary.Failures} {
+	for name, to := range map[string]*int{"successes": &u.Canary.Successes, "failures": &u.Canary.Failures, "patience_ms": &u.Canary.PatienceMS} {
 		if q.Get(name) == "" {
 			continue
 		}

@@ -123,6 +123,8 @@ type Result struct {
 	// ToldToStop reports that the guest asked for its remaining time, learned that the host is stopping, and
 	// made no request and sent no message after that.
 	ToldToStop bool
+	// Wrote reports that the run may have changed something outside, as with a request, a statement or a stored value.
+	Wrote bool
 	// Starved reports that the run was interrupted because the host had no more memory, could not use the journal or the
 	// handler's resource, or could not start a worker instance. An immediate retry would probably end in the same way.
 	Starved bool

@@ -31,6 +31,7 @@ type calls struct {
 	answered chan *exchange // receives each call whose goroutine has ended
 	lastID   uint32         // the id of the instance's latest call, or 0
 	undone   string         // why a success does not stand, because a write has failed unseen; or ""
+	wrote    bool           // see Result.Wrote
 	crowded  bool           // a call was refused because too many were open
 
 	lastAnswer    time.Time            // when the guest last got an answer
@@ -105,6 +106,9 @@ func (cs *calls) admit(k *capability.Kind, op *capability.Op, call capability.Ca
 	if x.Err != nil {
 		cs.reportAnswer(x)
 		return x
+	}
+	if op.Effect == capability.Writes && cs.c.hasMessage() {
+		r.scope.message().run.calls.wrote = true
 	}
 	// Journals contain the ids. So a call gets an id even if this guest waits at once: another version of the guest may
 	// only begin the same call.

@@ -119,6 +119,7 @@ func completeResult(c *Call, r *Result) {
 	r.State = run.output.state
 	r.StateWritten = run.output.stateSet
 	r.Sends = run.output.sends
+	r.Wrote = run.calls.wrote
 	r.ToldToStop = run.output.toldToStop
 	run.recording.finish(r)
 	r.Starved = run.ending.starved(&r.End)

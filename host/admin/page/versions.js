@@ -2,7 +2,8 @@
 
 /**
  * The answer of /v1/handlers/JOB/versions, and its parts.
- * @typedef {{number: number, digest: string, added: string, served?: string, token: string, label: string, runs: number, failures: number}} Version
+ * @typedef {{number: number, digest: string, added: string, served?: string, token: string, label: string, runs: number, failures: number,
+ *   earlier_labels?: string[], asleep_until?: string}} Version
  * @typedef {{id: string, version: number, against: number, state: string, percent: number, successes: number, failures: number,
  *   began: string, ended?: string, reason?: string, succeeded: number, failed: number, failed_both: number, message?: string, error?: string}} Canary
  * @typedef {{worker: string, state: string, why: string}} HostState
@@ -89,9 +90,11 @@ function versionRow(all, v, change) {
   const rollBack = async () => {
     const text = [`It takes over all messages of ${all.job}.`, !v.served && 'So far it has only been a canary.', canary && 'This ends the canary.', !all.shared && otherHostsNote];
     if (!await sure(`Roll back to version ${v.number}?`, text.filter(Boolean).join(' '), 'Roll back')) return;
-    await change('/rollback', 'POST', {version: String(v.number)}, () => `Version ${v.number} takes over.`);
+    await change('/rollback', 'POST', {number: v.number}, () => `Version ${v.number} takes over.`);
   };
-  return el('tr', {key: v.number}, cell(el('strong', {}, String(v.number)), ' ', state), cell(version(v.digest)), prose(v.label),
+  return el('tr', {key: v.number}, cell(el('strong', {}, String(v.number)), ' ', state,
+    v.asleep_until && small('durable messages may sleep on it until ', when(v.asleep_until))),
+    cell(version(v.digest)), prose([v.label, ...v.earlier_labels || []].join(', ')),
     cell(v.token || muted('a file')), cell(when(v.added)), num(v.runs), num(v.failures),
     el('td', {class: 'actions'}, mayDeploy(all.job) && v.number !== all.serving && v.number !== canary && act('Roll back', rollBack, '')));
 }

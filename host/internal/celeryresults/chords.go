@@ -89,6 +89,7 @@ func unlockMessage(a *stage.Attempt, p part, saved string, entries []string) (dr
 	if a.Queue.Info.Caps.Keys {
 		m.Key = id
 	}
+	a.Sign(a.Queue.Name, &m)
 	inherited := []string{"root_id"}
 	for _, key := range []limit.Key{a.Queue.Config().Fair, a.Queue.Host.Config().Customer} {
 		if name, ok := strings.CutPrefix(string(key), "header:"); ok {

@@ -27,7 +27,8 @@ const (
 func withEarlierVersion(run stage.Runner) stage.Runner {
 	return func(a *stage.Attempt, p *plugindir.Plugin) {
 		run(a, p)
-		if a.Result.Difference == nil {
+		// The version of a discarded run has just had its turn, and may hang.
+		if d := a.Result.Difference; d == nil || (d.Digest == a.Discarded && d.Digest != a.Digest) {
 			return
 		}
 		journal := stage.Find[opened](a.Notes)

@@ -103,6 +103,7 @@ func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.
 		m.Headers = m.Headers.Clone()
 		m.Headers.Set(abi.HeaderParent, parent)
 		inheritCustomer(a, s.Queue, m.Headers)
+		a.Sign(s.Queue, &m)
 		m.Headers.Set(tree.Header, inherited.place.Heir(suffix).String())
 		if inherited.share != nil {
 			m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(inherited.share(&s)))

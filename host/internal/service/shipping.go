@@ -15,7 +15,7 @@ var ErrNoShipping = errors.New("this host keeps no versions of handlers")
 type Shipping interface {
 	Versions(ctx context.Context, job string) (shipping.Versions, error)
 	Deploy(ctx context.Context, u shipping.Upload) (shipping.Change, error)
-	Rollback(ctx context.Context, job, version string) (shipping.Change, error)
+	Rollback(ctx context.Context, job string, version shipping.Name) (shipping.Change, error)
 	Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error)
 	ChangeSecrets(ctx context.Context, job string, c shipping.SecretChange) (shipping.Change, error)
 	Remove(ctx context.Context, job string, how shipping.Removal) (shipping.Change, error)

@@ -1,6 +1,7 @@
 package shipping
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,11 +15,18 @@ import (
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 )
 
-// Rollback makes a kept version serve. version is its number, its label, or the beginning of its digest. With "", Rollback ends
-// a running canary, or else returns to the version that served before. token is the name of the caller's token.
-func (s *Shipper) Rollback(ctx context.Context, job, version, token string) (Change, error) {
+// Name says which version a user means. At most one field is set.
+type Name struct {
+	Any    string // a number, a label, or the beginning of a digest
+	Number int
+	Label  string
+}
+
+// Rollback makes a kept version serve. With the zero Name, Rollback ends a running canary, or else returns to the version that
+// served before. token is the name of the caller's token.
+func (s *Shipper) Rollback(ctx context.Context, job string, version Name, token string) (Change, error) {
 	return s.run(ctx, job, func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
-		if version == "" && r.Running() != nil {
+		if version == (Name{}) && r.Running() != nil {
 			return s.decideByHand(ctx, r, deployed, record.Rejected, token)
 		}
 		v, err := find(r, version)
@@ -45,7 +53,7 @@ func (s *Shipper) Rollback(ctx context.Context, job, version, token string) (Cha
 
 // stateAfter returns how a running canary ends if a version begins to serve.
 func stateAfter(r *record.Record, serving int) record.State {
-	if c := r.Running(); c != nil && c.Version == serving {
+	if c := r.Running(); c != nil && c.Version == serving && serving != r.Serving { // a canary may differ only in its secrets
 		return record.Accepted
 	}
 	return record.Rejected
@@ -67,37 +75,53 @@ func (s *Shipper) rollBackFiles(ctx context.Context, r record.Record, v record.V
 const leastDigest = 6
 
 // find returns the version that a user means.
-func find(r record.Record, name string) (record.Version, error) {
+func find(r record.Record, name Name) (record.Version, error) {
 	if len(r.Versions) == 0 {
 		return record.Version{}, errNoVersions(r.Job)
 	}
-	if name == "" {
+	if name == (Name{}) {
 		v, ok := r.Version(r.Previous())
 		if !ok {
 			return v, fail(drivers.ErrNotFound, "no earlier version of %s has served; see: guesthand versions %[1]s", r.Job)
 		}
 		return v, nil
 	}
-	number, _ := strconv.Atoi(name) // 0 if the name is not a number; versions are numbered from 1
-	if v, ok := r.Version(number); ok {
-		return v, nil
-	}
 	var found []record.Version
-	var numbers []string
+	var readings []string
 	for _, v := range r.Versions {
-		if v.Label == name || (len(name) >= leastDigest && strings.HasPrefix(v.Digest, name)) {
+		if how := name.fits(v); how != "" {
 			found = append(found, v)
-			numbers = append(numbers, strconv.Itoa(v.Number))
+			readings = append(readings, fmt.Sprintf("version %d by its %s", v.Number, how))
 		}
 	}
+	text := cmp.Or(name.Any, name.Label, strconv.Itoa(name.Number))
 	switch len(found) {
 	case 0:
 		return record.Version{}, fail(drivers.ErrNotFound, "%s has no version %.100q; name a number, a label,"+
-			" or at least %[3]d digits of a digest from: guesthand versions %[1]s", r.Job, name, leastDigest)
+			" or at least %[3]d digits of a digest from: guesthand versions %[1]s", r.Job, text, leastDigest)
 	case 1:
 		return found[0], nil
 	}
-	return record.Version{}, fail(drivers.ErrInvalid, "%.100q fits the versions %s of %s; name one by its number", name, strings.Join(numbers, ", "), r.Job)
+	remedy := "--number or --label"
+	if name.Label != "" {
+		remedy = "--number"
+	}
+	return record.Version{}, fail(drivers.ErrInvalid, "%.100q fits several versions of %s: %s; say which you mean with %s",
+		text, r.Job, strings.Join(readings, ", "), remedy)
+}
+
+// fits returns what of a version the name fits, or "".
+func (n Name) fits(v record.Version) string {
+	number, _ := strconv.Atoi(n.Any) // 0 if it is not a number; versions are numbered from 1
+	switch {
+	case v.Number == cmp.Or(n.Number, number):
+		return "number"
+	case v.HasLabel(cmp.Or(n.Label, n.Any)):
+		return "label"
+	case len(n.Any) >= leastDigest && strings.HasPrefix(v.Digest, n.Any):
+		return "digest"
+	}
+	return ""
 }
 
 func errNoVersions(job string) error {
@@ -106,6 +130,11 @@ func errNoVersions(job string) error {
 
 // Decide accepts or rejects the running canary of a job. If id is not "", it must be that canary's.
 func (s *Shipper) Decide(ctx context.Context, job, id string, accept bool, token string) (Change, error) {
+	if accept {
+		if err := s.awaitLoads(ctx, job); err != nil {
+			return Change{}, err
+		}
+	}
 	return s.run(ctx, job, func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
 		switch c := r.Canary; {
 		case c == nil:
@@ -114,11 +143,41 @@ func (s *Shipper) Decide(ctx context.Context, job, id string, accept bool, token
 			return Change{}, fail(ErrConflict, "the canary of %s has ended already, and was %s: %s", job, c.State, c.Reason)
 		case id != "" && id != c.ID:
 			return Change{}, fail(ErrConflict, "that canary of %s has ended, and another one runs now", job)
-		case accept:
-			return s.decideByHand(ctx, r, deployed, record.Accepted, token)
+		case !accept:
+			return s.decideByHand(ctx, r, deployed, record.Rejected, token)
 		}
-		return s.decideByHand(ctx, r, deployed, record.Rejected, token)
+		switch host, err := s.lacking(ctx, r, deployed); {
+		case err != nil:
+			return Change{}, fmt.Errorf("find out whether all hosts have loaded the canary: %w", err)
+		case host != nil:
+			return Change{}, fail(ErrConflict, "the canary of %s goes on, because host %s has not loaded it; see: guesthand versions %[1]s",
+				job, host.Worker)
+		}
+		return s.decideByHand(ctx, r, deployed, record.Accepted, token)
 	})
+}
+
+// loadBudget is how long the acceptance of a canary waits for the hosts that load it.
+const loadBudget = 2 * time.Minute
+
+// awaitLoads waits until no host is loading the job's canary. It does not claim the job, so a rejection works meanwhile.
+func (s *Shipper) awaitLoads(ctx context.Context, job string) error {
+	if err := cmp.Or(checkJob(job), s.admitKnown(job, scopeIn(ctx))); err != nil {
+		return err
+	}
+	for began := time.Now(); time.Since(began) < loadBudget; {
+		r, deployed := s.recordOf(job)
+		if r.Running() == nil {
+			break
+		}
+		if host, err := s.lacking(ctx, r, deployed); err != nil || host == nil || host.State != Loading {
+			break // Decide asks again, and reports an error
+		}
+		if !clock.Sleep(ctx, tick/2) {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 func (s *Shipper) decideByHand(ctx context.Context, r record.Record, deployed bool, state record.State, token string) (Change, error) {
@@ -179,8 +238,25 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 		case how.Values:
 			err = s.removeValues(ctx, job, "")
 		}
-		return Change{Job: job}, err
+		return Change{Job: job, Warning: s.warnOfSchedules(job, how)}, err
 	})
+}
+
+// warnOfSchedules returns "" unless a schedule goes on sending messages to a job that is removed.
+func (s *Shipper) warnOfSchedules(job string, how Removal) string {
+	var names []string
+	c := s.config()
+	for name, schedule := range c.Schedules {
+		if q := c.Queues[schedule.Queue]; q.Route(schedule.Job) == job {
+			names = append(names, "[schedules."+name+"]")
+		}
+	}
+	if len(names) == 0 || how.UseFile {
+		return ""
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("%s still gets messages from %s, which will become dead letters; remove that from config.toml, and reload",
+		job, strings.Join(names, ", "))
 }
 
 func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scope Scope) error {

@@ -40,6 +40,8 @@ type Change struct {
 	Version int    `json:"version"`
 	Digest  string `json:"digest"`
 	Canary  string `json:"canary"` // the id of the canary that has begun, or ""
+	// Warning is "", or says what the user should know about the change.
+	Warning string `json:"warning,omitempty"`
 }
 
 // commandBudget is how long a command may take, with the compilation of its module.

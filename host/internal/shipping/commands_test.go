@@ -31,7 +31,7 @@ func TestVersionsAndRollbacks(t *testing.T) {
 		h := f.join("")
 		wantError(t, "Versions()", errorOf(h.Versions(t.Context(), "job")), drivers.ErrNotFound, "no version")
 		h.drop('A')
-		wantError(t, "Rollback()", errorOf(h.Rollback(t.Context(), "job", "", "")), drivers.ErrNotFound, "no earlier version")
+		wantError(t, "Rollback()", errorOf(h.Rollback(t.Context(), "job", shipping.Name{}, "")), drivers.ErrNotFound, "no earlier version")
 		h.drop('B')
 		c := h.deploy('C')
 		h.await('C')
@@ -43,7 +43,7 @@ func TestVersionsAndRollbacks(t *testing.T) {
 			h.rollBack(step.version)
 			h.await(step.want)
 		}
-		wantError(t, "Rollback()", errorOf(h.Rollback(t.Context(), "job", "9", "")), drivers.ErrNotFound, `no version "9"`)
+		wantError(t, "Rollback()", errorOf(h.Rollback(t.Context(), "job", shipping.Name{Any: "9"}, "")), drivers.ErrNotFound, `no version "9"`)
 		h = h.restart("")
 		h.await('B')
 		stagetest.Equal(t, "the versions after a restart", describe(h.versions()), "2 after 3 of: 3 ci label C, 2, 1")
@@ -82,7 +82,7 @@ func TestNoCommandChangesGrants(t *testing.T) {
 
 		stagetest.OK(t, "revoking the grants", os.Remove(h.file("job.toml")))
 		h.drop('B')
-		_, err := h.Rollback(t.Context(), "job", "1", "")
+		_, err := h.Rollback(t.Context(), "job", shipping.Name{Any: "1"}, "")
 		if f.shared {
 			wantError(t, "a rollback to grants", err, shipping.ErrRefused, "grants access")
 			return

@@ -148,17 +148,36 @@ const uncounted = time.Hour
 func (s *Shipper) trim(ctx context.Context, r *record.Record, keep int) {
 	durable := s.config().Handlers[r.Job].Durable
 	if durable == nil {
-		r.Trim(keep, func(record.Version) bool { return false })
+		r.Trim(keep, func(record.Version) record.Need { return record.Unneeded })
 		return
 	}
 	used, err := s.usageOf(ctx, r.Job)
 	if err != nil {
 		s.log.Warn("could not read which versions durable messages need, so all of them stay", logkey.Job, r.Job, logkey.Error, err)
 	}
-	r.Trim(keep, func(v record.Version) bool {
-		u := used[v.Digest]
-		// A run that was cut off by a crash has noted no time to wake.
-		recent := time.Since(v.Left) < uncounted || (u.Runs > 0 && time.Since(v.Left) < durable.Keep)
-		return err != nil || recent || time.Since(u.Wakes) < durable.Keep
+	r.Trim(keep, func(v record.Version) record.Need {
+		switch u := used[v.Digest]; {
+		case err != nil || time.Since(u.Wakes) < min(uncounted, durable.Keep):
+			return record.Asleep
+		case time.Since(u.Wakes) < durable.Keep:
+			return record.ToReplay
+		case time.Since(v.Left) < uncounted || (u.Runs > 0 && time.Since(v.Left) < durable.Keep):
+			return record.Perhaps
+		}
+		return record.Unneeded
 	})
+}
+
+// checkVersions refuses a new version if the job's record could only take it by dropping one that sleeping messages need.
+func (s *Shipper) checkVersions(ctx context.Context, r record.Record, v record.Version) error {
+	if len(r.Versions) < record.MostAsleep {
+		return nil
+	}
+	r = r.Clone()
+	r.Add(v)
+	if s.trim(ctx, &r, record.Kept); len(r.Versions) <= record.MostAsleep {
+		return nil
+	}
+	return fail(ErrRefused, "%s has %d versions, which is the most, and sleeping durable messages need them; "+
+		"guesthand versions %[1]s shows until when, and a rollback still works", r.Job, record.MostAsleep)
 }

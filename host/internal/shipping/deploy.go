@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -30,6 +32,7 @@ const (
 	// DefaultSuccesses and DefaultFailures are for callers whose users do not name these numbers of a canary.
 	DefaultSuccesses = 100
 	DefaultFailures  = 3
+	maxPatience      = 7 * 24 * time.Hour
 )
 
 // Upload is a new version of a job.
@@ -43,7 +46,8 @@ type Upload struct {
 	Label   string
 	// Canary is nil if the version takes over at once.
 	Canary *record.Rules
-	// Plan and Customer are "" if the job keeps the ones that it has. Secrets replace the job's secrets of the same names.
+	// Plan and Customer are "" if the job keeps the ones that it has. Secrets replace the job's secrets of the same names,
+	// with a canary only when that takes over.
 	Plan, Customer string
 	Secrets        config.Secrets
 }
@@ -59,6 +63,8 @@ func (u Upload) Validate() error {
 		return fail(drivers.ErrInvalid, "a canary's share is more than 0%% and at most 100%%, not %v%%", c.Percent)
 	case c != nil && (c.Successes < 0 || c.Failures < 0):
 		return fail(drivers.ErrInvalid, "the successes and failures of a canary cannot be negative; 0 leaves the decision to you")
+	case c != nil && (c.PatienceMS < 0 || c.PatienceMS > int(maxPatience.Milliseconds())):
+		return fail(drivers.ErrInvalid, "the patience of a canary is between 1 millisecond and 7 days")
 	case u.Plan != "" && !config.ValidJob(u.Plan):
 		return fail(drivers.ErrInvalid, "%.100q is not the name of a plan, which has only a-z, 0-9, _ and -", u.Plan)
 	}
@@ -161,31 +167,42 @@ func (s *Shipper) removeSpooled(file string) {
 
 func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.Record, deployed bool) (Change, error) {
 	owner, err := s.ownerAfter(up.Upload, r, scope)
-	if err := cmp.Or(err, checkDeploy(up.Upload, r)); err != nil {
+	if err != nil {
+		return Change{}, err
+	}
+	if r.Running() != nil {
+		return s.deployDuringCanary(ctx, up, owner, r, deployed)
+	}
+	if err := checkDeploy(up.Upload, r); err != nil {
 		return Change{}, err
 	}
 	from := origin{token: up.Token, label: up.Label}
 	if s.store == nil && up.Canary == nil {
 		return s.deployFile(ctx, up, from)
 	}
-	var sidecar []byte
-	if !owner.Exists() {
-		sidecar, err = s.sidecarOf(ctx, up, r, deployed)
-	} else if sidecar, err = s.sidecarInPlan(ctx, up.Upload, r, owner); err == nil {
+	sidecar, err := s.sidecarFor(ctx, up, owner, r, deployed)
+	if err == nil && owner.Exists() {
 		owner, err = s.withSecrets(r.Job, owner, SecretChange{Set: up.Secrets})
 	}
 	if err != nil {
 		return Change{}, err
 	}
+	triesSecrets := up.Canary != nil && !s.hasSecrets(r.Job, r.Owner, up.Secrets)
+	if triesSecrets {
+		if err := s.checkAnswers(ctx); err != nil {
+			return Change{}, err
+		}
+	}
 	serving, _ := r.Version(r.Serving)
-	if up.Canary != nil && serving.Same(record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar), Owner: owner.ID}) {
+	uploaded := record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar), Owner: owner.ID}
+	if up.Canary != nil && serving.Same(uploaded) && !triesSecrets {
 		// There is nothing to try, and a pipeline that runs twice must not fail. But other hosts may still lack the version.
 		if s.store == nil {
 			return changeOf(r), nil
 		}
 		up.Canary = nil
 	}
-	if err := s.checkCount(r, owner); err != nil { // before the start, which the customer pays for
+	if err := cmp.Or(s.checkCount(r, owner), s.checkVersions(ctx, r, uploaded)); err != nil { // before the start, which the customer pays for
 		return Change{}, err
 	}
 	var module []byte
@@ -216,15 +233,55 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 	v.Owner = owner.ID
 	return s.apply(ctx, r, deployed, func(next *record.Record) {
 		now := time.Now().UTC()
-		next.Own(owner)
-		number := next.Add(v)
 		if up.Canary == nil {
-			next.Serve(number, now)
-		} else {
+			next.Own(owner)
+			next.Serve(next.Add(v), now)
+		} else { // a canary cannot change the owner
+			if triesSecrets {
+				next.CanarySecrets = maps.Clone(owner.Secrets)
+				maps.DeleteFunc(next.CanarySecrets, func(name string, _ []byte) bool { return up.Secrets[name] == "" })
+			}
+			number := next.Add(v)
 			next.Canary = &record.Canary{ID: rand.Text(), Version: number, Against: next.Serving, Rules: *up.Canary, State: record.Running, Began: now}
 		}
 		s.trim(ctx, next, s.versionsToKeep(*next))
 	})
+}
+
+// sidecarFor returns the whole sidecar of an upload.
+func (s *Shipper) sidecarFor(ctx context.Context, up spooled, owner record.Owner, r record.Record, deployed bool) ([]byte, error) {
+	if owner.Exists() {
+		return s.sidecarInPlan(ctx, up.Upload, r, owner)
+	}
+	return s.sidecarOf(ctx, up, r, deployed)
+}
+
+// deployDuringCanary takes the two deploys that a pipeline makes during a canary. The same deploy again follows the canary. A deploy
+// of the serving version, as after a revert, rolls the canary back.
+func (s *Shipper) deployDuringCanary(ctx context.Context, up spooled, owner record.Owner, r record.Record, deployed bool) (Change, error) {
+	tried, _ := r.Version(r.Canary.Version)
+	serving, _ := r.Version(r.Serving)
+	conflict := checkDeploy(up.Upload, r)
+	if !owner.Equal(r.Owner) || (up.digest != tried.Digest && up.digest != serving.Digest) {
+		return Change{}, conflict
+	}
+	sidecar, err := s.sidecarFor(ctx, up, owner, r, deployed)
+	if err != nil {
+		return Change{}, err
+	}
+	v := record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar), Owner: owner.ID}
+	namesAll := !slices.ContainsFunc(slices.Collect(maps.Keys(r.CanarySecrets)), func(name string) bool { return up.Secrets[name] == "" })
+	switch {
+	case up.Canary != nil && tried.Same(v) && namesAll && s.hasSecrets(r.Job, r.CanaryOwner(), up.Secrets):
+		c := changeOf(r)
+		c.Warning = "this version runs as a canary already, which goes on with its rules"
+		return c, nil
+	case serving.Same(v) && !tried.Same(v) && s.hasSecrets(r.Job, r.Owner, up.Secrets):
+		c, err := s.decideByHand(ctx, r, deployed, record.Rejected, up.Token)
+		c.Warning = fmt.Sprintf("this version serves already, so the canary of version %d is rolled back", tried.Number)
+		return c, err
+	}
+	return Change{}, conflict
 }
 
 func checkDeploy(u Upload, r record.Record) error {

@@ -159,7 +159,7 @@ func TestHostsFillAnEmptiedStore(t *testing.T) {
 	f.board.Restore(nil)
 	late := f.join("")
 	late.await('B')
-	hosttest.Eventually(t, patience, "a rollback to work", func() bool { return errorOf(late.Rollback(t.Context(), "job", "1", "")) == nil })
+	hosttest.Eventually(t, patience, "a rollback to work", func() bool { return errorOf(late.Rollback(t.Context(), "job", shipping.Name{Any: "1"}, "")) == nil })
 	a.await('A')
 }
 

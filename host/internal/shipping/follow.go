@@ -42,6 +42,7 @@ type job struct {
 	main     *version // nil while the job's files count
 	canary   *running // nil if the job has none
 	told     report   // what the store has about this host
+	toldAt   time.Time
 }
 
 // version is a version that this host has assigned.
@@ -75,6 +76,18 @@ type running struct {
 	id string
 	*version
 	stage *canary.Canary
+	// slow is usage.Usage.Slow of the serving version, as it was read at slowAt. Only watch uses them.
+	slow   time.Duration
+	slowAt time.Time
+}
+
+// wasAccepted reports how the canary has ended. The record may already have the next one.
+func (c *running) wasAccepted(r record.Record) bool {
+	if r.Canary != nil && r.Canary.ID == c.id {
+		return r.Canary.State == record.Accepted
+	}
+	serving, _ := r.Version(r.Serving)
+	return serving.Same(c.Version)
 }
 
 func (f *following) init() {
@@ -203,8 +216,12 @@ func (s *Shipper) assignment(name string, v *version, trusted bool) *plugindir.A
 func (s *Shipper) followCanary(name string, j *job) {
 	want := j.record.Running()
 	if j.canary != nil && (want == nil || want.ID != j.canary.id) {
-		j.canary.stage.Close()
-		// Until an accepted canary serves here, durable messages that have begun on it must still find it.
+		if j.canary.wasAccepted(j.record) {
+			j.canary.stage.Accept()
+		} else {
+			j.canary.stage.Reject()
+		}
+		// Until an accepted canary serves here, the messages that it has sent or begun must still find it.
 		takingOver := want == nil && j.main != nil && j.main.Same(j.canary.Version) && !j.main.serves.Load()
 		if takingOver {
 			return
@@ -218,6 +235,7 @@ func (s *Shipper) followCanary(name string, j *job) {
 	}
 	v, _ := j.record.Version(want.Version)
 	next := &version{Version: v, terms: s.jobs.termsOf(j)}
+	next.terms.owner = j.record.CanaryOwner()
 	if j.canary != nil {
 		if !j.canary.terms.equal(next.terms) { // if the canary cannot be loaded under them, the hosts reject it
 			j.canary = &running{id: want.ID, version: next, stage: j.canary.stage}
@@ -225,7 +243,7 @@ func (s *Shipper) followCanary(name string, j *job) {
 		}
 		return
 	}
-	j.canary = &running{id: want.ID, version: next, stage: &canary.Canary{Digest: v.Digest, Rules: want.Rules,
+	j.canary = &running{id: want.ID, version: next, stage: &canary.Canary{ID: want.ID, Digest: v.Digest, Rules: want.Rules,
 		Acquire: func() (*plugindir.Plugin, plugindir.State) { return s.canaries.Acquire(name) }}}
 	s.canaries.Assign(name, s.assignment(name, j.canary.version, !j.deployed))
 	s.Canaries.Set(name, j.canary.stage)
@@ -289,18 +307,24 @@ func (s *Shipper) watchJob(ctx context.Context, name string) error {
 	j := *f.all[name]
 	f.mu.Unlock()
 
+	if j.record.Running() != nil {
+		s.endHangs(ctx, j)
+	}
 	now := s.reportOf(name, j)
 	s.noteServed(ctx, name, j)
-	err := s.tell(ctx, name, j, now)
-	told := err == nil
+	told, err := s.tell(ctx, name, j, now)
+	isKnown := err == nil
 	if j.record.Running() != nil {
 		err = errors.Join(err, s.judge(ctx, j))
 	}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if told {
+	if isKnown {
 		f.all[name].told = now
+	}
+	if told {
+		f.all[name].toldAt = time.Now()
 	}
 	draining := now.State == Loading && j.record.Serving == 0
 	if err != nil || draining || j.record.Running() != nil {

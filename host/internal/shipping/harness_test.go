@@ -68,6 +68,7 @@ type host struct {
 	cleared chan string
 	started sync.Map // has each job that was charged for a start
 	config  atomic.Pointer[config.Config]
+	old     atomic.Bool // it announces what the release before it did
 	stop    func()
 }
 
@@ -128,7 +129,9 @@ func (h *host) peers(context.Context) (all []shipping.Peer, err error) {
 	defer h.fleet.mu.Unlock()
 	for _, other := range h.fleet.living {
 		if other != h {
-			all = append(all, other.Peer())
+			peer := other.Peer()
+			peer.Answers = !other.old.Load()
+			all = append(all, peer)
 		}
 	}
 	return all, nil
@@ -161,7 +164,7 @@ func (h *host) canary(letter byte, rules record.Rules) shipping.Change {
 
 func (h *host) rollBack(version string) {
 	h.t.Helper()
-	stagetest.Must(h.Rollback(h.t.Context(), "job", version, "ops"))(h.t)
+	stagetest.Must(h.Rollback(h.t.Context(), "job", shipping.Name{Any: version}, "ops"))(h.t)
 }
 
 func (h *host) versions() shipping.Versions {

@@ -36,10 +36,14 @@ type Peer struct {
 	ID   string `json:"id"`
 	// Proof is "" without [store] handlers. Otherwise it shows which key the host has, without revealing that key.
 	Proof string `json:"deploys,omitempty"`
+	// Answers is true if the host keeps a canary's secrets apart, and reports on a canary for as long as that runs.
+	Answers bool `json:"answers_for_canaries,omitempty"`
 }
 
 // Peer returns what this host announces.
-func (s *Shipper) Peer() Peer { return Peer{Name: s.o.Name, ID: s.o.ID, Proof: s.proof(s.o.ID)} }
+func (s *Shipper) Peer() Peer {
+	return Peer{Name: s.o.Name, ID: s.o.ID, Proof: s.proof(s.o.ID), Answers: true}
+}
 
 func (s *Shipper) proof(id string) string {
 	if s.store == nil {
@@ -72,6 +76,8 @@ const (
 	reportLife = time.Hour
 	// reportsShown is how long after a change the reports are read. It is shorter, because clocks differ.
 	reportsShown = 45 * time.Minute
+	// reportAgain is how often a host repeats its report during a canary, which may outlast a report, or the store's data.
+	reportAgain = 30 * time.Second
 )
 
 // report is what a host tells the others about one job.
@@ -92,8 +98,10 @@ func (s *Shipper) reportOf(name string, j job) report {
 	case j.main != nil && j.main.Number != 0:
 		r.State, r.Why = j.main.state()
 	}
-	if r.State == Ready && j.record.Running() != nil {
-		r.State, r.Why = j.canary.state()
+	if j.record.Running() != nil { // the canary may be the remedy for a version that this host refuses
+		if state, why := j.canary.state(); r.State != Loading || state == Refused {
+			r.State, r.Why = state, why
+		}
 	}
 	return r
 }
@@ -111,26 +119,29 @@ func (v *version) state() (state State, why string) {
 	return Loading, why
 }
 
-// tell stores a report if it is news, and if a deploy may be waiting for it.
-func (s *Shipper) tell(ctx context.Context, name string, j job, r report) error {
+// tell stores a report if it is news, and if a deploy or a canary may be waiting for it. It reports whether it has stored it.
+func (s *Shipper) tell(ctx context.Context, name string, j job, r report) (told bool, err error) {
 	seenLive := j.told.Revision != 0 // the host has seen the record change, so the clocks do not matter
 	old := time.Since(j.record.Changed) > reportLife && (!seenLive || j.told.Revision == r.Revision)
-	if !j.deployed || r == j.told || old {
-		return nil
+	due := j.record.Running() != nil && (r != j.told || time.Since(j.toldAt) > reportAgain)
+	if !j.deployed || (!due && (r == j.told || old)) {
+		return false, nil
 	}
 	key := reportKey(s.o.ID, name)
 	text, err := s.store.key.Marshal(key, r)
 	if err != nil {
-		return err
+		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	return s.store.board.Put(ctx, []byte(key), text, reportLife)
+	err = s.store.board.Put(ctx, []byte(key), text, reportLife)
+	return err == nil, err
 }
 
-// hostStates returns the state of each living host, with this one first. It is empty if a deployed job's last change is not recent.
+// hostStates returns the state of each living host, with this one first. It is empty if a deployed job has no canary, and
+// its last change is not recent.
 func (s *Shipper) hostStates(ctx context.Context, r record.Record, deployed bool) ([]HostState, error) {
-	if deployed && time.Since(r.Changed) > reportsShown {
+	if deployed && r.Running() == nil && time.Since(r.Changed) > reportsShown {
 		return nil, nil
 	}
 	s.follow()
@@ -168,6 +179,8 @@ func (s *Shipper) reportFrom(ctx context.Context, p Peer, r record.Record, deplo
 		return report{State: LeftOut, Why: "it lacks handlers = true under [store]"}, nil
 	case p.Proof != s.proof(p.ID):
 		return report{State: Refused, Why: "it has another [store] key"}, nil
+	case !p.Answers && time.Since(r.Changed) > reportsShown:
+		return report{State: LeftOut, Why: "it runs an older guesthand, which no longer reports on this canary"}, nil
 	}
 	key := reportKey(p.ID, r.Job)
 	text, err := s.store.board.Get(ctx, []byte(key))
@@ -179,4 +192,32 @@ func (s *Shipper) reportFrom(ctx context.Context, p Peer, r record.Record, deplo
 		return report{State: Loading}, nil
 	}
 	return theirs, nil
+}
+
+// lacking returns a living host that has not loaded the running canary of a record, or nil.
+func (s *Shipper) lacking(ctx context.Context, r record.Record, deployed bool) (*HostState, error) {
+	hosts, err := s.hostStates(ctx, r, deployed)
+	if err != nil && deployed {
+		return nil, err
+	}
+	for _, state := range []State{Refused, Loading} {
+		if i := slices.IndexFunc(hosts, func(h HostState) bool { return h.State == state }); i >= 0 {
+			return &hosts[i], nil
+		}
+	}
+	return nil, nil
+}
+
+// checkAnswers refuses a canary with secrets while a host lives that would not give them to it, and would lose them at the takeover.
+func (s *Shipper) checkAnswers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestBudget)
+	defer cancel()
+	peers, err := s.o.Peers(ctx)
+	for _, p := range peers {
+		if p.Proof != "" && !p.Answers {
+			return fail(ErrRefused, "host %s runs an older guesthand, which cannot give a secret to a canary alone; "+
+				"upgrade it, or deploy the canary without secrets", p.Name)
+		}
+	}
+	return err
 }

@@ -37,11 +37,19 @@ func (s *Shipper) judge(ctx context.Context, j job) error {
 		v.reason = "the job's file is gone, or cannot be loaded"
 	case j.canary.refused() && mainWorks:
 		_, why := j.canary.state()
-		v.reason = fmt.Sprintf("host %s refuses it: %s", s.o.Name, drivers.Abridge(why, maxRefusal))
+		v.reason = refusedBy(s.o.Name, why)
 	case state == record.Rejected:
 		v.reason = fmt.Sprintf("%s failed on it", messages(sum.Failed))
 	case state == record.Accepted:
-		v = verdict{state: state, counts: sum, by: catalog.Hosts, reason: fmt.Sprintf("%s succeeded on it", messages(sum.Succeeded))}
+		switch host, err := s.lacking(ctx, j.record, j.deployed); {
+		case err != nil || (host != nil && host.State == Loading):
+			return err
+		case host != nil:
+			v.reason = refusedBy(host.Worker, host.Why)
+		default:
+			v.state = state
+			v.reason = fmt.Sprintf("%s succeeded on it", messages(sum.Succeeded))
+		}
 	default:
 		return nil
 	}
@@ -49,6 +57,24 @@ func (s *Shipper) judge(ctx context.Context, j job) error {
 		return err
 	}
 	return nil
+}
+
+func refusedBy(host, why string) string {
+	return fmt.Sprintf("host %s refuses it: %s", host, drivers.Abridge(why, maxRefusal))
+}
+
+// endHangs interrupts the runs of a running canary that hang.
+func (s *Shipper) endHangs(ctx context.Context, j job) {
+	c := j.canary
+	if time.Since(c.slowAt) > sharedChores {
+		serving, _ := j.record.Version(j.record.Serving)
+		used, err := s.usageOf(ctx, j.record.Job)
+		if err == nil || c.slow == 0 { // judge reports a store that fails
+			c.slow = used[serving.Digest].Slow()
+		}
+		c.slowAt = time.Now()
+	}
+	c.stage.EndHangs(c.slow, time.Now())
 }
 
 func messages(n int) string {

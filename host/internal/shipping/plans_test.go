@@ -163,7 +163,7 @@ func TestScopeOfAToken(t *testing.T) {
 	ctx := shipping.Within(t.Context(), acme)
 	for _, job := range []string{"theirs", "plain", "job"} {
 		for what, err := range map[string]error{
-			"Versions": errorOf(a.Versions(ctx, job)), "Rollback": errorOf(a.Rollback(ctx, job, "1", "ci")),
+			"Versions": errorOf(a.Versions(ctx, job)), "Rollback": errorOf(a.Rollback(ctx, job, shipping.Name{Any: "1"}, "ci")),
 			"Decide": errorOf(a.Decide(ctx, job, "", true, "ci")), "Remove": errorOf(a.Remove(ctx, job, shipping.Removal{})),
 			"ChangeSecrets": errorOf(a.ChangeSecrets(ctx, job, shipping.SecretChange{Delete: []string{"A"}})),
 		} {
@@ -191,7 +191,7 @@ func TestScopeOfAToken(t *testing.T) {
 
 	// A command that waits for the store would keep the owner's commands out.
 	f.board.Hook(func(string, string) error { return drivers.ErrClosed })
-	wantError(t, "a rollback while the store is down", errorOf(a.Rollback(ctx, "theirs", "", "ci")), shipping.ErrForbidden, "belongs to others")
+	wantError(t, "a rollback while the store is down", errorOf(a.Rollback(ctx, "theirs", shipping.Name{}, "ci")), shipping.ErrForbidden, "belongs to others")
 	f.board.Hook(nil)
 
 	alone := (&fleet{t: t}).join("")

@@ -38,9 +38,14 @@ func roomOf(r record.Record) int {
 	n := ofRecord
 	for _, v := range r.Versions {
 		n += ofVersion + quotedSize(v.Token+v.Label)
+		for _, label := range v.EarlierLabels {
+			n += quotedSize(label) + len(",")
+		}
 	}
-	for name, encrypted := range r.Owner.Secrets {
-		n += ofSecret + len(name) + base64.StdEncoding.EncodedLen(len(encrypted))
+	for _, secrets := range []map[string][]byte{r.Owner.Secrets, r.CanarySecrets} {
+		for name, encrypted := range secrets {
+			n += ofSecret + len(name) + base64.StdEncoding.EncodedLen(len(encrypted))
+		}
 	}
 	if c := r.Canary; r.Running() != nil {
 		n += ofCanary + ofVerdict

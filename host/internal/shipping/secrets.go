@@ -66,15 +66,45 @@ func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange)
 		}
 		next := r.Clone()
 		var err error
-		if next.Owner, err = s.withSecrets(job, r.Owner, c); err != nil {
+		if next.Owner, err = s.withSecrets(job, r.CanaryOwner(), c); err != nil { // the canary has the most secrets
 			return Change{}, err
 		}
+		keepApart(&next, r.Owner, c)
 		if err := s.try(ctx, job, next.Owner, func(ctx context.Context) (_, _ []byte, _ error) { return s.read(ctx, serving) }); err != nil {
 			return Change{}, err
 		}
 		done := Change{Job: job, Version: serving.Number, Digest: serving.Digest}
 		return done, s.store.catalog.Change(ctx, job, catalog.Operator, s.replaceIfRoom(r.Revision, next))
 	})
+}
+
+// keepApart takes the secrets of the canary out of next.Owner again, unless a change has replaced or deleted them.
+func keepApart(next *record.Record, before record.Owner, c SecretChange) {
+	next.CanarySecrets = maps.Clone(next.CanarySecrets)
+	for name := range next.CanarySecrets {
+		switch {
+		case c.Set[name] != "" || slices.Contains(c.Delete, name):
+			delete(next.CanarySecrets, name)
+		case before.Secrets[name] == nil:
+			delete(next.Owner.Secrets, name)
+		default:
+			next.Owner.Secrets[name] = before.Secrets[name]
+		}
+	}
+}
+
+// hasSecrets reports whether an owner has these secrets already.
+func (s *Shipper) hasSecrets(job string, o record.Owner, secrets config.Secrets) bool {
+	if len(secrets) == 0 {
+		return true
+	}
+	known, err := decrypt(s.store.key, job, o)
+	for name, value := range secrets {
+		if err != nil || known[name] != value {
+			return false
+		}
+	}
+	return true
 }
 
 // withSecrets returns an owner after a change of its secrets.

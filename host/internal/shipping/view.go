@@ -3,6 +3,7 @@ package shipping
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -25,6 +26,8 @@ type Versions struct {
 	Plan     string   `json:"plan,omitempty"`
 	Customer string   `json:"customer,omitempty"`
 	Secrets  []string `json:"secrets,omitempty"`
+	// CanarySecrets are the names of the secrets that have other values for the running canary.
+	CanarySecrets []string `json:"canary_secrets,omitempty"`
 	// Hosts says how far each living host has come with the job's last change. It is empty if the job is shared, and that
 	// change is not recent.
 	Hosts []HostState `json:"hosts"`
@@ -44,6 +47,10 @@ type Version struct {
 	Label    string    `json:"label"`
 	Runs     int64     `json:"runs"`
 	Failures int64     `json:"failures"`
+	// EarlierLabels has the latest first.
+	EarlierLabels []string `json:"earlier_labels,omitempty"`
+	// AsleepUntil is when the last durable message that has run on the module is due. It is zero if that time has passed.
+	AsleepUntil time.Time `json:"asleep_until,omitzero"`
 }
 
 // viewBudget is how long Versions waits for the store. After that it answers with what this host knows.
@@ -79,13 +86,19 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 		all.Plan = r.Owner.Plan
 		all.Customer = r.Owner.Customer
 		all.Secrets = slices.Sorted(maps.Keys(r.Owner.Secrets))
+		all.CanarySecrets = slices.Sorted(maps.Keys(r.CanarySecrets))
 	}
 	if err := cmp.Or(readErr, usageErr, hostsErr); err != nil {
 		all.Incomplete = err.Error()
 	}
 	for _, v := range r.Versions {
-		all.Versions = append(all.Versions, Version{Number: v.Number, Digest: v.Digest, Size: v.Size, Sidecar: v.Sidecar != "",
-			Added: v.Added, Served: v.Served, Token: v.Token, Label: v.Label, Runs: used[v.Digest].Runs, Failures: used[v.Digest].Failures})
+		u := used[v.Digest]
+		shown := Version{Number: v.Number, Digest: v.Digest, Size: v.Size, Sidecar: v.Sidecar != "", Added: v.Added, Served: v.Served,
+			Token: v.Token, Label: v.Label, EarlierLabels: v.EarlierLabels, Runs: u.Runs, Failures: u.Failures}
+		if u.Wakes.After(time.Now()) {
+			shown.AsleepUntil = u.Wakes
+		}
+		all.Versions = append(all.Versions, shown)
 	}
 	slices.SortFunc(all.Versions, func(a, b Version) int { return b.Number - a.Number })
 	return all, nil
@@ -104,10 +117,22 @@ type Trouble struct {
 	Since time.Time // zero if that is not known
 }
 
-// Troubles lists wrong records in the store, and files that were written for a job which no longer uses them.
+// Troubles lists messages that wait because of a canary, wrong records in the store, and files that were written for a job which
+// no longer uses them.
 func (s *Shipper) Troubles() (all []Trouble) {
+	for _, k := range s.Canaries.Kept() {
+		j, _ := s.jobs.look(k.Job)
+		switch serving, _ := j.record.Version(j.record.Serving); k.Serving {
+		case "":
+			all = append(all, Trouble{k.Job, "a canary has committed messages whose follow-up messages or results are refused; " +
+				"guesthand runs --job " + k.Job + " shows why", k.Since})
+		case serving.Digest:
+			all = append(all, Trouble{k.Job, fmt.Sprintf("messages that a canary has sent or begun wait, because version %d cannot run them; "+
+				"deploy a version that can, or cancel them", serving.Number), k.Since})
+		}
+	}
 	if s.store == nil {
-		return nil
+		return all
 	}
 	for _, t := range s.store.catalog.Troubles() {
 		all = append(all, Trouble{t.Job, t.Text, t.Since})

@@ -40,8 +40,12 @@ type Attempt struct {
 
 	// Tentative is true during a run that is discarded if it fails. Stages then keep what the next run needs.
 	Tentative bool
+	// Canary is the value of abi.HeaderCanary if the run is that of a canary, and otherwise "". See Sign.
+	Canary string
 	// Repeated is true after a run was discarded. The next run must find what that one has left outside, as after a redelivery.
 	Repeated bool
+	// Discarded is the Digest of that run.
+	Discarded string
 	// Input is what the run gets. The worker fills it before Stage.BeforeRun.
 	Input engine.Input
 	// Result is zero if there was no run. A stage that knows the output of an earlier run sets Result.Output.
@@ -82,6 +86,7 @@ type Attempt struct {
 	end      End
 	decision policy.Decision
 	decided  bool // decision belongs to end
+	sparing  sparing
 }
 
 // Lease tells whether this host still has a delivery. Its methods may be called concurrently, also after the attempt.
@@ -110,6 +115,8 @@ func (a *Attempt) Restart() {
 // forgetRun prepares the attempt for another run.
 func (a *Attempt) forgetRun() {
 	a.Repeated = true
+	a.Discarded = a.Digest
+	a.Canary = ""
 	a.Input = engine.Input{}
 	a.Result = engine.Result{}
 	a.KeepState = false
@@ -150,6 +157,7 @@ func (a *Attempt) Decision() policy.Decision {
 	if !a.decided {
 		a.decision = policy.Conclude(a.end.Ending, a.Facts, a.Policy, time.Now(), rand.Float64)
 		a.decided = true
+		a.spareIfAsked()
 	}
 	return a.decision
 }

@@ -52,10 +52,10 @@ func (a *Attempt) Number() int {
 	return n
 }
 
-// ErrorText returns the reason if the message becomes a dead letter, and otherwise the error of the run.
+// ErrorText returns the reason if the message becomes a dead letter or is spared, and otherwise the error of the run.
 func (a *Attempt) ErrorText() string {
 	decision := a.Decision()
-	if decision.Verdict == drivers.Dead && decision.Reason != "" {
+	if (decision.Verdict == drivers.Dead || a.Spared()) && decision.Reason != "" {
 		return decision.Reason
 	}
 	return a.end.Text

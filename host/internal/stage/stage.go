@@ -73,6 +73,9 @@ type Steps interface {
 	Run(context.Context, *plugindir.Plugin) *Answer
 	// Publish sends the run's follow-up messages, which can change the End. Otherwise the worker does that after Work.
 	Publish()
+	// Interrupter returns a function that interrupts the next run, or keeps it from starting. Any goroutine may call that
+	// function, until Discard is called.
+	Interrupter() func()
 	// Discard records a run that has failed, and takes it out of the attempt. The next call must be Run.
 	Discard()
 }

@@ -25,12 +25,13 @@ type delivery struct {
 	settling atomic.Bool
 	cancel   atomic.Pointer[Cancellation] // nil unless the message was cancelled
 
-	mu      sync.Mutex      // guards the next five fields
-	running *engine.Call    // nil unless the handler is running
-	handler *config.Handler // of the version that runs
-	since   time.Time       // when the run began
-	onStop  func()          // ends the message's wait in the waiting room
-	stopped abi.Cause       // why the run must stop or must not start; "" if it may go on
+	mu        sync.Mutex      // guards the next six fields
+	running   *engine.Call    // nil unless the handler is running
+	handler   *config.Handler // of the version that runs
+	since     time.Time       // when the run began
+	onStop    func()          // ends the message's wait in the waiting room
+	stopped   abi.Cause       // why the run must stop or must not start; "" if it may go on
+	withdrawn bool            // the same for an interruption that holds only until the run is discarded
 
 	prev, next *delivery // the neighbours in the list of leases
 }
@@ -50,6 +51,18 @@ func (d *delivery) beginRun(call *engine.Call, h *config.Handler, now time.Time)
 	d.since = now
 	if d.stopped != "" {
 		call.Stop(d.stopped)
+	} else if d.withdrawn {
+		call.Stop(abi.Interrupted)
+	}
+}
+
+// withdraw sets withdrawn. With true, it interrupts the run.
+func (d *delivery) withdraw(withdrawn bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.withdrawn = withdrawn
+	if withdrawn && d.running != nil {
+		d.running.Stop(abi.Interrupted)
 	}
 }
 

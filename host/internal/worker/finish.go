@@ -101,14 +101,17 @@ func (a *attempt) nextCarry() drivers.Carry {
 	end := a.End()
 	c := a.Carry
 	c.Tally = decision.Tally
-	if a.Result.StateWritten && a.KeepState {
+	if a.Result.StateWritten && a.KeepState && !a.Spared() {
 		c.State = a.Result.State
 	}
-	if !decision.Failure {
+	text := cmp.Or(end.Text, decision.Reason)
+	if a.Noted() {
+		text = decision.Reason
+	} else if !decision.Failure {
 		return c
 	}
 	failure := drivers.RunError{Attempt: a.Facts.Tally.Attempt(), At: time.Now().UTC(), Outcome: end.Word(), Cause: end.CauseWord(),
-		Text: drivers.Abridge(cmp.Or(end.Text, decision.Reason), drivers.MaxErrorText)}
+		Text: drivers.Abridge(text, drivers.MaxErrorText)}
 	if decision.Verdict == drivers.Dead {
 		failure.Log = drivers.Abridge(a.Result.Log, drivers.MaxErrorLog)
 	}
@@ -152,7 +155,7 @@ func (q *queue) retryRefused(s settlement, err error) (settlement, bool) {
 	}
 	a := s.d.attempt
 	before := *a.End()
-	if before.Cause == abi.Interrupted { // the message has done nothing wrong, so it must not become a dead letter
+	if before.Cause == abi.Interrupted || a.Spared() { // the message has done nothing wrong, so it must not become a dead letter
 		return s, false
 	}
 	refused := before
@@ -164,6 +167,12 @@ func (q *queue) retryRefused(s settlement, err error) (settlement, bool) {
 	}
 	s.Verdict = a.Decision().Verdict
 	s.Reason = a.Decision().Reason
-	s.Death = a.death()
+	if a.Spared() {
+		s.Delay = a.Decision().Delay
+		s.Deferred = false
+		s.Carry = a.nextCarry()
+	} else {
+		s.Death = a.death()
+	}
 	return s, true
 }

@@ -59,8 +59,15 @@ func (a *attempt) prepareRun(ctx context.Context) *stage.Answer {
 	return a.q.worker.Stages.BeforeRun(ctx, &a.Attempt)
 }
 
+// Interrupter implements stage.Steps.
+func (a *attempt) Interrupter() func() {
+	d := a.d
+	return func() { d.withdraw(true) }
+}
+
 // Discard implements stage.Steps.
 func (a *attempt) Discard() {
+	a.d.withdraw(false)
 	row := a.LedgerRow()
 	row.Failures = a.Facts.Tally.Failures
 	row.Delays = a.Facts.Tally.Delays

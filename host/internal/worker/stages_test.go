@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/stage"
@@ -226,4 +227,47 @@ func TestADiscardedRunDoesNotCount(t *testing.T) {
 	}
 	stagetest.Equal(t, "the rows", rows, []string{"1 0 success acked ", "1 0 permanent fell-back bad"})
 	stagetest.Equal(t, "the recorded starts", r.broker.started.Load(), 1)
+}
+
+func TestAnInterruptionEndsOnlyTheRunThatIsDiscarded(t *testing.T) {
+	interrupters := make(chan func(), 1)
+	r := start(t, setup{stages: stage.List{{Work: func(ctx context.Context, a *stage.Attempt, steps stage.Steps) *stage.Answer {
+		if interrupt := steps.Interrupter(); a.ID == "early" {
+			interrupt()
+		} else {
+			interrupters <- interrupt
+		}
+		if answer := steps.Run(ctx, a.Plugin); answer != nil || a.End().Cause != abi.Interrupted {
+			t.Errorf("the first run ends with %v and %+v, want an interruption", answer, a.End())
+		}
+		steps.Discard()
+		a.Payload = []byte("0")
+		return steps.Run(ctx, a.Plugin)
+	}}}})
+	r.hang(drivers.Delivery{})
+	(<-interrupters)()
+	stagetest.Equal(t, "the verdict", r.settlement(0).Verdict, drivers.Ack)
+	early := script("hang")
+	early.ID = "early"
+	stagetest.Equal(t, "the verdict after an interruption before the run", r.handle(early).Verdict, drivers.Ack)
+}
+
+func TestASparedMessageOutlivesARefusedDelay(t *testing.T) {
+	var r *rig
+	r = start(t, setup{stages: stage.List{pretends(func(r *engine.Result) {
+		r.State = []byte("large")
+		r.StateWritten = true
+	}), {
+		AfterRun: func(a *stage.Attempt) { a.Spare("noted", time.Hour) },
+		Persist: func(a *stage.Attempt) *stage.End {
+			if a.Spared() {
+				r.broker.failWith("requeue", nil)
+			}
+			return nil
+		}}}})
+	r.broker.failWith("requeue", drivers.ErrTooLarge)
+	s := r.handle(script(fmt.Sprint(abi.CodeDelay)))
+	stagetest.Equal(t, "the settlement", fmt.Sprintf("%v %v %q %s", s.Verdict, s.Delay, s.Carry.State, s.Carry.Errors[0].Text),
+		`requeue 1h0m0s "" noted: delay refused: `+drivers.ErrTooLarge.Error())
+	stagetest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{Interruptions: 1})
 }

@@ -52,7 +52,7 @@ func NewCanary(g *cli.Globals) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&accept, "accept", false, "let the canary take over now")
+	c.Flags().BoolVar(&accept, "accept", false, "let the canary take over as soon as all hosts have loaded it")
 	c.Flags().BoolVar(&reject, "reject", false, "roll the canary back now")
 	c.Flags().StringVar(&timeout, "timeout", canaryTimeout, "the longest `duration` to wait")
 	return c
@@ -60,7 +60,7 @@ func NewCanary(g *cli.Globals) *cobra.Command {
 
 // canaryFlags are the flags with which deploy begins a canary.
 type canaryFlags struct {
-	share               string
+	share, patience     string
 	successes, failures int
 }
 
@@ -70,13 +70,15 @@ func (f *canaryFlags) add(c *cobra.Command) {
 		"the canary takes over after this `number` of successful messages; 0 leaves that to you")
 	c.Flags().IntVar(&f.failures, "failures", shipping.DefaultFailures,
 		"the canary is rolled back after this `number` of messages that fail only on it; 0 leaves that to you")
+	c.Flags().StringVar(&f.patience, "patience", "",
+		"a run of the canary hangs after this `duration` (default five times the old version's slow runs, and at least 10s)")
 }
 
 // rules returns nil if the flags ask for no canary.
 func (f canaryFlags) rules(c *cobra.Command) (*record.Rules, error) {
 	if !c.Flags().Changed("canary") {
-		if c.Flags().Changed("successes") || c.Flags().Changed("failures") {
-			return nil, errors.New("--successes and --failures are for a canary; add --canary 10%")
+		if c.Flags().Changed("successes") || c.Flags().Changed("failures") || c.Flags().Changed("patience") {
+			return nil, errors.New("--successes, --failures and --patience are for a canary; add --canary 10%")
 		}
 		return nil, nil
 	}
@@ -90,7 +92,14 @@ func (f canaryFlags) rules(c *cobra.Command) (*record.Rules, error) {
 	case f.successes < 0 || f.failures < 0:
 		return nil, errors.New("--successes and --failures cannot be negative; 0 leaves the decision to you")
 	}
-	return &record.Rules{Percent: percent, Successes: f.successes, Failures: f.failures}, nil
+	var patience time.Duration
+	if c.Flags().Changed("patience") {
+		if patience, err = cli.Positive("patience", f.patience); err != nil {
+			return nil, err
+		}
+		patience = max(patience, time.Millisecond)
+	}
+	return &record.Rules{Percent: percent, Successes: f.successes, Failures: f.failures, PatienceMS: int(patience.Milliseconds())}, nil
 }
 
 // latestCanary returns the job's running or last canary.
@@ -116,6 +125,11 @@ func (r *rollout) followCanary(ctx context.Context, id string, version int) erro
 			return true
 		}
 		r.noteUnreached()
+		if c.Judge(c.Counts) == record.Accepted {
+			for _, h := range r.hostsIn(shipping.Loading) {
+				r.note("the canary takes over when host %s has loaded it", h.Worker)
+			}
+		}
 		if r.uncertain() { // the counts are missing
 			r.note("cannot see the canary's progress, trying again: %s", r.seen.Incomplete)
 		} else if line := canaryLine(c); line != shown && time.Since(shownAt) >= canaryLineEvery {
@@ -148,7 +162,7 @@ func (r *rollout) followCanary(ctx context.Context, id string, version int) erro
 func (r *rollout) errRolledBack() error {
 	hint := ""
 	if r.seen.Serving != 0 {
-		hint = fmt.Sprintf("version %d (%s) serves", r.seen.Serving, cli.Short(r.digestOf(r.seen.Serving)))
+		hint = fmt.Sprintf("version %d (%s) serves", r.seen.Serving, cli.Short(digestIn(r.seen, r.seen.Serving)))
 	}
 	return cli.Fail(cli.ExitNotFine, hint, errors.New(canaryLine(r.canary)+lastFailure(r.canary)))
 }

@@ -70,7 +70,7 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 		}
 	}
 	var err error
-	if u.Secrets, err = f.secrets.read(); err != nil {
+	if u.Secrets, err = f.secrets.read(c.InOrStdin()); err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
 	if u.Canary, err = f.canary.rules(c); err != nil {
@@ -99,13 +99,14 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 			r.note("sending the settings in %s", sidecar)
 		}
 		change, err := r.send(ctx, u, module)
+		r.warn(change)
 		switch {
 		case err != nil:
 			return err
 		case change.Canary != "":
 			err = r.followCanary(ctx, change.Canary, change.Version)
 		case change.Version != 0:
-			if u.Canary != nil {
+			if u.Canary != nil && change.Warning == "" {
 				r.note("this version serves already, so it does not need a canary")
 			}
 			err = r.awaitHosts(ctx, change.Version)

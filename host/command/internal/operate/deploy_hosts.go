@@ -73,6 +73,13 @@ func (r *rollout) note(format string, args ...any) {
 	}
 }
 
+// warn prints what the host wants the user to know about a change.
+func (r *rollout) warn(c shipping.Change) {
+	if c.Warning != "" {
+		r.note("%s", c.Warning)
+	}
+}
+
 // stoppedWhy says why a context has ended.
 func (r *rollout) stoppedWhy(ctx context.Context) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -260,7 +267,7 @@ func (r *rollout) report(ctx context.Context, g *cli.Globals, out io.Writer, wai
 	if waitErr != nil {
 		return waitErr
 	}
-	if _, err := fmt.Fprintf(out, "%s serves %s\n", r.job, cli.Short(r.digestOf(r.seen.Serving))); err != nil {
+	if _, err := fmt.Fprintf(out, "%s serves %s\n", r.job, cli.Short(digestIn(r.seen, r.seen.Serving))); err != nil {
 		return err
 	}
 	if ready := len(r.hostsIn(shipping.Ready)); ready > 0 {
@@ -279,16 +286,6 @@ func (r *rollout) reportJSON(ctx context.Context, out io.Writer, waitErr error) 
 		return waitErr
 	}
 	return err
-}
-
-// digestOf returns the digest of a version, or "" if the job no longer has that version.
-func (r *rollout) digestOf(version int) string {
-	for _, v := range r.seen.Versions {
-		if v.Number == version {
-			return v.Digest
-		}
-	}
-	return ""
 }
 
 // completeJob lets the shell complete a command's first argument. It asks the host, because a deployed job may have no file.

@@ -40,11 +40,12 @@ func NewRemove(g *cli.Globals) *cobra.Command {
 }
 
 func (r *rollout) remove(ctx context.Context, g *cli.Globals, out io.Writer, how shipping.Removal) error {
-	if _, err := r.client.Shipping().Remove(ctx, r.job, how); err != nil {
+	change, err := r.client.Shipping().Remove(ctx, r.job, how)
+	if err != nil {
 		return r.explain(ctx, err)
 	}
+	r.warn(change)
 	var done string
-	var err error
 	switch {
 	case how.UseFile:
 		done, err = r.awaitFile(ctx)

@@ -291,6 +291,7 @@ func waiting(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service,
 	if g.JSON {
 		return cli.JSONLines(out, all)
 	}
+	defer noteSleepers(ctx, s, all)
 	return cli.Table(out, "UNTIL WHY QUEUE JOB ATTEMPT FAILURES DELAYS SINCE ID ERROR", func(add func(...any)) {
 		for _, w := range all {
 			until := "-"

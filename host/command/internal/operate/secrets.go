@@ -22,13 +22,13 @@ type secretFlags struct{ variables, files []string }
 
 func (f *secretFlags) add(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.variables, "secret", nil, "set the secret `NAME` to the environment variable of that name; can be repeated")
-	c.Flags().StringArrayVar(&f.files, "secret-file", nil, "set a secret to the text in a file, as `NAME=PATH`; can be repeated")
+	c.Flags().StringArrayVar(&f.files, "secret-file", nil, "set a secret to the text in a file, as `NAME=PATH`; - is standard input; can be repeated")
 }
 
 var secretLimit = bounded.Limit{Bytes: shipping.MaxSecretBytes, Of: "the secrets of a handler"}
 
 // read returns the secrets that the flags name.
-func (f secretFlags) read() (config.Secrets, error) {
+func (f secretFlags) read(input io.Reader) (config.Secrets, error) {
 	all := config.Secrets{}
 	for _, name := range f.variables {
 		if strings.Contains(name, "=") {
@@ -41,6 +41,7 @@ func (f secretFlags) read() (config.Secrets, error) {
 		}
 		all[name] = value
 	}
+	readInput := false
 	for _, pair := range f.files {
 		name, file, ok := strings.Cut(pair, "=")
 		if !ok {
@@ -49,16 +50,40 @@ func (f secretFlags) read() (config.Secrets, error) {
 		if _, twice := all[name]; twice {
 			return nil, fmt.Errorf("the secret %s is given twice", name)
 		}
-		text, err := secretLimit.Read(file)
+		if file == "-" && readInput {
+			return nil, errors.New("--secret-file: only one secret can come from standard input")
+		}
+		readInput = readInput || file == "-"
+		text, err := readSecret(file, input)
 		if err != nil {
 			return nil, fmt.Errorf("--secret-file: %w", err)
 		}
-		if text, err = saved.Lines(text); err != nil {
-			return nil, fmt.Errorf("--secret-file: %s %w", file, err)
-		}
-		all[name] = strings.TrimSpace(string(text))
+		all[name] = text
 	}
 	return all, shipping.SecretChange{Set: all}.Validate()
+}
+
+// readSecret returns the text of a file without the white space around it. A key in PEM keeps its last line end, without
+// which OpenSSH refuses it.
+func readSecret(file string, input io.Reader) (secret string, err error) {
+	var text []byte
+	if file == "-" {
+		file = "standard input"
+		text, err = secretLimit.ReadAll(input, file)
+	} else {
+		text, err = secretLimit.Read(file)
+	}
+	if err != nil {
+		return "", err
+	}
+	if text, err = saved.Lines(text); err != nil {
+		return "", fmt.Errorf("%s %w; if it is a binary file, encode it in Base64, and decode that in the handler", file, err)
+	}
+	secret = strings.TrimSpace(string(text))
+	if strings.Contains(secret, "\n-----END ") && strings.HasSuffix(secret, "-----") {
+		secret += "\n"
+	}
+	return secret, nil
 }
 
 // NewSecrets returns the command `secrets`.
@@ -74,7 +99,7 @@ func NewSecrets(g *cli.Globals) *cobra.Command {
 			"version, and no rollback undoes it.",
 		Example: "  guesthand secrets acme-sync\n  API_KEY=... guesthand secrets acme-sync --secret API_KEY --delete OLD_KEY",
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			if change.Set, err = f.read(); err != nil {
+			if change.Set, err = f.read(c.InOrStdin()); err != nil {
 				return cli.Fail(cli.ExitUsage, "", err)
 			}
 			return withRollout(c.Context(), g, args[0], timeout, func(ctx context.Context, r *rollout) error {

@@ -7,15 +7,18 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
 // NewVersions returns the command `versions`.
@@ -25,7 +28,8 @@ func NewVersions(g *cli.Globals) *cobra.Command {
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeJob(g),
 		Long: "List the kept versions of a job's handler, newest first, with their runs and failures. TOKEN is the name of the\n" +
 			"token that has deployed a version, or [file] for a file in the plug-in directory. Below the table are the\n" +
-			"handler's plan, the latest canary, and the hosts that have not followed the last change.",
+			"handler's plan, earlier labels, the versions of sleeping durable messages, the latest canary, and the hosts\n" +
+			"that have not followed the last change.",
 		Example: "  guesthand versions resize",
 		RunE: func(c *cobra.Command, args []string) error {
 			client, err := g.RunningHost(c.Context())
@@ -73,6 +77,17 @@ func printVersions(w io.Writer, all shipping.Versions) error {
 		below += cli.Printable(fmt.Sprintf("plan %s, customer %s, secrets: %s", all.Plan, all.Customer,
 			cmp.Or(strings.Join(all.Secrets, ", "), "none"))) + "\n"
 	}
+	for _, v := range all.Versions {
+		if len(v.EarlierLabels) > 0 {
+			below += cli.Printable(fmt.Sprintf("version %d was also deployed as %s", v.Number, strings.Join(v.EarlierLabels, ", "))) + "\n"
+		}
+	}
+	for _, line := range sleepers(all) {
+		below += line + "\n"
+	}
+	if len(all.CanarySecrets) > 0 {
+		below += cli.Printable("the canary has its own values for the secrets "+strings.Join(all.CanarySecrets, ", ")) + "\n"
+	}
 	if all.Canary != nil {
 		below += canaryLine(all.Canary) + lastFailure(all.Canary) + "\n"
 	}
@@ -83,6 +98,48 @@ func printVersions(w io.Writer, all shipping.Versions) error {
 	}
 	_, err = io.WriteString(w, below)
 	return err
+}
+
+// sleepers returns a line for each version that does not serve, and that sleeping durable messages may go on with.
+func sleepers(all shipping.Versions) (lines []string) {
+	serving := digestIn(all, all.Serving)
+	for _, v := range all.Versions {
+		if !v.AsleepUntil.IsZero() && v.Digest != serving {
+			lines = append(lines, cli.Printable(fmt.Sprintf("durable messages of %s may sleep on version %d until %s; "+
+				"they go on with it if the serving version makes other calls", all.Job, v.Number, cli.Clock(v.AsleepUntil))))
+		}
+	}
+	return lines
+}
+
+// digestIn returns the digest of a version, or "" if the job no longer has that version.
+func digestIn(all shipping.Versions, number int) string {
+	for _, v := range all.Versions {
+		if v.Number == number {
+			return v.Digest
+		}
+	}
+	return ""
+}
+
+// noteSleepers prints the sleepers of the first jobs that have delayed messages in a list.
+func noteSleepers(ctx context.Context, s host.Service, list []worker.Waiting) {
+	const mostJobs = 10
+	client, ok := s.(*admin.Client)
+	var jobs []string
+	for _, w := range list {
+		if !ok || w.Delays == 0 || len(jobs) == mostJobs || slices.Contains(jobs, w.Job) {
+			continue
+		}
+		jobs = append(jobs, w.Job)
+		all, err := client.Shipping().Versions(ctx, w.Job)
+		if err != nil { // the job may have no handler, or the token no right to see it; the list itself is complete
+			continue
+		}
+		for _, line := range sleepers(all) {
+			fmt.Fprintln(os.Stderr, line)
+		}
+	}
 }
 
 func stateOfVersion(all shipping.Versions, number int) string {

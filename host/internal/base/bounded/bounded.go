@@ -44,6 +44,15 @@ func (l Limit) Read(name string) ([]byte, error) {
 	return nil, l.exceeded(name)
 }
 
+// ReadAll is Read for a stream. name is for the error.
+func (l Limit) ReadAll(r io.Reader, name string) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(r, int64(l.Bytes)+1))
+	if err == nil && len(data) > l.Bytes {
+		return nil, l.exceeded(name)
+	}
+	return data, err
+}
+
 // Open opens a file whose stated size is within the limit. Its reader must limit a pipe or a device.
 func (l Limit) Open(name string) (*os.File, error) {
 	if info, err := os.Stat(name); err == nil && info.IsDir() {

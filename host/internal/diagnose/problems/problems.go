@@ -22,7 +22,7 @@ const (
 	Database    ProblemKind = "database"    // a database of handlers does not answer, is slow, or lacks what they need
 	Stuck       ProblemKind = "stuck"       // a broker answers, but messages do not get on
 	Broken      ProblemKind = "handler"     // the newest module of a job cannot be used
-	Deployed    ProblemKind = "deploy"      // the store has a wrong record of a deploy, or a file is ignored in favour of one
+	Deployed    ProblemKind = "deploy"      // the store has a wrong record of a deploy, a file is ignored for one, or a canary has left messages
 	Split       ProblemKind = "versions"    // hosts that share a queue keep serving different versions of a job
 	NoHandler   ProblemKind = "no-handler"  // messages wait for a job that has no handler
 	Failing     ProblemKind = "failing"     // all recent runs of a job failed, and their messages wait for a retry

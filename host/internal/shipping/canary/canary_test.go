@@ -22,33 +22,39 @@ import (
 type trial struct {
 	*stagetest.Site
 	*canary.Canary
+	table   *canary.Table
 	stage   stage.Stage
+	hosts   int
 	last    string // the version in the message's journal
 	lastErr error
 }
 
-func newTrial(t *testing.T, rules record.Rules) *trial {
-	tr := &trial{Site: stagetest.New(t, "", "")}
+func newTrial(t *testing.T, rules record.Rules) *trial { return newTrialWith(t, rules, "") }
+
+func newTrialWith(t *testing.T, rules record.Rules, settings string) *trial {
+	tr := &trial{Site: stagetest.New(t, settings, ""), table: &canary.Table{}}
 	plugins := tr.Host.Plugins
 	stagetest.OK(t, "installing the canary", plugins.Install("new", hosttest.Noop(t)))
 	stagetest.OK(t, "loading the canary", plugins.Load(t.Context()))
-	tr.Canary = &canary.Canary{Rules: rules, Acquire: func() (*plugindir.Plugin, plugindir.State) { return plugins.Acquire("new") }}
+	tr.Canary = &canary.Canary{ID: "ID", Rules: rules, Acquire: func() (*plugindir.Plugin, plugindir.State) { return plugins.Acquire("new") }}
 	p, _ := tr.Acquire()
 	defer p.Release()
 	tr.Digest = p.Digest()
-	table := &canary.Table{}
-	table.Set("job", tr.Canary)
-	tr.stage = canary.Stage(table, func(context.Context, *stage.Attempt) (string, error) { return tr.last, tr.lastErr })
+	tr.table.Set("job", tr.Canary)
+	tr.stage = canary.Stage(tr.table, canary.Options{Resources: (&stagetest.Database{}).Set(), Hosts: func(string) int { return tr.hosts },
+		LastVersion: func(context.Context, *stage.Attempt) (string, error) { return tr.last, tr.lastErr }})
 	return tr
 }
 
 // steps ends the runs as the test says, and notes the calls.
 type steps struct {
-	a        *stage.Attempt
-	new, old func(*stage.Attempt)
-	publish  func(*stage.Attempt)
-	refusal  *stage.Answer // is returned in place of the serving version's run
-	calls    []string
+	a           *stage.Attempt
+	new, old    func(*stage.Attempt)
+	publish     func(*stage.Attempt)
+	refusal     *stage.Answer        // is returned in place of the serving version's run
+	late        func(*stage.Attempt) // is called after Work
+	calls       []string
+	interrupted bool
 }
 
 func (s *steps) Run(_ context.Context, p *plugindir.Plugin) *stage.Answer {
@@ -62,6 +68,9 @@ func (s *steps) Run(_ context.Context, p *plugindir.Plugin) *stage.Answer {
 	} else {
 		s.calls = append(s.calls, "new")
 		s.new(s.a)
+		if s.interrupted {
+			stagetest.Ran(s.a, engine.Result{End: abi.End{Cause: abi.Interrupted}, Duration: s.a.Result.Duration})
+		}
 	}
 	return nil
 }
@@ -73,13 +82,34 @@ func (s *steps) Publish() {
 	}
 }
 
+func (s *steps) Interrupter() func() { return func() { s.interrupted = true } }
+
 func (s *steps) Discard() { s.calls = append(s.calls, "discard") }
 
 func (tr *trial) work(d drivers.Delivery, s steps) string {
 	s.a = tr.Attempt(d)
-	if answer := tr.stage.Work(tr.T.Context(), s.a, &s); answer != nil {
-		s.calls = append(s.calls, "put back")
+	return tr.pass(&s)
+}
+
+// pass takes an attempt through the stage, and returns the calls.
+func (tr *trial) pass(s *steps) string {
+	answer := tr.stage.BeforeAdmission(tr.T.Context(), s.a)
+	if answer == nil {
+		answer = tr.stage.Work(tr.T.Context(), s.a, s)
 	}
+	if answer != nil && answer.End == nil {
+		return strings.Join(append(s.calls, "put back"), " ")
+	}
+	if answer != nil {
+		s.a.SetEnd(*answer.End)
+	}
+	if s.late != nil {
+		s.late(s.a)
+	}
+	if s.a.Spared() {
+		s.calls = append(s.calls, "spared")
+	}
+	tr.stage.Settled(s.a)
 	return strings.Join(s.calls, " ")
 }
 
@@ -119,7 +149,9 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 		"no instance":       {steps{new: ends(abi.Interrupted, true), old: succeeds}, fellBack, against("interrupted: why")},
 		"refused follow-up": {steps{new: succeeds, publish: refused, old: succeeds}, "new publish discard old", against("retry: message_send: too large")},
 		"a bad message":     {steps{new: returns(abi.Retry), old: returns(abi.Permanent)}, fellBack, record.Counts{FailedBoth: 1}},
-		"durable":           {steps{new: returns(abi.Retry), old: staysOnCanary}, fellBack, against("retry")},
+		"durable":           {steps{new: returns(abi.Retry), old: staysOnCanary}, fellBack + " spared", against("retry")},
+		"a needless pause":  {steps{new: returns(abi.Pause), old: succeeds}, fellBack, against("pause")},
+		"both pause":        {steps{new: returns(abi.Pause), old: returns(abi.Pause)}, fellBack, record.Counts{}},
 		"old is cut off":    {steps{new: returns(abi.Retry), old: ends(abi.Interrupted, false)}, fellBack, record.Counts{}},
 		"lease is used up":  {steps{new: ends(abi.Timeout, false), refusal: stage.PutBack(0)}, "new discard put back", against("retry: why")},
 		"database is down":  {steps{new: ends(abi.Interrupted, true), refusal: stage.PutBack(0)}, "new discard put back", record.Counts{}},
@@ -143,9 +175,9 @@ func TestWhichMessagesItGets(t *testing.T) {
 	stagetest.Equal(t, "a message that has stalled", tr.work(stagetest.Again(drivers.Tally{Stalls: 1}), fine), "old")
 	tr.last = tr.Attempt(woken).Digest
 	stagetest.Equal(t, "a durable message of the serving version", tr.work(drivers.Delivery{Redelivered: true}, fine), "old")
-	tr.Close()
+	tr.Accept()
 	tr.last = ""
-	stagetest.Equal(t, "a new message after Close()", tr.work(drivers.Delivery{}, fine), "old")
+	stagetest.Equal(t, "a new message after Accept()", tr.work(drivers.Delivery{}, fine), "old")
 	tr.last = tr.Digest
 	stagetest.Equal(t, "a durable message of the canary", tr.work(woken, fine), "new publish")
 	tr.Acquire = func() (*plugindir.Plugin, plugindir.State) { return nil, plugindir.Loading }

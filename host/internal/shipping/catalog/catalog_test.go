@@ -388,7 +388,7 @@ func TestFormat1(t *testing.T) {
 	r, _ := join(t, store, key).Get("job")
 	v, _ := r.Version(r.Serving)
 	got := fmt.Sprintf("%d %s %s %s %s %s %d %+v", r.Last, v.Digest, v.Module, v.Sidecar, v.Token, v.Label, r.Running().Version, r.Running().Rules)
-	if want := "2 d1 m1 s1 ci abc 2 {Percent:10 Successes:100 Failures:3}"; got != want {
+	if want := "2 d1 m1 s1 ci abc 2 {Percent:10 Successes:100 Failures:3 PatienceMS:0}"; got != want {
 		t.Errorf("the record has %s, want %s", got, want)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Owner is what a job of a plan has beside its versions. So no rollback or canary changes any of it.
+// Owner is what a job of a plan has beside its versions. So no rollback changes any of it.
 type Owner struct {
 	// ID is random, and lasts from the job's first deploy until its removal. It ties the versions, the secrets and the stored values
 	// to this owner, so that a later handler of the same name gets none of them.
@@ -26,6 +26,20 @@ func (o Owner) Bucket() string { return "plan-" + o.ID }
 // Equal reports whether two owners are the same in all fields.
 func (o Owner) Equal(other Owner) bool {
 	return o.ID == other.ID && o.Plan == other.Plan && o.Customer == other.Customer && maps.EqualFunc(o.Secrets, other.Secrets, bytes.Equal)
+}
+
+// CanaryOwner returns the owner with the secrets that the running canary has.
+func (r *Record) CanaryOwner() Owner {
+	o := r.Owner
+	if len(r.CanarySecrets) > 0 {
+		o.Secrets = maps.Clone(r.CanarySecrets)
+		for name, encrypted := range r.Owner.Secrets {
+			if o.Secrets[name] == nil {
+				o.Secrets[name] = encrypted
+			}
+		}
+	}
+	return o
 }
 
 // Own gives the job an owner, which may be zero. It drops the versions that were deployed for another.

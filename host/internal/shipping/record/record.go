@@ -4,6 +4,7 @@ package record
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"math"
 	"slices"
 	"time"
 )
@@ -14,8 +15,12 @@ const Format = 1
 const (
 	// Kept is how many versions a job keeps, apart from the ones that durable messages may need.
 	Kept = 20
-	// Most is how many versions a job keeps in all. A record must fit into a value of the store.
+	// Most is how many versions a job keeps, apart from the ones that sleeping messages need.
 	Most = 300
+	// MostAsleep is how many versions a deploy may leave in all. A record must fit into a value of the store.
+	MostAsleep = 1000
+	// A version has at most mostLabels earlier labels, with labelRoom bytes.
+	mostLabels, labelRoom = 20, 1024
 )
 
 // Record is the state of one job.
@@ -33,6 +38,9 @@ type Record struct {
 	Serving int `json:"serving,omitempty"`
 	// Canary is the latest canary, which may have ended. It is nil if there was none.
 	Canary *Canary `json:"canary,omitempty"`
+	// CanarySecrets are the encrypted secrets that have come with the running canary. They replace those of Owner if it is accepted.
+	// Copies of a record share the map.
+	CanarySecrets map[string][]byte `json:"canary_secrets,omitempty"`
 	// UsesFile is true in a shared record if the job has returned to the plug-in directory.
 	UsesFile bool `json:"uses_file,omitempty"`
 	// Owner is zero unless the job was deployed within a plan. After a removal it stays, without its secrets.
@@ -50,6 +58,8 @@ type Version struct {
 	Added   time.Time `json:"added"`
 	Token   string    `json:"token,omitempty"` // the name of the token that has deployed it; "" for a file
 	Label   string    `json:"label,omitempty"`
+	// EarlierLabels are those of earlier deploys of the same version, the latest first. Copies of a record share the slice.
+	EarlierLabels []string `json:"earlier_labels,omitempty"`
 	// Owner is the Owner.ID under which it was deployed, or "". It must never serve under another.
 	Owner string `json:"owner,omitempty"`
 	// Served is when it last began to serve. It is zero if it has only been a canary.
@@ -61,6 +71,28 @@ type Version struct {
 // Same reports whether two versions have the same module, sidecar and owner.
 func (v Version) Same(w Version) bool {
 	return v.Digest == w.Digest && v.Sidecar == w.Sidecar && v.Owner == w.Owner
+}
+
+// HasLabel reports whether a label is the version's own, or an earlier one.
+func (v Version) HasLabel(label string) bool {
+	return label != "" && (v.Label == label || slices.Contains(v.EarlierLabels, label))
+}
+
+// relabel gives the version a label, and keeps the one that it had.
+func (v *Version) relabel(label string) {
+	var earlier []string
+	size := 0
+	for _, old := range slices.Concat([]string{v.Label}, v.EarlierLabels) {
+		if old == "" || old == label {
+			continue
+		}
+		if size += len(old); size > labelRoom || len(earlier) == mostLabels {
+			break
+		}
+		earlier = append(earlier, old)
+	}
+	v.Label = label
+	v.EarlierLabels = earlier
 }
 
 // IDs returns the ids of the contents of some versions.
@@ -81,7 +113,12 @@ type Rules struct {
 	// handle. 0 leaves that decision to an operator.
 	Successes int `json:"successes"`
 	Failures  int `json:"failures"`
+	// PatienceMS is after how many milliseconds a run hangs. With 0, the hosts judge that by the serving version's runs.
+	PatienceMS int `json:"patience_ms,omitempty"`
 }
+
+// Patience returns PatienceMS.
+func (r Rules) Patience() time.Duration { return time.Duration(r.PatienceMS) * time.Millisecond }
 
 // Counts are the messages that a canary has had.
 type Counts struct {
@@ -147,7 +184,7 @@ func Key(job string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// Clone returns a copy that shares only Owner.Secrets with the record.
+// Clone returns a copy that shares only secrets and earlier labels with the record.
 func (r Record) Clone() Record {
 	r.Versions = slices.Clone(r.Versions)
 	if r.Canary != nil {
@@ -199,7 +236,7 @@ func (r *Record) Add(v Version) int {
 		known := r.Versions[i]
 		known.Module = v.Module // another release may have cut the module differently
 		if v.Label != "" {
-			known.Label = v.Label
+			known.relabel(v.Label)
 			known.Token = v.Token
 		}
 		v = known
@@ -248,38 +285,49 @@ func (r *Record) EndCanary(state State, reason string, counts Counts, now time.T
 	c.Counts = counts
 	c.Ended = now
 	if state == Accepted {
+		r.Owner = r.CanaryOwner()
 		r.Serve(c.Version, now)
 	} else {
 		r.leave(c.Version, now)
 	}
+	r.CanarySecrets = nil
 }
 
+// Need says how much durable messages need a version.
+type Need int
+
+// The needs, the least first.
+const (
+	Unneeded Need = iota
+	Perhaps       // a run may have been cut off before its host could note anything
+	ToReplay      // a dead letter, or a message that is overdue, may have begun on it
+	Asleep        // a message that has run on it is not due yet
+)
+
 // Trim drops all but the last keep versions. The serving version and a running canary always stay, and so does the previous
-// version unless keep is 0. Versions for which needed returns true stay too, up to Most.
-func (r *Record) Trim(keep int, needed func(Version) bool) {
-	fixed := []int{r.Serving}
-	if keep > 0 {
-		fixed = append(fixed, r.Previous())
-	}
-	if c := r.Running(); c != nil {
-		fixed = append(fixed, c.Version)
-	}
-	count := 0 // of the versions that stay
-	for _, v := range r.Versions {
-		if slices.Contains(fixed, v.Number) {
-			count++
+// version unless keep is 0. So do the versions of sleeping messages. Other versions that are needed stay up to Most in all, the
+// most needed first.
+func (r *Record) Trim(keep int, needOf func(Version) Need) {
+	stays := map[int]bool{}
+	add := func(most int, wanted func(Version) bool) {
+		for _, v := range slices.Backward(r.Versions) {
+			if len(stays) < most && wanted(v) {
+				stays[v.Number] = true
+			}
 		}
 	}
-	var stay []Version
-	for _, v := range slices.Backward(r.Versions) {
-		switch {
-		case slices.Contains(fixed, v.Number):
-			stay = append(stay, v)
-		case count < keep || (count < Most && needed(v)):
-			stay = append(stay, v)
-			count++
+	c, previous := r.Running(), r.Previous()
+	add(math.MaxInt, func(v Version) bool {
+		return v.Number == r.Serving || (keep > 0 && v.Number == previous) || (c != nil && v.Number == c.Version)
+	})
+	add(keep, func(Version) bool { return true })
+	for i, v := range r.Versions {
+		if !stays[v.Number] { // so many labels would not fit into the store's value
+			r.Versions[i].EarlierLabels = nil
 		}
 	}
-	slices.Reverse(stay)
-	r.Versions = stay
+	add(math.MaxInt, func(v Version) bool { return needOf(v) == Asleep })
+	add(Most, func(v Version) bool { return needOf(v) == ToReplay })
+	add(Most, func(v Version) bool { return needOf(v) == Perhaps })
+	r.Versions = slices.DeleteFunc(r.Versions, func(v Version) bool { return !stays[v.Number] })
 }

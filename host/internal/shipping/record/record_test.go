@@ -1,6 +1,7 @@
 package record_test
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"testing"
@@ -67,7 +68,15 @@ func TestPreviousHasServed(t *testing.T) {
 }
 
 func TestTrim(t *testing.T) {
-	none := func(record.Version) bool { return false }
+	only := func(number int, need record.Need) func(record.Version) record.Need {
+		return func(v record.Version) record.Need {
+			if v.Number == number {
+				return need
+			}
+			return record.Unneeded
+		}
+	}
+	none := only(0, record.Unneeded)
 	r := served(2)
 	for n := range 5 {
 		r.EndCanary(record.Rejected, "", record.Counts{}, now)
@@ -79,13 +88,13 @@ func TestTrim(t *testing.T) {
 		name   string
 		r      record.Record
 		keep   int
-		needed func(record.Version) bool
+		needed func(record.Version) record.Need
 		want   []int
 	}{
 		{"the last ones", served(5), 3, none, []int{3, 4, 5}},
 		{"failed canaries push out neither the serving nor the previous version", r, 4, none, []int{1, 2, 6, 7}},
-		{"a needed one", served(5), 2, func(v record.Version) bool { return v.Number == 1 }, []int{1, 4, 5}},
-		{"a removed job", removed, 0, func(v record.Version) bool { return v.Number == 2 }, []int{2}},
+		{"a needed one", served(5), 2, only(1, record.Perhaps), []int{1, 4, 5}},
+		{"a removed job", removed, 0, only(2, record.ToReplay), []int{2}},
 	} {
 		c.r.Trim(c.keep, c.needed)
 		if got := numbers(c.r); !slices.Equal(got, c.want) {
@@ -93,9 +102,44 @@ func TestTrim(t *testing.T) {
 		}
 	}
 	many := served(record.Most + 5)
-	many.Trim(record.Kept, func(record.Version) bool { return true })
+	many.Trim(record.Kept, func(record.Version) record.Need { return record.Perhaps })
 	if len(many.Versions) != record.Most || many.Versions[0].Number != 6 {
 		t.Errorf("Trim() left %d needed versions from %d, want the last %d", len(many.Versions), many.Versions[0].Number, record.Most)
+	}
+	for _, need := range []record.Need{record.ToReplay, record.Asleep} {
+		many = served(record.Most + 5)
+		many.Trim(record.Kept, func(v record.Version) record.Need { return max(record.Perhaps, only(1, need)(v)) })
+		if got := numbers(many); len(got) != record.Most || got[0] != 1 || got[1] != 7 {
+			t.Errorf("Trim() left %d versions that begin with %v, want %d with 1, whose need is %d, and 7", len(got), got[:2], record.Most, need)
+		}
+	}
+	many = served(record.Most + 5)
+	if many.Trim(record.Kept, func(record.Version) record.Need { return record.Asleep }); len(many.Versions) != record.Most+5 {
+		t.Errorf("Trim() left %d versions of sleeping messages, want all", len(many.Versions))
+	}
+}
+
+func TestAVersionKeepsItsRecentLabels(t *testing.T) {
+	var r record.Record
+	add := func(label string) record.Version {
+		v := version(1)
+		v.Label = label
+		r.Add(v)
+		return r.Versions[0]
+	}
+	for _, label := range []string{"a", "b", "", "a", "c"} {
+		add(label)
+	}
+	if v := r.Versions[0]; v.Label != "c" || !slices.Equal(v.EarlierLabels, []string{"a", "b"}) || !v.HasLabel("b") || v.HasLabel("") {
+		t.Errorf("the labels are %q and %q, want c, and a and b", v.Label, v.EarlierLabels)
+	}
+	for size, want := range map[int]int{3: 20, 200: 5} {
+		for n := range 30 {
+			add(fmt.Sprintf("%0*d", size, n))
+		}
+		if got := len(r.Versions[0].EarlierLabels); got != want {
+			t.Errorf("the version has %d earlier labels of %d bytes, want %d", got, size, want)
+		}
 	}
 }
 

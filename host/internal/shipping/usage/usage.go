@@ -3,9 +3,12 @@ package usage
 
 import (
 	"maps"
+	"math/bits"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
@@ -16,6 +19,22 @@ type Usage struct {
 	Failures int64 `json:"failures"`
 	// Wakes is the latest time at which a durable message that has run on the module is due again, or has become a dead letter.
 	Wakes time.Time `json:"wakes,omitzero"`
+	// Lengths counts the runs that the handler has ended itself: those of up to 1 second, of up to 2, of up to 4, and so on.
+	Lengths [16]int64 `json:"lengths,omitzero"`
+}
+
+// Slow returns a time that 99 % of the runs have not exceeded, or 0 if there were none.
+func (u Usage) Slow() time.Duration {
+	var all, longer int64
+	for _, n := range u.Lengths {
+		all += n
+	}
+	for i, n := range slices.Backward(u.Lengths[:]) {
+		if longer += n; longer > all/100 {
+			return time.Second << i
+		}
+	}
+	return 0
 }
 
 // Modules has the usage of a job's modules, by digest.
@@ -26,6 +45,9 @@ func (m Modules) Add(digest string, u Usage) {
 	sum := m[digest]
 	sum.Runs += u.Runs
 	sum.Failures += u.Failures
+	for i, n := range u.Lengths {
+		sum.Lengths[i] += n
+	}
 	if u.Wakes.After(sum.Wakes) {
 		sum.Wakes = u.Wakes
 	}
@@ -65,6 +87,9 @@ func (m *Meter) count(a *stage.Attempt) {
 	u := Usage{Runs: 1}
 	if decision.Failure {
 		u.Failures = 1
+	}
+	if a.Result.End.Cause == abi.Returned {
+		u.Lengths[min(bits.Len64(uint64(a.Result.Duration/time.Second)), len(u.Lengths)-1)] = 1
 	}
 	if a.Input.Journal != nil && decision.Verdict != drivers.Ack {
 		u.Wakes = time.Now().Add(decision.Delay).UTC()

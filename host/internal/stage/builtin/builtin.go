@@ -34,6 +34,7 @@ type Stores struct {
 	Records   *records.Store
 	Kept      func(queue string) *kept.Store
 	Canaries  *canary.Table
+	Hosts     func(queue string) int
 	Usage     *usage.Meter
 	Meter     *meter.Meter
 }
@@ -49,7 +50,7 @@ func Stages(s Stores) stage.List {
 	transactions := transaction.New(s.Resources)
 	journals := durable.New(s.Journals, transactions, s.Cohorts.Mark)
 	return stage.List{
-		canary.Stage(s.Canaries, journals.LastVersion),
+		canary.Stage(s.Canaries, canary.Options{LastVersion: journals.LastVersion, Resources: s.Resources, Hosts: s.Hosts}),
 		usage.Stage(s.Usage),
 		followup.Stage(s.Counters),
 		s.Cohorts.Stage(),

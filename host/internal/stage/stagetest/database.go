@@ -51,6 +51,9 @@ func (d *Database) TrySeat() capability.Seat {
 	return d
 }
 
+// State implements capability.Resource.
+func (d *Database) State() capability.State { return capability.State{Size: 8} }
+
 // AwaitSeat implements capability.Resource. It does not wait.
 func (d *Database) AwaitSeat(context.Context) capability.Seat { return d.TrySeat() }
 

@@ -187,11 +187,17 @@ func TestDurableMessagesStayOnTheirVersion(t *testing.T) {
 			t.Errorf("%s: the sender got %q, want the result of the serving version", payload, got)
 		}
 	}
-	// The serving version would charge a second time, so this message cannot leave the canary.
-	if got := s.SendAndWait("job", "5 differs"); !strings.Contains(got, "as asked") {
-		t.Errorf("the sender got %q, want the canary's error", got)
-	}
+	// The serving version would charge a second time, so this message waits for a version that makes the canary's calls.
+	differs := s.SendTo("q", "job", "5 differs")
 	awaitCounts(s, "job", 1, 3)
+	awaitStatus(s, "version 1 cannot run them")
+	s.Says("rollback job", 0, "may sleep on version 2 until")
+	s.Says("versions job", 0, "may sleep on version 2 until")
+	s.Must("deploy", "new.wasm", "--job", "job")
+	hosttest.Eventually(t, sitetest.Patience, "a dead letter", func() bool { return len(s.Dead("q")) > 0 })
+	if got := s.LetterOf(differs).Reason; !strings.Contains(got, "as asked") {
+		t.Errorf("the message has died of %q, want the error of the version that now serves", got)
+	}
 	for order, want := range map[string]string{"1": "charge label", "2": "charge label", "3": "charge label", "4": "charge label", "5": "new"} {
 		if got := shop.Called(order); got != want {
 			t.Errorf("the requests for order %s are %q, want %q", order, got, want)

@@ -216,7 +216,11 @@ func (c *churn) startLoad() (stop func() []string) {
 	for i, m := range c.members {
 		client := m.Client()
 		senders.Go(func() {
-			pace := time.NewTicker(100 * time.Millisecond)
+			every := 100 * time.Millisecond
+			if sitetest.Soak() {
+				every /= 10
+			}
+			pace := time.NewTicker(every)
 			defer pace.Stop()
 			for n := 0; ctx.Err() == nil; n++ {
 				<-pace.C
