@@ -109,6 +109,7 @@ func TestAHostThatRefusesBothVersionsStopsACanary(t *testing.T) {
 	f.join(fmt.Sprintf("[handlers.job]\nsha256 = %q", strings.Repeat("0", 64)))
 	a.canary('B', record.Rules{Percent: 10, Successes: 1})
 	wantError(t, "accepting it", errorOf(a.Decide(t.Context(), "job", "", true, "ops")), shipping.ErrConflict, "has not loaded it")
+	wantError(t, "a rollback to it", errorOf(a.Rollback(t.Context(), "job", shipping.Name{Number: 2}, "ops")), shipping.ErrConflict, "has not loaded it")
 	stagetest.OK(t, "judging the canary", a.JudgeWith(t.Context(), "job", record.Counts{Succeeded: 1}))
 	if c := a.versions().Canary; c.State != record.Rejected || !strings.Contains(c.Reason, "refuses it") {
 		t.Errorf("the canary is %s because %q, want that the host refuses it", c.State, c.Reason)

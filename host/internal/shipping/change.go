@@ -33,6 +33,9 @@ func (s *Shipper) Rollback(ctx context.Context, job string, version Name, token 
 		if err != nil {
 			return Change{}, err
 		}
+		if stateAfter(&r, v.Number) == record.Accepted {
+			return s.acceptByHand(ctx, r, deployed, token)
+		}
 		from := origin{reason: "a rollback by " + token + " has ended it", counts: s.knownCounts(ctx, r, deployed)}
 		if s.store == nil {
 			return s.rollBackFiles(ctx, r, v, from)
@@ -45,7 +48,7 @@ func (s *Shipper) Rollback(ctx context.Context, job string, version Name, token 
 		}
 		return s.apply(ctx, r, deployed, func(next *record.Record) {
 			now := time.Now().UTC()
-			next.EndCanary(stateAfter(next, v.Number), from.reason, from.counts, now)
+			next.EndCanary(record.Rejected, from.reason, from.counts, now)
 			next.Serve(next.Add(v), now)
 		})
 	})
@@ -146,15 +149,19 @@ func (s *Shipper) Decide(ctx context.Context, job, id string, accept bool, token
 		case !accept:
 			return s.decideByHand(ctx, r, deployed, record.Rejected, token)
 		}
-		switch host, err := s.lacking(ctx, r, deployed); {
-		case err != nil:
-			return Change{}, fmt.Errorf("find out whether all hosts have loaded the canary: %w", err)
-		case host != nil:
-			return Change{}, fail(ErrConflict, "the canary of %s goes on, because host %s has not loaded it; see: guesthand versions %[1]s",
-				job, host.Worker)
-		}
-		return s.decideByHand(ctx, r, deployed, record.Accepted, token)
+		return s.acceptByHand(ctx, r, deployed, token)
 	})
+}
+
+func (s *Shipper) acceptByHand(ctx context.Context, r record.Record, deployed bool, token string) (Change, error) {
+	switch host, err := s.lacking(ctx, r, deployed); {
+	case err != nil:
+		return Change{}, fmt.Errorf("find out whether all hosts have loaded the canary: %w", err)
+	case host != nil:
+		return Change{}, fail(ErrConflict, "the canary of %s goes on, because host %s has not loaded it; see: guesthand versions %[1]s",
+			r.Job, host.Worker)
+	}
+	return s.decideByHand(ctx, r, deployed, record.Accepted, token)
 }
 
 // loadBudget is how long the acceptance of a canary waits for the hosts that load it.

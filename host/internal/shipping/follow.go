@@ -134,6 +134,7 @@ func (s *Shipper) follow() {
 		j.record, j.deployed = s.recordOf(name)
 		s.followServing(name, j, j.record.Revision != before)
 		s.followCanary(name, j)
+		s.Canaries.SetRejected(name, j.record.NeverServed())
 		f.watched[name] = true
 	}
 }

@@ -40,7 +40,7 @@ type Attempt struct {
 
 	// Tentative is true during a run that is discarded if it fails. Stages then keep what the next run needs.
 	Tentative bool
-	// Canary is the value of abi.HeaderCanary if the run is that of a canary, and otherwise "". See Sign.
+	// Canary is the value of abi.HeaderCanary for the messages that the run sends to its own handler, or "". See Sign.
 	Canary string
 	// Repeated is true after a run was discarded. The next run must find what that one has left outside, as after a redelivery.
 	Repeated bool

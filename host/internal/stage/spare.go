@@ -16,8 +16,8 @@ type sparing struct {
 }
 
 // Spare keeps the attempt from costing the message anything, whatever End it has or gets. A failure then counts as an interruption,
-// and the message returns after the delay, which must not be 0. Unless note is "", the message's errors get the failure, with
-// the note at its beginning.
+// and the message returns after the delay. Unless note is "", the message's errors get the failure, with the note at its
+// beginning. A delay of 0 undoes an earlier call.
 func (a *Attempt) Spare(note string, delay time.Duration) {
 	a.sparing = sparing{note: note, delay: delay}
 	a.decided = false

@@ -9,6 +9,7 @@ package canary
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -33,8 +34,9 @@ type Canary struct {
 
 // Table has the canary of each job. Its methods may be called concurrently.
 type Table struct {
-	jobs sync.Map // of *Canary
-	kept sync.Map // of Kept, by job
+	jobs      sync.Map // of *Canary
+	kept      sync.Map // of Kept, by job
+	untrusted sync.Map // of []string, by job; see SetRejected
 }
 
 // Set makes c the canary of a job. With nil, the job has none.
@@ -45,6 +47,25 @@ func (t *Table) Set(job string, c *Canary) {
 	}
 	c.share.init()
 	t.jobs.Store(job, c)
+}
+
+// SetRejected names the modules of a job that have only been canaries. Durable messages may still go on with them.
+func (t *Table) SetRejected(job string, digests []string) {
+	if len(digests) == 0 {
+		t.untrusted.Delete(job)
+	} else {
+		t.untrusted.Store(job, digests)
+	}
+}
+
+// ranRejected reports whether the journal of a durable message has sent its run to such a module.
+func (t *Table) ranRejected(a *stage.Attempt) bool {
+	if a.Digest == a.Plugin.Digest() {
+		return false
+	}
+	found, _ := t.untrusted.Load(a.Job)
+	digests, _ := found.([]string)
+	return slices.Contains(digests, a.Digest)
 }
 
 // of returns the canary of a job, or nil.
@@ -93,11 +114,18 @@ func (f feature) work(ctx context.Context, a *stage.Attempt, steps stage.Steps) 
 		return f.wait(a, h)
 	}
 	if h.committed {
-		return f.resume(ctx, a, steps, h)
+		return resume(ctx, a, steps)
 	}
-	answer := steps.Run(ctx, a.Plugin)
-	if answer == nil && !h.spare(a, c) && c != nil && c.mayTry(a, h) {
+	a.Canary = h.inheritance(c)
+	if answer := steps.Run(ctx, a.Plugin); answer != nil {
+		return answer
+	}
+	if f.ranRejected(a) {
+		shortenPause(a)
+		h.strange = true
+	}
+	if !h.spare(a, c) && c != nil && c.mayTry(a, h) {
 		spare(a, h.offeredNote())
 	}
-	return answer
+	return nil
 }

@@ -62,6 +62,21 @@ func signature(c *Canary, serving string) string {
 	return short(c.ID) + " " + short(serving)
 }
 
+// noSender stands in a signature for a canary that is gone.
+const noSender = "-"
+
+// inheritance returns the signature for what the serving version sends. A canary's message may carry further steps, as a chain of
+// Celery does, and these need the same protection. c may be nil.
+func (h history) inheritance(c *Canary) string {
+	switch {
+	case !h.strange:
+		return ""
+	case h.sentBy(c):
+		return h.sender + " " + h.serving
+	}
+	return noSender + " " + h.serving
+}
+
 func historyOf(a *stage.Attempt) history {
 	h := history{serving: short(a.Plugin.Digest()), errors: a.Carry.Errors}
 	if values := a.Headers[abi.HeaderCanary]; len(values) > 0 {
@@ -145,9 +160,11 @@ func stayed(a *stage.Attempt, c *Canary) bool {
 // holdBack keeps a message from a serving version that cannot run it, before the message takes anything of the job's limits.
 func (f feature) holdBack(_ context.Context, a *stage.Attempt) *stage.Answer {
 	switch h := historyOf(a); {
+	case h.committed && !h.overdue:
+		f.keepCommitted(a, h)
 	case h.waits && !f.of(a.Job).claims(a, h):
 		return f.wait(a, h)
-	case h.strange && a.FirstDelivery() && !h.sentBy(f.of(a.Job)): // this host may be about to hear of the canary
+	case h.strange && h.sender != noSender && a.FirstDelivery() && !h.sentBy(f.of(a.Job)): // this host may be about to hear of the canary
 		return stage.PutBack(admit.Spread(0))
 	}
 	return nil
@@ -160,17 +177,19 @@ func (f feature) wait(a *stage.Attempt, h history) *stage.Answer {
 }
 
 // resume goes on with a message whose outcome a database has. No version may run it again, so only that outcome can end it.
-func (f feature) resume(ctx context.Context, a *stage.Attempt, steps stage.Steps, h history) *stage.Answer {
+func resume(ctx context.Context, a *stage.Attempt, steps stage.Steps) *stage.Answer {
 	steps.Interrupter()()
 	answer := steps.Run(ctx, a.Plugin)
 	if answer == nil {
+		a.Spare("", 0)
 		a.Fail(stage.DeadLetter("a canary has committed the message, but the inbox no longer has its follow-up messages; " +
 			"a replay makes its writes again"))
-		return nil
 	}
-	if h.overdue {
-		return answer
-	}
+	return answer
+}
+
+// keepCommitted spares such a message, whichever stage finds its outcome.
+func (f feature) keepCommitted(a *stage.Attempt, h history) {
 	delay := min(max(h.waited, firstCheck), slowestRepeat)
 	a.Spare("", delay)
 	stage.Note[last](&a.Notes).settled = func() {
@@ -180,7 +199,6 @@ func (f feature) resume(ctx context.Context, a *stage.Attempt, steps stage.Steps
 			f.kept.Delete(a.Job)
 		}
 	}
-	return answer
 }
 
 // Kept says that messages of a job wait because of a canary.

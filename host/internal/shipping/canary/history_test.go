@@ -155,3 +155,32 @@ func TestLateFailuresKeepTheMessage(t *testing.T) {
 	j.Carry.Tally = j.Carry.Replayed()
 	j.expect("its replay", steps{old: succeeds}, "old: ack 0")
 }
+
+func TestLaterStepsInheritTheProtection(t *testing.T) {
+	tr := newTrial(t, rarely)
+	first := tr.sent()
+	first.Redelivered = true
+	tr.table.Set("job", nil)
+	next := drivers.Message{Job: "job", Headers: drivers.Header{}}
+	first.expect("a step that the serving version knows", steps{old: func(a *stage.Attempt) { a.Sign("q", &next); succeeds(a) }}, "old: ack 0")
+	(&journey{tr, drivers.Delivery{Headers: next.Headers}}).expect("the next step", steps{old: returns(abi.Permanent)}, "old spared: requeue 0")
+
+	copied := drivers.Message{Job: "job", Headers: next.Headers.Clone()}
+	tr.work(drivers.Delivery{}, steps{old: func(a *stage.Attempt) { a.Sign("q", &copied); succeeds(a) }})
+	stagetest.Equal(t, "the headers that another run has copied", len(copied.Headers), 0)
+}
+
+func TestDurableMessagesOfARejectedCanary(t *testing.T) {
+	tr := newTrial(t, rarely)
+	tr.table.Set("job", nil)
+	tr.table.SetRejected("job", []string{tr.Digest})
+	onCanary := func(kind abi.Kind) func(*stage.Attempt) {
+		return func(a *stage.Attempt) { returns(kind)(a); a.Digest = tr.Digest }
+	}
+	j := &journey{trial: tr}
+	j.expect("a pause", steps{old: onCanary(abi.Pause), late: func(a *stage.Attempt) {
+		stagetest.Equal(t, "the job's pause", a.Decision().Pause, 0)
+	}}, "old: requeue 0")
+	j.expect("a dead letter", steps{old: onCanary(abi.Permanent)}, "old spared: requeue 0")
+	j.expect("the next delivery", steps{}, "put back")
+}

@@ -101,7 +101,8 @@ func TestRunsThatHang(t *testing.T) {
 		"a new step":                   {slow: time.Second, canary: 50 * time.Second, own: true, want: "success"},
 		"a new step hangs":             {slow: time.Second, canary: 61 * time.Second, own: true, want: "after 1m0s"},
 		"more patience":                {patience: time.Hour, slow: time.Second, canary: time.Minute, want: "success"},
-		"less patience":                {patience: time.Second, canary: 2 * time.Second, want: "after 1s"},
+		"little patience, and it is not used up by the serving version": {patience: time.Minute, canary: time.Hour, serving: 20 * time.Second, want: "after 1m"},
+		"less patience": {patience: time.Second, canary: 2 * time.Second, want: "after 1s"},
 	} {
 		tr := newTrial(t, record.Rules{Percent: 100, PatienceMS: int(c.patience.Milliseconds())})
 		var d drivers.Delivery

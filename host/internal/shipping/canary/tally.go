@@ -44,10 +44,11 @@ type run struct {
 	turn      *list.Element
 	successes int // of later messages, which wait for this one
 	began     time.Time
-	isNew     bool   // see newPatience
-	interrupt func() // nil when the canary's run is over, or was interrupted
-	hung      string // the error of a run that was interrupted because it hangs
-	rejected  bool   // the run was interrupted by Reject
+	isNew     bool          // see newPatience
+	interrupt func()        // nil when the canary's run is over, or was interrupted
+	hung      string        // the error of a run that was interrupted because it hangs
+	excusedBy time.Duration // a longer run of the serving version shows that it has not hung
+	rejected  bool          // the run was interrupted by Reject
 }
 
 func (t *Tally) begin(interrupt func(), isNew bool) *run {
@@ -129,11 +130,13 @@ func (c *Canary) EndHangs(slow time.Duration, now time.Time) {
 	defer c.mu.Unlock()
 	c.eachRun(func(r *run) {
 		patience, why := c.Rules.Patience(), "the canary's patience"
+		r.excusedBy = patience
 		if patience == 0 && slow > 0 {
 			patience = max(hangFactor*slow, leastPatience)
 			if r.isNew {
 				patience = max(patience, newPatience)
 			}
+			r.excusedBy = patience / hangFactor
 			why = fmt.Sprintf("and the serving version needs at most %v for 99%% of its runs; if the canary needs more, deploy it with --patience", slow)
 		}
 		if patience > 0 && now.Sub(r.began) > patience {

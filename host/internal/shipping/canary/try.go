@@ -2,7 +2,6 @@ package canary
 
 import (
 	"context"
-	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -115,11 +114,12 @@ func (t *trial) against(text string) record.Counts {
 func (t *trial) fallBack(ctx context.Context, steps stage.Steps) (record.Counts, *stage.Answer) {
 	a := t.a
 	against := t.against(errorOf(a))
-	interrupted, paused, took := cutOff(a), pauses(a), a.Result.Duration
+	interrupted, paused := cutOff(a), pauses(a)
 	countedBefore := a.Carry.Failures > 0
 	end := *a.End()
 	steps.Discard()
 	t.place.leave()
+	a.Canary = t.h.inheritance(t.c)
 	if answer := steps.Run(ctx, a.Plugin); answer != nil {
 		// The failed run has committed, filled the journal or used up the lease. That must count, or such a canary could take over.
 		// After an interruption, the likelier cause is a resource that neither version can use.
@@ -145,14 +145,11 @@ func (t *trial) fallBack(ctx context.Context, steps stage.Steps) (record.Counts,
 		return record.Counts{FailedBoth: 1}, nil
 	case paused && !stage.Succeeded(a.End().End): // the pause may have been right
 		return record.Counts{}, nil
-	case t.run.hung != "" && isSlow(a.Result.Duration, took) && !stayed(a, t.c):
+	case t.run.hung != "" && a.Result.Duration > t.run.excusedBy && !stayed(a, t.c): // the message is slow on both versions
 		return record.Counts{}, nil
 	}
 	return against, nil
 }
-
-// isSlow reports whether a message takes so long on the serving version that the canary's run has probably not hung.
-func isSlow(serving, canary time.Duration) bool { return hangFactor*serving > canary }
 
 // failed reports whether a run would cost the message an attempt or its place in the queue, or could not start.
 func failed(a *stage.Attempt) bool {

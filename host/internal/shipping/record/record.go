@@ -217,6 +217,17 @@ func (r *Record) Previous() int {
 	return last.Number
 }
 
+// NeverServed returns the digests of the modules that have only been canaries.
+func (r *Record) NeverServed() (digests []string) {
+	for _, v := range r.Versions {
+		served := func(w Version) bool { return w.Digest == v.Digest && !w.Served.IsZero() }
+		if v.Served.IsZero() && !slices.ContainsFunc(r.Versions, served) {
+			digests = append(digests, v.Digest)
+		}
+	}
+	return digests
+}
+
 // Running returns the canary that runs, or nil.
 func (r *Record) Running() *Canary {
 	if r.Canary == nil || r.Canary.State != Running {

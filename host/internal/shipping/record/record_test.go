@@ -82,6 +82,9 @@ func TestTrim(t *testing.T) {
 		r.EndCanary(record.Rejected, "", record.Counts{}, now)
 		beginCanary(&r, version(10+n))
 	}
+	if got := len(r.NeverServed()); got != 5 {
+		t.Errorf("NeverServed() has %d modules, want those of the 5 canaries", got)
+	}
 	removed := served(3)
 	removed.Serve(0, now)
 	for _, c := range []struct {
