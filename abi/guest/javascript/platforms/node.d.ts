@@ -5,3 +5,11 @@ declare module "node:events" {
     emit(event: string, ...args: unknown[]): boolean;
   }
 }
+
+declare module "node:async_hooks" {
+  export class AsyncLocalStorage<T> {
+    getStore(): T | undefined;
+    run<R>(store: T, call: () => R): R;
+    enterWith(store: T): void;
+  }
+}

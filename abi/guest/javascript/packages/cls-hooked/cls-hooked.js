@@ -1,4 +1,5 @@
 // The API of cls-hooked. A context is an object whose prototype is the context around it.
+/// <reference path="../../platforms/node.d.ts" />
 import { AsyncLocalStorage } from "node:async_hooks";
 
 /** @typedef {Record<string | symbol, any>} Context */
@@ -8,7 +9,7 @@ export const ERROR_SYMBOL = "error@context";
 
 /** @type {Record<string, Namespace | null>} */
 const namespaces = Object.create(null);
-Reflect.set(globalThis.process, "namespaces", namespaces);
+Reflect.set(Reflect.get(globalThis, "process"), "namespaces", namespaces);
 
 /** @param {unknown} error @param {Context} context @returns {never} */
 function rethrow(error, context) {

@@ -76,7 +76,7 @@ class Socket extends Duplex {
     socket.once("close", () => plain.destroy());
     plain.on("error", (error) => socket.destroy(error)).once("close", () => socket.destroy());
     // TLS begins after all that was written.
-    plain.write(Buffer.alloc(0), (error) => {
+    plain.write(Buffer.alloc(0), (/** @type {Error | null | undefined} */ error) => {
       const transport = plain.#transport;
       if (error || socket.destroyed || !transport?.startTLS) {
         return void socket.destroy(plain.errored ?? error ?? withoutTLS("TLS"));
