@@ -201,14 +201,22 @@ func (c *connection) write(ctx context.Context, piece []byte, begun func()) erro
 		c.asked.Store(new(time.Now()))
 		c.note(func(d *delivery) { d.writing, d.gotAt = true, time.Now() })
 		begun()
-		_, err := c.stream.Write(piece)
+		data, alert := cutAlert(piece)
+		_, err := c.stream.Write(data)
 		c.note(func(d *delivery) { d.wrote(c.socket.written.Load(), err, ctx.Err() != nil) })
+		if err == nil && len(alert) > 0 {
+			c.beforeAlert(ctx)
+			c.stream.Write(alert) // it fails if the server is gone, which then needs no alert
+		}
 		return err
 	})
 }
 
 func (c *connection) shutdown(ctx context.Context) error {
 	return c.use(writing, "write to", func() error {
+		if c.isSecure() {
+			c.beforeAlert(ctx)
+		}
 		// The last message of TLS may wait for room, and crypto/tls would replace a deadline.
 		defer context.AfterFunc(ctx, func() { time.AfterFunc(grace, func() { c.socket.CloseWrite() }) })()
 

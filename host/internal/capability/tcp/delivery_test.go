@@ -90,3 +90,29 @@ func TestEndOfStreamWithoutTheBytesIsAnError(t *testing.T) {
 		t.Errorf("Deliver() = %q after the guest has seen the error, want none", got)
 	}
 }
+
+// A server that closes its socket with unread bytes resets the connection, and may not have acknowledged the bytes that it has read.
+func TestAnUnreadAlertOfTLSIsNoLoss(t *testing.T) {
+	alert := "\x17\x03\x03\x00\x13" + strings.Repeat("a", 19)
+	l, address, _ := silent(t)
+	r := begin(t, address, drivers.Settings{})
+	r.want("connect", "", "", "")
+	server, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const rounds = 20 // after a few answers, the server's system delays its acknowledgements
+	go func() {
+		defer server.Close()
+		io.CopyN(server, struct{ io.Reader }{server}, rounds*int64(len("ping")))
+		io.CopyN(io.Discard, server, int64(len("quit")))
+	}()
+	for range rounds {
+		r.want("write", "ping", "", "")
+		r.want("read", "", "", "ping")
+	}
+	r.want("write", "quit"+alert, "", "")
+	if got := r.deliver(); got != "" {
+		t.Errorf("Deliver() = %q, want no error", got)
+	}
+}

@@ -50,6 +50,9 @@ func (c *connection) linger(ctx context.Context) {
 	crowded := c.grant.lingering.Add(1) > maxLingering
 	defer c.grant.lingering.Add(-1)
 
+	if c.isSecure() {
+		c.beforeAlert(ctx)
+	}
 	c.stream.CloseWrite() // these fail if the server is gone, which the reads notice
 	c.socket.CloseWrite()
 	buffer := make([]byte, firstPiece)
