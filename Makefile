@@ -199,7 +199,7 @@ soak-model: ## compare random sends, cancels, replays and kills with a model of 
 soak-cohorts: ## 20,000 members of a cohort on three hosts through 30 kills, on four brokers
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestCohortUnderKills$$' -v $(E2E)/fleet
 
-soak-deploys: ## 50 changes on three hosts under load, through 20 kills, and broken canaries beside busy slots, on four stores (about 20 minutes)
+soak-deploys: ## 50 changes on three hosts under load, through 20 kills, and broken canaries beside busy slots, on four stores (about 12 minutes)
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestChangesUnderKills$$' -v $(E2E)/shipping
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestCanariesUnderLoad$$' -v $(E2E)/shipping
 
