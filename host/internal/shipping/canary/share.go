@@ -1,6 +1,7 @@
 package canary
 
 import (
+	"runtime"
 	"context"
 	"maps"
 	"math"
@@ -15,6 +16,9 @@ import (
 
 // credit is for how long a canary's unused share is kept, so that it need not rest after each short run.
 const credit = time.Second
+
+// processors is how many runs can compute at once. The runtime takes a lock for that answer, so it is asked once.
+var processors = sync.OnceValue(func() float64 { return float64(runtime.GOMAXPROCS(0)) })
 
 // need is something that a run occupies.
 type need struct {
@@ -34,6 +38,7 @@ func (f feature) needs(a *stage.Attempt, c *Canary) (all []need) {
 		}
 	}
 	add("queue "+a.Queue.Name, float64(a.Queue.Config().Concurrency), false)
+	add("processors", processors(), true)
 	add("handler", float64(a.Handler.Concurrency), false)
 	if resource, _, _ := f.Resources.Of(a.Handler); resource != nil { // the transaction's stage reports the error
 		add("resource", float64(resource.State().Size), false)

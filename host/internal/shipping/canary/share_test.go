@@ -49,7 +49,8 @@ func TestItTakesOnlyItsShare(t *testing.T) {
 func TestItRestsAfterALongRun(t *testing.T) {
 	for settings, long := range map[string]engine.Result{
 		"concurrency = 1":              {Duration: time.Hour},
-		"limits = [{ cpu = '1s/1m' }]": {CPU: time.Minute},
+		"limits = [{ cpu = '1s/1h' }]": {CPU: 100 * time.Millisecond},
+		"":                             {CPU: time.Hour}, // of the host's processors
 	} {
 		tr := newTrialWith(t, record.Rules{Percent: 50}, "[handlers.job]\n"+settings)
 		long.End = stagetest.Returned(abi.Success)
