@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // Assignment is a version of a job that does not come from the job's files. Do not change it after Assign.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 func TestWhichModulesAreDropped(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

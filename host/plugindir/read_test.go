@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // If a job's files change after the scan, the new content must not pass for the scanned version.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // reconfigureWait is how long Reconfigure waits for slow modules.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // Status is the state of one job, as the API and the page show it.

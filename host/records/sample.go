@@ -3,8 +3,8 @@ package records
 import (
 	"slices"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // passwordFields are redacted in the answers of every sample, because modules are passed around more freely than records.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // queue is a room and the least that a worker does around it. Its work and receive need a synctest bubble.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // WithPriorities returns the messages to send to a queue. Each message without a priority of its own gets the priority

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // A worker that ends its run may take a message before the worker that was woken for it. The woken worker is then free

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // Slot is the capacity for one concurrent run. One goroutine uses a Slot for one message after another. It calls Next

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/plugindir"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // Query selects usage, and says how to group it. It has the parameters of GET /v1/usage as they were written.

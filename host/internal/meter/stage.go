@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/metrics"

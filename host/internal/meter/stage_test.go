@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/metrics"
 )
 

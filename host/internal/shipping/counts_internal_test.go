@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"

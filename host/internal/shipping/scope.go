@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"

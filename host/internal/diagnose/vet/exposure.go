@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/perms"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // Reach returns warnings about limited tokens and handlers that reach more than their entries seem to say. handlers

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/config"
 )
 
 // following has the fields in which Celery's protocol 2 names the tasks that follow a task.

@@ -187,7 +187,7 @@ func TestSchemaAgreesWithHost(t *testing.T) {
 	}
 	var described map[string]string
 	if err == nil {
-		_, err = toml.DecodeFile("../../host/config/descriptions.toml", &described)
+		_, err = toml.DecodeFile("../../host/internal/config/descriptions.toml", &described)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -205,7 +205,7 @@ func TestSchemaAgreesWithHost(t *testing.T) {
 	getenv := func(string) (string, bool) { return "high", true }
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		if n := all[path]; n.Description == "" || (n.Type == "" && n.AnyOf == nil) {
-			t.Errorf("%s lacks a description in host/config/descriptions.toml, or its function does not call accepts", path)
+			t.Errorf("%s lacks a description in host/internal/config/descriptions.toml, or its function does not call accepts", path)
 		}
 		key := strings.ReplaceAll(path, "*", "name")
 		for _, value := range values {

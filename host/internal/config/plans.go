@@ -1,0 +1,138 @@
+package config
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/limit"
+)
+
+// This file reads [plans.NAME]. within_plan.go reads the settings that a handler brings to its plan.
+
+// Plan is [plans.NAME].
+type Plan struct {
+	// Handler has the most that each handler of the plan may have.
+	Handler Handler
+	// MaxHandlers is how many handlers one customer may have in the plan; 0: any number.
+	MaxHandlers int
+}
+
+// planCeilings are the numbers of a plan that its handlers may lower. For each of them, 0 means that there is no limit.
+var planCeilings = []string{"timeout", "cpu", "memory", "concurrency", "payload", "result", "error", "log", "call_depth",
+	"start_timeout", "send_max", "send_total", "send_bytes"}
+
+// planKeys are the other keys of a plan. A key of handlers that neither list has is not available within a plan.
+var planKeys = []string{"rate", "limits", "retry", "kv", "send", "http", "compile_memory", "compile_time", hidePayload, redact}
+
+// planCustomerKey is where messages name their customer if the configuration has plans, and names no such place.
+const planCustomerKey limit.Key = "header:Customer"
+
+// defaultPlan does not depend on [limits], because that section describes the operator's own handlers.
+func defaultPlan() Handler {
+	p := defaultHandler()
+	p.Concurrency = 4
+	p.SendMax = 100
+	p.SendTotal = 1000
+	p.SendBytes = 1 << 20
+	p.SendAsCustomer = true
+	return p
+}
+
+func readPlans(n Node, c *Config) {
+	c.Plans = map[string]Plan{}
+	Named(c.Plans, readPlan)(n)
+}
+
+func readPlan(n Node) (plan Plan) {
+	p := defaultPlan()
+	p.Plan = n.Name()
+	if !queueName.MatchString(p.Plan) {
+		n.Fail("is not a name for a plan; %s", QueueNameRule)
+	}
+	known := handlerFields(&p)
+	maps.DeleteFunc(known, func(key string, _ Setter) bool {
+		return !slices.Contains(planCeilings, key) && !slices.Contains(planKeys, key)
+	})
+	known["max_handlers"] = Integer(&plan.MaxHandlers, 0, maxCount)
+	p.given = n.Table(known)
+	delete(p.given, "max_handlers") // it is not a field of Handler
+	if p.KV != nil && p.KV.Bucket != "" {
+		n.Key("kv", "bucket").Fail("cannot be set in a plan, because each of its handlers has a bucket of its own; remove it")
+	}
+	if slices.ContainsFunc(p.Limits, func(l limit.Limit) bool { return l.Key != "" }) {
+		n.Key("limits").Fail("cannot have a key in a plan, because a handler could evade the limit with follow-up messages " +
+			"that have other values; without a key, a limit holds for each handler")
+	}
+	if p.HTTP != nil {
+		checkPlanHTTP(n.Key("http"), p.HTTP)
+	}
+	plan.Handler = p
+	return plan
+}
+
+// checkPlanHTTP refuses what would give the operator's credentials or private networks to servers that a customer chooses.
+func checkPlanHTTP(n Node, h *HTTP) {
+	for key, given := range map[string]bool{"inject": h.Inject != nil, "certificates": h.Certificates != nil, "aws": h.AWS != nil} {
+		if given {
+			n.Key(key).Fail("cannot be set in a plan, because all of its handlers would share one identity; deploy them with secrets")
+		}
+	}
+	if !slices.ContainsFunc(h.Allow, isEveryServer) {
+		return
+	}
+	const remedy = `does not work with "*" in a plan, because a handler could then name a private server; remove one of them`
+	if len(h.Private) > 0 {
+		n.Key("allow_private").Fail(remedy)
+	}
+	if h.Proxy != nil && h.Proxy.Resolves {
+		n.Key("proxy", "resolves").Fail(remedy)
+	}
+}
+
+func isEveryServer(t egress.Target) bool {
+	domain, wild := t.Wildcard()
+	return wild && domain == ""
+}
+
+// completePlans gives the follow-up messages of a plan's handlers a place for their customer. It also gives a token that is
+// limited only to plans every job of each queue, of which it then reaches the jobs of its plans.
+func (c *Config) completePlans() {
+	named := c.Customer != ""
+	for _, q := range c.Queues {
+		named = named || q.Fair != ""
+	}
+	if len(c.Plans) > 0 && !named {
+		c.Customer = planCustomerKey
+	}
+	for name, t := range c.Admin.Tokens {
+		if len(t.Plans) == 0 || len(t.Queues) > 0 {
+			continue
+		}
+		for _, queue := range slices.Sorted(maps.Keys(c.Queues)) {
+			t.Queues = append(t.Queues, queue+"/*")
+		}
+		c.Admin.Tokens[name] = t
+	}
+}
+
+func (c *Config) checkPlans(root Node) {
+	for name, p := range c.Plans {
+		n := root.Key("plans", name)
+		if !c.Store.Handlers {
+			n.Fail("needs the store, which keeps the handlers of plans and their secrets; add handlers = true and a key under [store]")
+		}
+		for _, place := range p.Handler.Send {
+			queue, job, named := strings.Cut(place, "/")
+			Refer(n.Key("send"), "queues", queue, c.Queues)
+			if named {
+				ReferToJob(n.Key("send"), c, queue, job)
+			}
+			if format := c.Queues[queue].Format; format != "" {
+				n.Key("send").Fail("has the queue %s, where a message in the format %q can start other tasks; use a queue without format",
+					queue, format)
+			}
+		}
+	}
+}
