@@ -177,3 +177,12 @@ func (k *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 	}
 	return slices.Repeat([]error{cmp.Or(err, drivers.ErrUnsupported)}, len(writes))
 }
+
+// Clear implements drivers.Clearer.
+func (k *bucket) Clear(ctx context.Context) error {
+	b, err := k.get(ctx)
+	if clearer, ok := b.(drivers.Clearer); ok {
+		return clearer.Clear(ctx)
+	}
+	return cmp.Or(err, fmt.Errorf("broker %s cannot delete all values of a bucket: %w", k.key.broker, drivers.ErrUnsupported))
+}

@@ -1,18 +1,15 @@
 package host
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
-	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -50,7 +47,7 @@ func (o *Operations) freeKey(ctx context.Context, queue string, t Target) {
 	options.Existing = true // without the bucket, nothing is merged
 	err := merge.Cancel(ctx, o.brokers.bucket(o.config().BucketBroker(queue), options), queue, t.ID, o.handlersOf(queue, t)...)
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrUnsupported) {
-		cmp.Or(o.brokers.options.Logger, slog.Default()).Warn(
+		o.logger().Warn(
 			"could not note a cancellation in the store; if the message was unique, others may be merged into it for 5 seconds",
 			logkey.Queue, queue, logkey.ID, t.ID, logkey.Error, err)
 	}
@@ -130,7 +127,7 @@ func (o *Operations) reportDropped(queue string, removed []*drivers.Delivery) {
 	if o.worker != nil {
 		o.worker.Cancelled(queue, removed)
 	} else {
-		o.keepCancelled(queue, removed)
+		o.results.KeepCancelled(queue, removed)
 	}
 }
 
@@ -147,8 +144,5 @@ func (o *Operations) cancellerOf(q drivers.Queue, queue string, t Target) driver
 	if !ok {
 		return nil
 	}
-	if store := o.cohortsOf(queue); store != nil {
-		return cohort.Canceller{Canceller: c, Queue: q, Name: queue, Store: store}
-	}
-	return c
+	return o.Features().Canceller(queue, q, c)
 }

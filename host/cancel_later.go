@@ -132,7 +132,7 @@ func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, t pe
 
 // ticketHasEnded returns ErrNotCancelled if the end of the message with a target's ticket is kept. Ends are kept by job.
 func (o *Operations) ticketHasEnded(ctx context.Context, queue string, t Target) error {
-	store := o.keptOf(queue)
+	store := o.results.StoreOf(queue)
 	if t.Ticket == "" || store == nil {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
-	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -58,10 +57,7 @@ func (o *Operations) Dead(ctx context.Context, queue string) (drivers.DeadLetter
 	if !ok {
 		return nil, fmt.Errorf("dead letters of queue %s: %w", queue, drivers.ErrUnsupported)
 	}
-	if store := o.cohortsOf(queue); store != nil {
-		return cohort.Letters{DeadLetters: d, Queue: q, Store: store}, nil
-	}
-	return d, nil
+	return o.Features().Letters(queue, q, d), nil
 }
 
 // Causes implements Service.

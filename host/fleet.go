@@ -96,7 +96,7 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 		h.site().KeepOrigins(q.Origins)
 		return []any{}, nil
 	case q.WriteUsage:
-		return []any{}, h.book.Write(ctx)
+		return []any{}, h.usage().Meter.Book.Write(ctx)
 	case q.Report:
 		return h.report(), nil
 	case q.Runs != nil, q.Waiting != nil, q.Last != nil:

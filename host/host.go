@@ -26,10 +26,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/celeryresults"
-	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
-	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
@@ -43,7 +42,6 @@ import (
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/records"
-	"github.com/guesthand/guesthand/host/schedule"
 	"github.com/guesthand/guesthand/host/tracing"
 )
 
@@ -73,7 +71,6 @@ type Host struct {
 	version string
 	started time.Time
 
-	engine    *engine.Engine
 	shipping  *shipping.Shipper
 	plugins   *plugindir.Directory // of shipping
 	records   *records.Store
@@ -84,7 +81,6 @@ type Host struct {
 	merges    map[string]*merge.Store    // by broker
 	events    *events.Events
 	metrics   *metrics.Metrics
-	meter     *meter.Meter
 	tracer    *tracing.Tracer // nil if nothing is traced
 	states    stateCache
 	sections  sectionCache
@@ -95,8 +91,6 @@ type Host struct {
 	refused   sync.Map        // by job, the time.Time at which its newest module was refused
 	replayed  *dead.ReplayLog
 	intakes   map[string]*health.Intake // by queue
-	// scheduledEnds has the ends of messages that schedules wait for.
-	scheduledEnds chan scheduledEnd
 	// stopping is true once Run drains.
 	stopping atomic.Bool
 }
@@ -126,22 +120,18 @@ func New(ctx context.Context, o Options) (*Host, error) {
 		intakes: map[string]*health.Intake{}}
 	h.surveyed.Store(&peers.Survey{})
 	h.current.Store(o.Config)
-	h.scheduledEnds = make(chan scheduledEnd, maxScheduledEnds)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
 	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}, ends: &peers.Ends{}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
-		Entry: func() any { return h.fleetEntry() }, Answer: h.answer}, h.sharedChanged)
+		Entry: func() any { return h.Features().Entry(peers.Brief(h.status())) }, Answer: h.answer}, h.sharedChanged)
 	for broker, f := range h.peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker, f)
 	}
 	h.buckets.brokers = brokers
 	h.merges = newMerges(o.Config, brokers)
 	h.journals = newJournals(brokers, o.Config, o.Logger)
-	h.openCohorts()
-	h.openKept(true)
 	h.openMetrics()
 	h.openLimits(o.Config)
-	h.openMeter()
 	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
 	if err := h.open(ctx, o); err != nil {
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
@@ -167,20 +157,6 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.ledger, err = openLedger(ctx, c, h.log); err != nil {
 		return err
 	}
-	if o.Compiler == nil {
-		o.Compiler = selfcompile.Command
-	}
-	h.engine, err = engine.New(engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.log,
-		Compiler: o.Compiler, Memory: c.Memory})
-	if err != nil {
-		return fmt.Errorf("engine: %w", err)
-	}
-	if why := engine.Slow(); why != "" {
-		h.log.Warn(why)
-	}
-	if err := h.openShipping(ctx, c); err != nil {
-		return err
-	}
 	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
 		return err
 	}
@@ -190,10 +166,18 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	}
 	backends := celeryresults.New(results)
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
-	stages := builtin.Stages(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
-		Cohorts: cohortstage.Cohorts{StoreOf: h.cohortsOf, Opened: h.cohortsOpened}, Journals: h.journal, Merges: h.mergesOf,
-		Records: h.records, Kept: h.keptOf, Canaries: &h.shipping.Canaries, Usage: &h.shipping.Usage, Meter: h.meter,
-		Hosts: func(queue string) int { return h.peers.Of(queue).Size() }})
+	core := builtin.New(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
+		Journals: h.journal, Merges: h.mergesOf, Records: h.records})
+	if err := h.openFeatures(ctx, h.forFeatures(o, core)); err != nil {
+		return err
+	}
+	h.shipping = feature.Of[shipping.Shipper](h.Features())
+	h.plugins = h.shipping.Plugins
+	h.metrics.Watch(scraped{h})
+	stages := core.With(h.Features().Stages()...)
+	if err := stages.Check(); err != nil {
+		return err
+	}
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
 		Customers: h.shipping.Owners.CustomerOf,
 		Events:    h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
@@ -211,6 +195,19 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		h.log.Warn(text)
 	}
 	return nil
+}
+
+// forFeatures returns what the features may use of a running host.
+func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
+	c := h.Config()
+	if o.Compiler == nil {
+		o.Compiler = selfcompile.Command
+	}
+	return &feature.Host{ID: h.id, Metrics: h.metrics, Resources: h.resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
+		Worker: func() *worker.Worker { return h.worker },
+		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.log, Compiler: o.Compiler, Memory: c.Memory},
+		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall,
+			Origin: h.journals.origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.version}}
 }
 
 func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
@@ -324,18 +321,12 @@ func (h *Host) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
 	var watchErr error
-	watching.Go(func() { watchErr = h.shipping.Run(watchCtx) })
+	watching.Go(func() { watchErr = h.Features().Run(watchCtx) })
 	h.readShared(ctx)
 	follows := peers.Host{Worker: h.worker, Peers: h.peers, Runs: h.Runs, Resume: h.resumeHere}
 	for broker, f := range h.peers.Fleets {
 		watching.Go(func() { f.Run(watchCtx) })
 		watching.Go(func() { h.followers[broker].Run(watchCtx, follows) })
-	}
-	for _, s := range h.cohorts {
-		watching.Go(func() { s.Run(watchCtx) })
-	}
-	for _, s := range h.kept.stores {
-		watching.Go(func() { s.Run(watchCtx) })
 	}
 	for _, l := range h.limits {
 		watching.Go(func() { l.Run(watchCtx) })
@@ -345,18 +336,13 @@ func (h *Host) Run(ctx context.Context) error {
 	watching.Go(func() { h.surveys.Run(watchCtx, surveyEvery, h.refreshSurvey) })
 	watching.Go(func() { h.indexing.Run(watchCtx, time.Second, h.refreshDead) })
 	watching.Go(func() { h.resources.Run(watchCtx) })
-	watching.Go(func() { h.book.Run(watchCtx) })
 	handlers := h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", handlers)
-	watching.Go(func() { h.runSchedules(ctx) })
-	watching.Go(func() { h.noteScheduledEnds(watchCtx) })
+	watching.Go(func() { h.Features().Serve(ctx) })
 	watching.Go(func() { h.watchProgress(ctx) })
 	h.worker.Run(ctx)
 	endWatch()
 	watching.Wait()
-	if errors.Is(watchErr, context.Canceled) {
-		watchErr = nil
-	}
 	return watchErr
 }
 
@@ -386,21 +372,14 @@ const closeBudget = 30 * time.Second
 func (h *Host) Close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeBudget)
 	defer cancel()
-	var errs []error
-	// These come first, because worker instances use brokers and databases while they stop.
-	if h.shipping != nil {
-		h.shipping.Close()
-	}
-	if h.engine != nil {
-		errs = append(errs, h.engine.Close(ctx))
-	}
-	h.book.Close(ctx)
-	h.Operations.Close()
+	errs := []error{h.close(ctx)} // first, because worker instances use brokers and databases while they stop
 	h.events.Close()
 	h.journals.close()
 	errs = append(errs, h.brokers.Close(ctx))
 	if h.worker != nil {
 		h.worker.Close()
+	}
+	if h.records != nil {
 		h.records.Close()
 	}
 	h.resources.Close()
@@ -415,9 +394,6 @@ func (h *Host) Close(ctx context.Context) error {
 func (h *Host) messageEnded(queue string, d *drivers.Delivery, outcome, settlement string) {
 	h.batches.Ended(h.replayed, queue, d, outcome, settlement)
 	h.ends.Tell(queue, d.ID)
-	if schedule.Awaited(d.Headers) {
-		h.scheduledEnded(scheduledEnd{queue: queue, id: d.ID, headers: d.Headers})
-	}
 }
 
 // pluginChanged is called for each version of a plug-in that took over, was refused or was removed.

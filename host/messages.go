@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -13,7 +14,7 @@ type History = peers.History
 
 func (o *Operations) lookup() peers.Lookup {
 	return peers.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses,
-		Ends: o.ends, Kept: o.keptOf, Older: o.hasOlderHosts}
+		Ends: o.ends, Kept: o.results.StoreOf, Older: o.results.HasOlderHosts}
 }
 
 // Runs implements Service.
@@ -40,3 +41,21 @@ func (o *Operations) AllWaiting(ctx context.Context, f ledger.Filter) (Gathered[
 func (h *Host) History(ctx context.Context, f ledger.HistoryFilter) (History, error) {
 	return h.lookup().History(ctx, f)
 }
+
+// Ref names a message: by its Queue, Job, ID and the Ticket from its send. Without a ticket, it names the latest message with
+// that id. The job and the queue may then be "" too.
+type Ref = kept.Ref
+
+// Await is Service.End for one message among those with the same id. For a merged message, it waits for the message that
+// runs in its place, and returns the last run of that message.
+func (o *Operations) Await(ctx context.Context, r Ref) (*ledger.Row, error) {
+	return o.lookup().AwaitRow(ctx, r, true)
+}
+
+// End implements Service.
+func (o *Operations) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
+	return o.lookup().AwaitRow(ctx, Ref{Queue: queue, ID: id}, false)
+}
+
+// Lookup is for package admin, which tells the state of one message from its parts.
+func (o *Operations) Lookup() peers.Lookup { return o.lookup() }

@@ -1,9 +1,11 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -14,14 +16,15 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/dead"
-	"github.com/guesthand/guesthand/host/internal/kept"
-	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/feature/builtin"
+	"github.com/guesthand/guesthand/host/internal/kept/results"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -35,9 +38,8 @@ type Operations struct {
 	peers    ask.Peers
 	journals *journals
 	batches  dead.Batches
-	cohorts  map[string]*cohort.Store // by broker
-	kept     keptResults
-	book     *meter.Book // nil if no host runs
+	features *feature.Site
+	results  *results.Results
 	ends     *peers.Ends // nil if no host runs
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
 	sharedStates sync.Map
@@ -55,54 +57,48 @@ func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 			o.sharedStates.Store(broker, s)
 			return o.sharePauses(broker, s.Pauses)
 		})
-	o.openCohorts()
-	o.openKept(false)
+	if err := o.openFeatures(context.Background(), nil); err != nil {
+		panic(err) // a feature must not fail for a command, so tests find it
+	}
 	return o
 }
 
+// openFeatures opens the list of features. running is nil for a command.
+func (o *Operations) openFeatures(ctx context.Context, running *feature.Host) error {
+	b := o.brokers
+	o.features = &feature.Site{Name: b.options.Worker, Config: o.config, Log: o.logger(), Peers: o.peers, Known: b.known, Queue: b.Queue,
+		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.bucket(broker, o) },
+		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Host: running}
+	err := builtin.All.Open(ctx, o.features)
+	o.results = feature.Of[results.Results](o.Features())
+	return err
+}
+
+// Features is for package admin, whose routes use the open features. Its type is internal, and may change.
+func (o *Operations) Features() feature.Parts {
+	if o.features == nil {
+		return nil
+	}
+	return o.features.Parts
+}
+
+func (o *Operations) logger() *slog.Logger { return cmp.Or(o.brokers.options.Logger, slog.Default()) }
+
 // Close stops all batches, and closes the stores of results. It does not close brokers and ledger.
 func (o *Operations) Close() {
+	if err := o.close(context.Background()); err != nil {
+		o.logger().Warn("could not close everything", logkey.Error, err)
+	}
+}
+
+func (o *Operations) close(ctx context.Context) error {
 	o.batches.Close()
-	o.closeKept()
+	return o.Features().Close(ctx)
 }
 
 // Send implements Service.
 func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
-	sent := make([]drivers.Sent, len(ms))
-	var valid []drivers.Message
-	var places []int
-	for i, m := range ms {
-		sent[i].ID = m.ID
-		if sent[i].Err = o.checkProduced(queue, m); sent[i].Err == nil {
-			m, sent[i].Err = kept.Stamp(m)
-		}
-		if sent[i].Err == nil {
-			valid = append(valid, m)
-			places = append(places, i)
-		}
-	}
-	began := time.Now()
-	results, err := o.publish(ctx, queue, valid)
-	if err != nil {
-		return nil, err
-	}
-	if store := o.keptOf(queue); store != nil {
-		store.Sent(ctx, queue, valid, results, began)
-	}
-	for k, s := range results {
-		sent[places[k]] = s
-	}
-	return sent, nil
-}
-
-// checkProduced refuses a message from outside that has the host's own headers, or a job that its queue does not serve.
-func (o *Operations) checkProduced(queue string, m drivers.Message) error {
-	if q := o.config().Queues[queue]; m.Job != "" {
-		if err := q.CheckJob(m.Job); err != nil {
-			return err
-		}
-	}
-	return m.Headers.CheckProducer()
+	return o.results.Send(ctx, queue, ms)
 }
 
 // publish sends messages that may have the host's own headers. It may change ms.

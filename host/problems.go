@@ -108,12 +108,9 @@ func queueProblems(queues []QueueStatus, away map[string]error) (all []Problem) 
 // ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
 func (h *Host) ownProblems(away map[string]error) []Problem {
 	all := slices.Concat(problems.OfHandlers(h.worker, h.refusedAt), h.stuckProblems(away), problems.OfDatabases(h.resources),
-		h.keptProblems(away))
+		h.Features().Problems(away))
 	for broker, err := range away {
 		all = append(all, problems.New(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
-	}
-	for _, t := range h.shipping.Troubles() {
-		all = append(all, problems.New(Deployed, "", t.Job, t.Text, t.Since))
 	}
 	for queue := range h.Config().Queues {
 		for _, p := range h.worker.Pauses.Of(queue) {

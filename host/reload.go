@@ -34,7 +34,7 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 	}
 	slices.Sort(restart)
 	h.describeQueues(ctx, now)
-	errs = h.shipping.Reconfigure(ctx)
+	errs = h.Features().Reload(ctx)
 	handlers := h.plugins.Handlers()
 	for _, name := range slices.Sorted(maps.Keys(now.Queues)) {
 		if _, err := CheckQueue(now, name, h.worker.QueueInfo(name), handlers); err != nil {

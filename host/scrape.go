@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/metrics"
 )
@@ -22,7 +24,6 @@ func (h *Host) Settled() int64 { return h.worker.Settled() }
 // openMetrics connects the metrics to the host, and creates the counters that need no module.
 func (h *Host) openMetrics() {
 	h.metrics.SumByPlan(h.planOf)
-	h.metrics.Watch(scraped{h})
 	h.metrics.WatchDatabases(h.databaseStates)
 	h.metrics.ExpectEvents(events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled)
 	h.expectRuns(metrics.Unknown)
@@ -109,3 +110,6 @@ func (s scraped) LedgerDropped() int64 {
 	successes, others := s.ledger.Dropped()
 	return int64(successes + others)
 }
+
+// Collectors returns the metrics of the features.
+func (s scraped) Collectors() []prometheus.Collector { return s.Features().Metrics() }

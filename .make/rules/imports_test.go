@@ -100,6 +100,8 @@ func TestImportRule(t *testing.T) {
 		{worker + "/attempt.go", module + "/host/internal/stage", true},
 		{worker + "/attempt.go", module + "/host/internal/cohort", false},
 		{"host/admin/server.go", module + "/host", true},
+		{"host/admin/server.go", module + "/host/config", true},
+		{"host/plugindir/load.go", module + "/host/config", false},
 	} {
 		rule := importBreaks(tc.file, tc.imp)
 		if (rule == "") != tc.ok {
@@ -156,6 +158,9 @@ const (
 var workerMayImport = []string{"host/internal/config", "host/engine", "host/events", "host/ledger", "host/limit", "host/logkey", "host/metrics",
 	"host/plugindir", "host/tracing", "host/internal/admit", "host/internal/capability/builtin", "host/internal/diagnose/health",
 	"host/internal/stage", policy}
+
+// features has the list of the features. Its test adds one to a whole host.
+const features = "host/internal/feature/builtin"
 
 // builders make modules from source code. They know the names of packages, some of which are those of brokers.
 const builders = "host/internal/build"
@@ -228,11 +233,13 @@ func ownBreaks(dir, own string, test bool) string {
 	case under(dir, policy) && !underAny(own, []string{"abi", policy}) && own != "drivers":
 		return "the policy is pure: abi, the contract and the standard library only"
 	case dir == worker && !test && under(own, "host") && !under(own, "host/internal/base") && !slices.Contains(workerMayImport, own):
-		return "the worker knows no feature; write a stage, and list it in host/internal/stage/builtin"
+		return "the worker knows no feature; write one with a stage, and list it in " + features
 	case under(own, commands) && inHost(dir):
 		return "the commands are built on the host, never the other way round"
-	case under(own, "host/admin") && !under(dir, "host/admin") && inHost(dir):
+	case under(own, "host/admin") && !under(dir, "host/admin") && inHost(dir) && !(test && dir == features):
 		return "the API is built on the host, never the other way round"
+	case own == "host/config" && inHost(dir) && dir != "host" && !under(dir, "host/admin") && !test:
+		return "host/config adds the features, so the packages below host import host/internal/config"
 	case own == "host" && inHost(dir) && !underAny(dir, []string{"host/admin", "host/internal/service"}) && !test:
 		return "host imports the packages below it, so of these only the API and its interfaces may import host"
 	case inHost(dir):

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/api"
 )
 
 // audit handles a request that changes something, and logs it with the name of its token.
@@ -12,13 +14,13 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request, rt route) {
 	answer := &audited{ResponseWriter: w, status: http.StatusOK}
 	rt.handle(answer, r)
 	level := slog.LevelInfo
-	if rt.roles == send && !byPerson(r) {
+	if rt.Roles == api.Send && !byPerson(r) {
 		level = slog.LevelDebug // applications send thousands of messages a second
 	}
 	if !s.log.Enabled(r.Context(), level) {
 		return
 	}
-	attributes := []any{"token", callerOf(r).name, "method", r.Method, "path", fmt.Sprintf("%.1000s", auditPath(r)),
+	attributes := []any{"token", callerOf(r).Name, "method", r.Method, "path", fmt.Sprintf("%.1000s", auditPath(r)),
 		"status", answer.status, "client", r.RemoteAddr}
 	s.log.Log(r.Context(), level, "audit", append(attributes, answer.details...)...)
 }
@@ -26,8 +28,8 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request, rt route) {
 // byPerson reports whether a request comes from the dashboard, or with an operator's named token.
 func byPerson(r *http.Request) bool {
 	c := callerOf(r)
-	named := c.name != mainToken && c.name != noToken && c.name != viaSocket
-	return r.Header.Get("Origin") != "" || (named && c.has(operate))
+	named := c.Name != mainToken && c.Name != noToken && c.Name != viaSocket
+	return r.Header.Get("Origin") != "" || (named && c.Has(api.Operate))
 }
 
 // auditPath leaves out the name of a signal, which can contain a handler's secret.

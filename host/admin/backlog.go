@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -17,7 +18,7 @@ import (
 // backlog handles GET /v1/queues/Q/messages.
 func (s *Server) backlog(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	limit, err := limitOf(query)
+	limit, err := api.Limit(query)
 	if err != nil {
 		s.fail(w, http.StatusBadRequest, err)
 		return
@@ -33,10 +34,10 @@ func (v view) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Bac
 		return page, fmt.Errorf("this host cannot list the messages of a queue: %w", drivers.ErrUnsupported)
 	}
 	c := callerIn(ctx)
-	if !c.sees(q.Queue, q.Job) {
-		return page, c.allow(q.Queue, q.Job)
+	if !c.Sees(q.Queue, q.Job) {
+		return page, c.Allow(q.Queue, q.Job)
 	}
-	if c.limited() {
+	if c.Limited() {
 		q.Visible = c.seesQueued
 	}
 	if q.After, err = c.unseal(sealedCursor, q.Queue, q.After); err != nil {
@@ -48,12 +49,12 @@ func (v view) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Bac
 		item := &page.Items[i]
 		item.Summary = causes.Summary(item.Error)
 		item.Entry = c.seal(sealedEntry, q.Queue, item.Entry)
-		if c.has(details) {
+		if c.Has(api.Details) {
 			continue
 		}
 		item.Message = nil
 		if item.Broken != "" { // the text can quote a header
-			item.Broken = redacted
+			item.Broken = api.Redacted
 		}
 	}
 	return page, err
@@ -62,8 +63,8 @@ func (v view) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Bac
 // seesQueued reports whether a message at a broker is within the caller's limit. A job's name may have belonged to another
 // customer. A message that names no customer counts for the owner of its handler.
 func (c caller) seesQueued(w worker.Waiting) bool {
-	only := c.scope.OnlyCustomer()
-	return c.covers(w.Queue, w.Job) && (only == "" || w.Customer == "" || w.Customer == only)
+	only := c.Scope.OnlyCustomer()
+	return c.Covers(w.Queue, w.Job) && (only == "" || w.Customer == "" || w.Customer == only)
 }
 
 // addContent adds the payload and the headers of an unfinished message, if the caller may see them. Clients that ask for
@@ -71,7 +72,7 @@ func (c caller) seesQueued(w worker.Waiting) bool {
 func (s *Server) addContent(r *http.Request, q question, f *Fate) {
 	h, ok := s.host.(keepingHost)
 	wanted := f.Now != nil && !q.waits && r.URL.Query().Get("strict") != "true"
-	if !ok || !wanted || !callerOf(r).has(details) {
+	if !ok || !wanted || !callerOf(r).Has(api.Details) {
 		return
 	}
 	var err error

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/api"
 )
 
 // batchRequest is the body of POST /v1/batches. Wait is a duration such as 15s.
@@ -22,7 +23,7 @@ type batchRequest struct {
 // startBatch handles POST /v1/batches.
 func (s *Server) startBatch(w http.ResponseWriter, r *http.Request) {
 	var b batchRequest
-	if err := readJSON(w, r, &b); err != nil {
+	if err := api.ReadJSON(w, r, &b); err != nil {
 		s.badBody(w, err)
 		return
 	}
@@ -42,7 +43,7 @@ func (s *Server) startBatch(w http.ResponseWriter, r *http.Request) {
 // batches handles GET /v1/batches.
 func (s *Server) batches(w http.ResponseWriter, r *http.Request) {
 	bs, err := s.view.Batches(r.Context())
-	respond(s, w, orEmpty(bs), err)
+	respond(s, w, api.ListOf(bs), err)
 }
 
 // batchLetters handles GET /v1/batches/{id}/letters. The answer has a line of JSON for each dead letter.

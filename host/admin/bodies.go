@@ -1,15 +1,11 @@
 package admin
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"sync"
 	"time"
-
-	"github.com/guesthand/guesthand/host/saved"
 )
 
 // errBodies answers a request whose body was dropped.
@@ -121,19 +117,4 @@ func (b *body) Read(p []byte) (int, error) {
 		return n, full
 	}
 	return n, err
-}
-
-// readJSON decodes a request's body. That is often a file, so it may have a byte order mark, or be UTF-16.
-func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
-	if err != nil {
-		return err
-	}
-	text, err := saved.Text(data)
-	if err != nil && !errors.Is(err, saved.ErrNotUTF8) { // such letters become U+FFFD; payloads are in Base64
-		return err
-	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields() // a misspelt cause, for example, would select all dead letters
-	return d.Decode(v)
 }

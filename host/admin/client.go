@@ -20,6 +20,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/perms"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -176,10 +177,10 @@ func batch(ms []drivers.Message) (req sendRequest, n int) {
 	for _, m := range ms {
 		// base64 needs four bytes for three. The rest is for the headers.
 		size += len(m.Payload)*4/3 + 4096
-		if n > 0 && (n == maxMessages || size > maxBody/2) {
+		if n > 0 && (n == api.MaxMessages || size > api.MaxBody/2) {
 			break
 		}
-		req.Messages = append(req.Messages, wireMessage(m))
+		req.Messages = append(req.Messages, api.MessageOf(m))
 		n++
 	}
 	return req, n
@@ -194,7 +195,7 @@ func segment(name string) string {
 }
 
 func get[T any](ctx context.Context, c *Client, path string) ([]T, error) {
-	var l list[T]
+	var l api.List[T]
 	err := c.do(ctx, http.MethodGet, path, nil, &l)
 	return l.Items, err
 }

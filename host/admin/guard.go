@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/time/rate"
+
+	"github.com/guesthand/guesthand/host/internal/api"
 )
 
 // The reasons for refusing a request, which are also labels in the metrics.
@@ -29,7 +31,7 @@ const behindProxy = "if a proxy sends it, add the name to hosts under [admin] in
 // name, and Origin, if there is one, must be this host.
 func (s *Server) guard(addr net.Addr, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		authorized := callerOf(r).has(anyRole)
+		authorized := callerOf(r).Has(api.AnyRole)
 		if !authorized {
 			w.Header().Set("Connection", "close") // strangers cannot keep connections open
 		}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/api"
 )
 
 // hosts handles GET /v1/hosts.
@@ -21,6 +22,6 @@ func (c *Client) Hosts(ctx context.Context) (all host.Gathered[host.HostStatus],
 
 // whole returns an answer whose list is [] in JSON, even if it is nil.
 func whole[T any](g host.Gathered[T]) host.Gathered[T] {
-	g.Items = orEmpty(g.Items).Items
+	g.Items = api.ListOf(g.Items).Items
 	return g
 }

@@ -33,7 +33,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request, sel selection) {
 	tick := time.NewTicker(liveTick)
 	defer tick.Stop()
 	latest := &recent[[]byte]{} // for a stream whose overview differs from the shared ones
-	if limited := callerOf(r).limited(); !limited && sel.limit == 0 {
+	if limited := callerOf(r).Limited(); !limited && sel.limit == 0 {
 		latest = &s.latest
 	} else if !limited && sel.limit == liveHandlers {
 		latest = &s.notable

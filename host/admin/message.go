@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -88,13 +89,13 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 	}
 	c := callerOf(r)
 	if len(c.ownRefs(q.Ref)) == 0 {
-		s.fail(w, http.StatusForbidden, c.outside(fmt.Sprintf("queue %.100q and job %.100q", q.Queue, q.Job)))
+		s.fail(w, http.StatusForbidden, c.Outside(fmt.Sprintf("queue %.100q and job %.100q", q.Queue, q.Job)))
 		return
 	}
 	if r.URL.Query().Get("strict") == "true" {
 		// Dead only opens the queue. Its other errors must not hide what the ledgers know.
 		if _, err := s.host.Dead(r.Context(), q.Queue); statusOf(err) == http.StatusNotFound {
-			if c.limited() { // the error names all queues
+			if c.Limited() { // the error names all queues
 				err = fmt.Errorf("no queue %.100q in the configuration", q.Queue)
 			}
 			s.fail(w, http.StatusNotFound, err)
@@ -107,7 +108,7 @@ func (s *Server) message(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.addContent(r, q, &f)
-	f.Redacted = !c.has(send | details)
+	f.Redacted = !c.Has(api.Send | api.Details)
 	respond(s, w, f, err)
 }
 
@@ -119,7 +120,7 @@ func (s *Server) answerQuestion(ctx context.Context, q question) (Fate, error) {
 		if err != nil && !q.browses { // the ledgers could answer with an earlier message of this id
 			return Fate{}, err
 		}
-		if m != nil && callerIn(ctx).covers(m.Queue, m.Job) {
+		if m != nil && callerIn(ctx).Covers(m.Queue, m.Job) {
 			return s.keptFate(ctx, l, q, m)
 		}
 	}
@@ -175,13 +176,13 @@ func (s *Server) waitFor(ctx context.Context, longest time.Duration, await func(
 
 // awaitRun waits until the ledgers have the end of a message that the caller may see.
 func (s *Server) awaitRun(ctx context.Context, q question) error {
-	if c := callerIn(ctx); !c.limited() || c.covers(q.Queue, "") {
+	if c := callerIn(ctx); !c.Limited() || c.Covers(q.Queue, "") {
 		if row, err := s.host.End(ctx, q.Queue, q.ID); err != nil || s.isOfJob(q, row.Queue, row.Job) {
 			return err
 		}
 	}
 	for { // End could return another job's message with this id
-		runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: q.ID, Queue: q.Queue, Limit: maxPage})
+		runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: q.ID, Queue: q.Queue, Limit: api.MaxPage})
 		if err != nil {
 			return err
 		}
@@ -278,11 +279,11 @@ func (f Fate) ended(waited bool) bool {
 func (s *Server) fate(ctx context.Context, q question) (Fate, error) {
 	id, queue := q.ID, q.Queue
 	f := Fate{ID: id, State: "unknown", Runs: []ledger.Row{}, Dead: []drivers.DeadLetter{}}
-	waiting, err := s.view.AllWaiting(ctx, ledger.Filter{ID: id, Queue: queue, Limit: maxPage})
+	waiting, err := s.view.AllWaiting(ctx, ledger.Filter{ID: id, Queue: queue, Limit: api.MaxPage})
 	if err != nil {
 		return f, err
 	}
-	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: id, Queue: queue, Limit: maxPage})
+	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: id, Queue: queue, Limit: api.MaxPage})
 	now := keep(waiting.Items, func(w worker.Waiting) bool { return s.isOfJob(q, w.Queue, w.Job) })
 	rows := keep(runs.Items, func(r ledger.Row) bool { return s.isOfJob(q, r.Queue, r.Job) })
 	if err != nil && !(errors.Is(err, host.ErrNoLedger) && (len(now) > 0 || queue != "")) {

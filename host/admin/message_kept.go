@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -29,17 +30,17 @@ var _ keepingHost = (*host.Host)(nil)
 // ownRefs returns the messages that r can name for the caller. So the messages of other jobs with the id do not exist for it.
 // A Ref cannot have a prefix, so the caller must check the job of a message that it finds by a Ref without a job.
 func (c caller) ownRefs(r kept.Ref) (refs []kept.Ref) {
-	if !c.limited() {
+	if !c.Limited() {
 		return []kept.Ref{r}
 	}
-	for _, place := range c.places {
+	for _, place := range c.Places {
 		queue, job, _ := strings.Cut(place, "/")
 		own := r
 		own.Queue = queue
 		if r.Job == "" {
 			own.Job, _ = jobOrPrefix(job)
 		}
-		if placeHas(queue, job, r.Queue, r.Job) && (own.Job == "" || c.owns(own.Job)) {
+		if api.PlaceHas(queue, job, r.Queue, r.Job) && (own.Job == "" || c.Owns(own.Job)) {
 			refs = append(refs, own)
 		}
 	}
@@ -99,7 +100,7 @@ func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m 
 		f.MergedInto = end.Into.ID
 	}
 	last = callerIn(ctx).visibleRun(last)
-	wantsDetails := q.browses && callerIn(ctx).has(read)
+	wantsDetails := q.browses && callerIn(ctx).Has(api.Read)
 	if last.Attempt > 1 || end.Repeated || wantsDetails || (q.browses && !m.Unique()) { // otherwise no ledger has more to tell
 		if err := s.addRuns(ctx, l, q, m, f); err != nil {
 			return err
@@ -158,7 +159,7 @@ func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q quest
 
 // addRuns sets the runs that the ledgers have. A person who browses also sees those of other messages with the id.
 func (s *Server) addRuns(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
-	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: m.ID, Queue: m.Queue, Limit: maxPage})
+	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: m.ID, Queue: m.Queue, Limit: api.MaxPage})
 	if err != nil && !errors.Is(err, host.ErrNoLedger) {
 		return err
 	}

@@ -2,22 +2,37 @@ package admin
 
 import (
 	"encoding"
+	"maps"
 	"reflect"
 	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // schemas are the named schemas of the OpenAPI document. They come from the Go types that the routes read and write.
-type schemas map[string]object
+type schemas struct {
+	names map[reflect.Type]string
+	named map[string]object
+}
+
+func newSchemas(routes []route) schemas {
+	all := schemas{maps.Clone(schemaNames), map[string]object{}}
+	for _, rt := range routes {
+		if rt.Schema != "" {
+			all.names[reflect.TypeOf(rt.Answer)] = rt.Schema
+		}
+	}
+	return all
+}
 
 // schemaNames lists the types that several operations share.
 var schemaNames = map[reflect.Type]string{
-	reflect.TypeFor[message]():            "Message",
+	reflect.TypeFor[api.Message]():        "Message",
 	reflect.TypeFor[sent]():               "Sent",
 	reflect.TypeFor[errorResponse]():      "Error",
 	reflect.TypeFor[ledger.Row]():         "Run",
@@ -25,7 +40,6 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[worker.Waiting]():     "Waiting",
 	reflect.TypeFor[host.Problem]():       "Problem",
 	reflect.TypeFor[host.Batch]():         "Batch",
-	reflect.TypeFor[host.Cohort]():        "Cohort",
 }
 
 // ownJSON lists the fields of the types with a MarshalJSON method: their names, and a value of their type.
@@ -55,14 +69,14 @@ var ownJSON = map[reflect.Type]map[string]any{
 }
 
 func (all schemas) of(t reflect.Type) object {
-	if name, shared := schemaNames[t]; shared {
-		all[name] = all.ofStruct(t)
+	if name, shared := all.names[t]; shared {
+		all.named[name] = all.ofStruct(t)
 		return object{"$ref": "#/components/schemas/" + name}
 	}
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
 		return object{"anyOf": []object{all.of(t.Elem()), {"type": "null"}}}
-	case t == reflect.TypeFor[time.Time](), t == reflect.TypeFor[notBefore]():
+	case t == reflect.TypeFor[time.Time](), t == reflect.TypeFor[api.NotBefore]():
 		return object{"type": "string", "format": "date-time"}
 	case t == reflect.TypeFor[[]byte]():
 		return object{"type": "string", "contentEncoding": "base64"}

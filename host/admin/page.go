@@ -7,7 +7,10 @@ import (
 	"encoding/base64"
 	"fmt"
 	"html/template"
+	"io/fs"
 	"net/http"
+	"path"
+	"slices"
 	"sync"
 
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
@@ -16,10 +19,22 @@ import (
 //go:embed page
 var pageFiles embed.FS
 
-// pageScripts are the parts of the dashboard's script, in their order.
-var pageScripts = []string{"base.js", "rights.js", "chart.js", "problems.js", "overview.js", "setup.js", "versions.js",
-	"runs.js", "unfinished.js", "backlog.js",
-	"cohorts.js", "schedules.js", "usage.js", "story.js", "message.js", "dead.js", "send.js", "logs.js", "start.js"}
+// pageScripts returns the parts of the dashboard's script, in their order. The views of features stand before the last one.
+func pageScripts() []string {
+	all := []string{"base.js", "rights.js", "views.js", "chart.js", "problems.js", "overview.js", "setup.js", "versions.js",
+		"runs.js", "unfinished.js", "backlog.js", "story.js", "message.js", "dead.js", "send.js", "logs.js"}
+	const last = "start.js"
+	files, err := fs.Glob(pageFiles, "page/*.js")
+	if err != nil {
+		panic(err) // the pattern is right
+	}
+	for _, file := range files {
+		if name := path.Base(file); name != last && !slices.Contains(all, name) {
+			all = append(all, name)
+		}
+	}
+	return append(all, last)
+}
 
 // commentLines are the comments that have their lines to themselves. Browsers do not need them. No string of the scripts
 // spans lines, so none can match.
@@ -32,7 +47,7 @@ var dashboard = sync.OnceValues(buildPage)
 func buildPage() (document []byte, policy string) {
 	var b bytes.Buffer
 	script, style := "", pageFile("style.css")
-	for _, name := range pageScripts {
+	for _, name := range pageScripts() {
 		script += commentLines.ReplaceAllString(pageFile(name), "")
 	}
 	// These files are part of the program, so they need no escaping.

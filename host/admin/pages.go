@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -41,7 +42,7 @@ func (s *Server) selecting(handle func(http.ResponseWriter, *http.Request, selec
 		sel := selection{search: strings.ToLower(strings.TrimSpace(q.Get("search"))), after: q.Get("after")}
 		if q.Get("limit") != "" {
 			var err error
-			if sel.limit, err = limitOf(q); err != nil {
+			if sel.limit, err = api.Limit(q); err != nil {
 				s.fail(w, http.StatusBadRequest, err)
 				return
 			}

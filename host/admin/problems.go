@@ -7,12 +7,13 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/api"
 )
 
 // causes handles GET /v1/causes?queue=Q.
 func (s *Server) causes(w http.ResponseWriter, r *http.Request) {
 	cs, err := s.view.Causes(r.Context(), r.URL.Query().Get("queue"))
-	respond(s, w, orEmpty(cs), err)
+	respond(s, w, api.ListOf(cs), err)
 }
 
 // Problems implements Service.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/api"
 )
 
 // Reloaded is what came of reading the configuration again.
@@ -35,7 +36,7 @@ func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		s.answer(w, http.StatusBadRequest, errorResponse{&wireError{Code: "invalid", Text: err.Error()}})
 	default:
-		s.answer(w, http.StatusOK, Reloaded{orEmpty(done.Applied).Items, orEmpty(done.NeedsRestart).Items, orEmpty(done.Errors).Items})
+		s.answer(w, http.StatusOK, Reloaded{api.ListOf(done.Applied).Items, api.ListOf(done.NeedsRestart).Items, api.ListOf(done.Errors).Items})
 	}
 }
 

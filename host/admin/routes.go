@@ -1,92 +1,102 @@
 package admin
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/feature/builtin"
 )
 
-// route is an operation of the API. A caller needs one of its roles.
+// route is an api.Route that writes its own answer.
 type route struct {
+	api.Route
+	handle http.HandlerFunc
+}
+
+// routes returns the server's own routes, and those of the features.
+func (s *Server) routes() (all []route) {
+	for _, rt := range s.ownRoutes() {
+		all = append(all, route{api.Route{Pattern: rt.pattern, Roles: rt.roles, Reach: rt.reach, Operation: operations[rt.pattern]}, rt.handle})
+	}
+	for _, rt := range builtin.All.Routes() {
+		all = append(all, route{rt, s.serve(rt)})
+	}
+	return all
+}
+
+// serve returns the handler of a feature's route.
+func (s *Server) serve(rt api.Route) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		request := &api.Request{Request: r, Caller: callerOf(r).Caller, Host: s.host, Writer: w,
+			Upload: func(most int64) (io.Reader, func(), error) { return s.admitUpload(w, r, most) }}
+		answer, err := rt.Handle(request)
+		auditDetails(w, request.Audit...)
+		if body, ok := errors.AsType[*api.BodyError](err); ok {
+			s.badBody(w, body.Err)
+		} else if err != nil {
+			s.fail(w, statusOf(err), err)
+		} else {
+			s.answer(w, cmp.Or(rt.Status, http.StatusOK), answer)
+		}
+	}
+}
+
+// ownRoute is a route that belongs to no feature. openapi_operations.go describes it.
+type ownRoute struct {
 	pattern string
-	roles   role
-	reach   reach
+	roles   api.Role
+	reach   api.Reach
 	handle  http.HandlerFunc
 }
 
-// reach says what a route does with a token that is limited to queues or jobs.
-type reach int
+func (s *Server) ownRoutes() []ownRoute {
+	return []ownRoute{
+		{"GET /{$}", api.Public, api.NoData, s.page},
+		{"GET /healthz", api.Public, api.NoData, s.healthz},
+		{"GET /readyz", api.Public, api.NoData, s.readyz},
+		{"GET /v1/openapi.json", api.AnyRole, api.NoData, s.openAPI},
+		{"GET /v1/token", api.AnyRole, api.NoData, s.token},
 
-const (
-	wholeHost reach = iota + 1 // refuses it
-	inQueue                    // needs the whole {queue} of the path
-	byJob                      // the handler checks or filters each job, usually through s.view
-	noData                     // the answer is about no queue
-)
+		{"POST /v1/queues/{queue}/jobs/{job}", api.Send, api.ByJob, s.enqueue},
+		{"POST /v1/queues/{queue}/messages", api.Send, api.ByJob, s.send},
+		{"POST /v1/queues/{queue}/messages/{id}/cancel", api.Send | api.Operate, api.ByJob, s.cancel},
+		{"POST /v1/queues/{queue}/signals/{name...}", api.Send | api.Operate, api.InQueue, s.signal},
+		{"GET /v1/messages/{id}", api.Send | api.Read, api.ByJob, s.message},
 
-func (s *Server) routes() []route {
-	return []route{
-		{"GET /{$}", public, noData, s.page},
-		{"GET /healthz", public, noData, s.healthz},
-		{"GET /readyz", public, noData, s.readyz},
-		{"GET /v1/openapi.json", anyRole, noData, s.openAPI},
-		{"GET /v1/token", anyRole, noData, s.token},
+		{"GET /metrics", api.Read, api.WholeHost, s.metrics()},
+		{"GET /v1/hosts", api.Read, api.WholeHost, s.hosts},
+		{"GET /v1/overview", api.Read, api.ByJob, s.selecting(s.overview)},
+		{"GET /v1/live", api.Read, api.ByJob, s.selecting(s.live)},
+		{"GET /v1/setup", api.Read, api.ByJob, s.selecting(s.setup)},
+		{"GET /v1/queues", api.Read, api.ByJob, s.queues},
+		{"GET /v1/runs", api.Read, api.ByJob, s.runs},
+		{"GET /v1/history", api.Read, api.ByJob, s.history},
+		{"GET /v1/waiting", api.Read, api.ByJob, s.waiting},
+		{"GET /v1/problems", api.Read, api.ByJob, s.selecting(s.problems)},
+		{"GET /v1/causes", api.Read, api.ByJob, s.causes},
+		{"GET /v1/batches", api.Read, api.ByJob, s.batches},
+		{"GET /v1/queues/{queue}/messages", api.Read, api.ByJob, s.backlog},
+		{"GET /v1/queues/{queue}/dead", api.Read, api.ByJob, s.deadList},
+		{"GET /v1/queues/{queue}/dead/{id}", api.Read, api.ByJob, s.deadGet},
 
-		{"POST /v1/queues/{queue}/jobs/{job}", send, byJob, s.enqueue},
-		{"POST /v1/queues/{queue}/messages", send, byJob, s.send},
-		{"POST /v1/queues/{queue}/messages/{id}/cancel", send | operate, byJob, s.cancel},
-		{"POST /v1/queues/{queue}/signals/{name...}", send | operate, inQueue, s.signal},
-		{"GET /v1/messages/{id}", send | read, byJob, s.message},
+		{"POST /v1/reload", api.Operate, api.WholeHost, s.reload},
+		{"GET /v1/messages/{id}/calls", api.Details, api.ByJob, s.calls},
+		{"GET /v1/logs", api.Details, api.ByJob, s.logs},
+		{"POST /v1/batches", api.Operate, api.ByJob, s.startBatch},
+		{"GET /v1/batches/{id}/letters", api.Operate, api.ByJob, s.batchLetters},
+		{"DELETE /v1/batches/{id}", api.Operate, api.ByJob, s.stopBatch},
+		{"POST /v1/queues/{queue}/messages/{id}/promote", api.Operate, api.ByJob, s.promote},
+		{"POST /v1/queues/{queue}/pause", api.Operate, api.ByJob, s.pause},
+		{"POST /v1/queues/{queue}/resume", api.Operate, api.ByJob, s.resume},
+		{"POST /v1/queues/{queue}/dead/{id}/replay", api.Operate, api.ByJob, s.deadReplay},
+		{"DELETE /v1/queues/{queue}/dead/{id}", api.Operate, api.ByJob, s.deadDrop},
 
-		{"POST /v1/cohorts", send, byJob, s.openCohort},
-		{"POST /v1/cohorts/{id}/messages", send, byJob, s.addMembers},
-		{"POST /v1/cohorts/{id}/seal", send | operate, byJob, s.sealCohort},
-		{"POST /v1/cohorts/{id}/cancel", send | operate, byJob, s.cancelCohort},
-		{"DELETE /v1/cohorts/{id}", operate, byJob, s.deleteCohort},
-		{"GET /v1/cohorts", read, byJob, s.cohorts},
-		{"GET /v1/cohorts/{id}", send | read, byJob, s.cohort},
-		{"GET /v1/cohorts/{id}/members", send | read, byJob, s.members},
-
-		{"GET /metrics", read, wholeHost, s.metrics()},
-		{"GET /v1/hosts", read, wholeHost, s.hosts},
-		{"GET /v1/overview", read, byJob, s.selecting(s.overview)},
-		{"GET /v1/live", read, byJob, s.selecting(s.live)},
-		{"GET /v1/setup", read, byJob, s.selecting(s.setup)},
-		{"GET /v1/queues", read, byJob, s.queues},
-		{"GET /v1/runs", read, byJob, s.runs},
-		{"GET /v1/history", read, byJob, s.history},
-		{"GET /v1/usage", read, byJob, s.usage},
-		{"GET /v1/waiting", read, byJob, s.waiting},
-		{"GET /v1/problems", read, byJob, s.selecting(s.problems)},
-		{"GET /v1/causes", read, byJob, s.causes},
-		{"GET /v1/batches", read, byJob, s.batches},
-		{"GET /v1/schedules", read, byJob, s.schedules},
-		{"GET /v1/queues/{queue}/messages", read, byJob, s.backlog},
-		{"GET /v1/queues/{queue}/dead", read, byJob, s.deadList},
-		{"GET /v1/queues/{queue}/dead/{id}", read, byJob, s.deadGet},
-
-		{"POST /v1/reload", operate, wholeHost, s.reload},
-		{"GET /v1/messages/{id}/calls", details, byJob, s.calls},
-		{"GET /v1/logs", details, byJob, s.logs},
-		{"POST /v1/batches", operate, byJob, s.startBatch},
-		{"GET /v1/batches/{id}/letters", operate, byJob, s.batchLetters},
-		{"DELETE /v1/batches/{id}", operate, byJob, s.stopBatch},
-		{"POST /v1/schedules/{schedule}/run", operate, byJob, s.runSchedule},
-		{"POST /v1/queues/{queue}/messages/{id}/promote", operate, byJob, s.promote},
-		{"POST /v1/queues/{queue}/pause", operate, byJob, s.pause},
-		{"POST /v1/queues/{queue}/resume", operate, byJob, s.resume},
-		{"POST /v1/queues/{queue}/dead/{id}/replay", operate, byJob, s.deadReplay},
-		{"DELETE /v1/queues/{queue}/dead/{id}", operate, byJob, s.deadDrop},
-
-		{"GET /v1/handlers", read | deploy, byJob, s.selecting(s.handlers)},
-		{"PUT /v1/handlers/{job}", deploy, byJob, s.deploy},
-		{"DELETE /v1/handlers/{job}", deploy, byJob, s.changing(removeJob)},
-		{"GET /v1/handlers/{job}/versions", read | deploy, byJob, s.versions},
-		{"POST /v1/handlers/{job}/versions", deploy, byJob, s.changing(s.addVersion)},
-		{"POST /v1/handlers/{job}/secrets", deploy, byJob, s.changing(changeSecrets)},
-		{"POST /v1/handlers/{job}/rollback", deploy, byJob, s.changing(rollback)},
-		{"POST /v1/handlers/{job}/canary/accept", deploy, byJob, s.changing(deciding(true))},
-		{"POST /v1/handlers/{job}/canary/reject", deploy, byJob, s.changing(deciding(false))},
+		{"GET /v1/handlers", api.Read | api.Deploy, api.ByJob, s.selecting(s.handlers)},
 	}
 }
 
@@ -95,13 +105,17 @@ func (s *Server) metrics() http.HandlerFunc {
 	return http.TimeoutHandler(s.host.Metrics(), scrapeBudget, "the scrape took too long").ServeHTTP
 }
 
+// errNoDeploy answers network clients that may not replace handlers.
+var errNoDeploy = errors.New("this host takes handlers only through its plug-in directory and its socket; " +
+	"to allow it here, set deploy = true and a token under [admin], or use a token with the role deploy")
+
 // protect returns the route's handler behind the check of its rights.
 func (s *Server) protect(rt route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch err := rt.admit(r); {
 		case err != nil:
 			s.refuse(w, r, http.StatusForbidden, refusedRole, err)
-		case strings.HasPrefix(rt.pattern, "GET "):
+		case strings.HasPrefix(rt.Pattern, "GET "):
 			rt.handle(w, r)
 		default:
 			s.audit(w, r, rt)
@@ -112,17 +126,17 @@ func (s *Server) protect(rt route) http.HandlerFunc {
 func (rt route) admit(r *http.Request) error {
 	c, queue := callerOf(r), r.PathValue("queue")
 	switch {
-	case !c.has(rt.roles) && rt.roles == deploy && (c.name == mainToken || c.name == noToken):
+	case !c.Has(rt.Roles) && rt.Roles == api.Deploy && (c.Name == mainToken || c.Name == noToken):
 		return errNoDeploy
-	case !c.has(rt.roles):
+	case !c.Has(rt.Roles):
 		return fmt.Errorf("%w: this needs the role %s, but token %s has only %s",
-			errForbidden, strings.Join(rt.roles.names(), " or "), c.name, strings.Join(c.roles.names(), ", "))
-	case rt.reach == wholeHost && c.limited():
-		return c.outside("all queues")
-	case queue != "" && !c.touches(queue):
-		return c.outside(fmt.Sprintf("queue %.100q", queue))
-	case rt.reach == inQueue:
-		return c.allow(queue, "")
+			api.ErrForbidden, strings.Join(rt.Roles.Names(), " or "), c.Name, strings.Join(c.Roles.Names(), ", "))
+	case rt.Reach == api.WholeHost && c.Limited():
+		return c.Outside("all queues")
+	case queue != "" && !c.Touches(queue):
+		return c.Outside(fmt.Sprintf("queue %.100q", queue))
+	case rt.Reach == api.InQueue:
+		return c.Allow(queue, "")
 	}
 	return nil
 }

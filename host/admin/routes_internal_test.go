@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"os"
@@ -11,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -21,10 +24,15 @@ func (onlyMetrics) Metrics() http.Handler { return http.NotFoundHandler() }
 
 func allRoutes() []route { return (&Server{host: onlyMetrics{}}).routes() }
 
+// packageSource returns the source of the server and of the features' routes.
 func packageSource(t *testing.T) string {
-	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
+	var files []string
+	for _, pattern := range []string{"*.go", "../internal/*/*.go", "../internal/*/*/*.go"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, found...)
 	}
 	var all strings.Builder
 	for _, file := range files {
@@ -32,7 +40,7 @@ func packageSource(t *testing.T) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.HasSuffix(file, "_test.go") {
+		if !strings.HasSuffix(file, "_test.go") && (filepath.Dir(file) == "." || bytes.Contains(text, []byte("*api.Request"))) {
 			all.Write(text)
 		}
 	}
@@ -41,11 +49,11 @@ func packageSource(t *testing.T) string {
 
 func TestEveryRouteDeclaresItsRoles(t *testing.T) {
 	for _, rt := range allRoutes() {
-		if rt.roles == 0 || rt.reach == 0 {
-			t.Errorf("%s lacks its roles or its reach", rt.pattern)
+		if rt.Roles == 0 || rt.Reach == 0 {
+			t.Errorf("%s lacks its roles or its reach", rt.Pattern)
 		}
-		if !strings.HasPrefix(rt.pattern, "GET ") && rt.roles&(read|public) != 0 {
-			t.Errorf("%s changes something, but a reader may use it", rt.pattern)
+		if !strings.HasPrefix(rt.Pattern, "GET ") && rt.Roles&(api.Read|api.Public) != 0 {
+			t.Errorf("%s changes something, but a reader may use it", rt.Pattern)
 		}
 	}
 	if n := strings.Count(packageSource(t), "mux.Handle(") + strings.Count(packageSource(t), "mux.HandleFunc("); n != 1 {
@@ -54,25 +62,24 @@ func TestEveryRouteDeclaresItsRoles(t *testing.T) {
 }
 
 func TestOpenAPIHasEveryRoute(t *testing.T) {
-	ids := map[string]bool{}
+	ids, described := map[string]bool{}, map[string]bool{}
 	for _, rt := range allRoutes() {
-		op := operations[rt.pattern]
-		if op.summary == "" || op.answer == nil || ids[op.id] {
-			t.Errorf("%s needs an entry with its own id in openapi_operations.go", rt.pattern)
+		if rt.Summary == "" || rt.Answer == nil || ids[rt.ID] {
+			t.Errorf("%s needs an api.Operation with its own id", rt.Pattern)
 		}
-		ids[op.id] = true
-		for name := range strings.FieldsSeq(strings.ReplaceAll(op.parameters, "!", "")) {
-			if _, known := parameters[name]; !known {
-				t.Errorf("%s has the unknown parameter %s", rt.pattern, name)
+		ids[rt.ID] = true
+		for name := range strings.FieldsSeq(strings.ReplaceAll(rt.Parameters, "!", "")) {
+			if described[name] = true; cmp.Or(rt.Own[name], parameters[name]).In == "" {
+				t.Errorf("%s has the unknown parameter %s", rt.Pattern, name)
 			}
 		}
 	}
-	if len(operations) != len(allRoutes()) {
-		t.Errorf("there are %d operations for %d routes", len(operations), len(allRoutes()))
+	if own := (&Server{host: onlyMetrics{}}).ownRoutes(); len(operations) != len(own) {
+		t.Errorf("there are %d operations for %d routes", len(operations), len(own))
 	}
 	for _, match := range regexp.MustCompile(`(?:\bq|query|Query\(\))\.Get\("(\w+)"\)`).FindAllStringSubmatch(packageSource(t), -1) {
-		if _, known := parameters[match[1]]; !known {
-			t.Errorf("a route reads ?%s=, which openapi_operations.go lacks", match[1])
+		if !described[match[1]] {
+			t.Errorf("a route reads ?%s=, which no api.Operation has", match[1])
 		}
 	}
 }
@@ -94,7 +101,7 @@ func TestOpenAPIKnowsOwnJSON(t *testing.T) {
 		if err := json.Unmarshal(text, &fields); err != nil {
 			t.Fatal(err)
 		}
-		properties := schemas{}.ofStruct(v.Type())["properties"].(object)
+		properties := newSchemas(nil).ofStruct(v.Type())["properties"].(object)
 		for name := range fields {
 			if properties[name] == nil {
 				t.Errorf("ownJSON lacks the field %s of %s", name, v.Type())

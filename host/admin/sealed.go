@@ -42,7 +42,7 @@ var sealing = sync.OnceValue(func() cipher.AEAD {
 
 // seal encrypts a text about a queue if the caller is limited.
 func (c caller) seal(kind sealedKind, queue, text string) string {
-	if !c.limited() || text == "" {
+	if !c.Limited() || text == "" {
 		return text
 	}
 	padded := make([]byte, (len(text)/kind.size+1)*kind.size)
@@ -52,7 +52,7 @@ func (c caller) seal(kind sealedKind, queue, text string) string {
 
 // unseal is the reverse of seal.
 func (c caller) unseal(kind sealedKind, queue, text string) (string, error) {
-	if !c.limited() || text == "" {
+	if !c.Limited() || text == "" {
 		return text, nil
 	}
 	padded, err := base64.RawURLEncoding.DecodeString(text)

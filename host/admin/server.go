@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,20 +24,18 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 const (
-	maxBody     = 32 << 20 // in one request, in bytes
-	maxMessages = 1000     // in one request
-	maxPage     = 1000     // dead letters or runs in one answer
-	pingBudget  = 2 * time.Second
-	fullPage    = 32 << 20 // an answer ends when it has this many bytes of payloads
+	pingBudget = 2 * time.Second
+	fullPage   = 32 << 20 // an answer ends when it has this many bytes of payloads
 	// The limits of one address: open connections, bytes in the head of a request, and bytes in memory for the
 	// bodies of all requests.
 	maxConnections = 256
 	maxHeader      = 64 << 10
-	maxBodies      = 4 * maxBody
+	maxBodies      = 4 * api.MaxBody
 	// refusalsEvery is the shortest interval between log lines about refused requests.
 	refusalsEvery = time.Minute
 	// readyFresh is how long an answer to /readyz is reused, because strangers may ask often.
@@ -63,7 +60,7 @@ type Server struct {
 
 	reloader func(context.Context) (Reloaded, error) // nil if the program cannot reload
 
-	deploys  atomic.Int32    // whose modules are arriving
+	uploads  atomic.Int32    // the modules that are arriving
 	bodies   bodies          // the request bodies from the network
 	refusals *rate.Sometimes // limits the log lines about refused requests
 
@@ -85,7 +82,7 @@ func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s.view = view{h}
 	s.SetTokens(c)
 	for _, rt := range s.routes() {
-		s.mux.HandleFunc(rt.pattern, s.protect(rt))
+		s.mux.HandleFunc(rt.Pattern, s.protect(rt))
 	}
 	return s
 }
@@ -204,10 +201,10 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 	if len(why) > 0 {
 		status, word = http.StatusServiceUnavailable, "not ready"
 	}
-	if c := callerOf(r); !c.has(read) || c.limited() {
+	if c := callerOf(r); !c.Has(api.Read) || c.Limited() {
 		why = nil
 	}
-	s.answer(w, status, map[string]any{"status": word, "reasons": orEmpty(why).Items})
+	s.answer(w, status, map[string]any{"status": word, "reasons": api.ListOf(why).Items})
 }
 
 // isLocal reports whether a request came through the socket.
@@ -234,7 +231,7 @@ func (r *recent[T]) get(fresh time.Duration, ask func() T) T {
 
 func (s *Server) queues(w http.ResponseWriter, r *http.Request) {
 	qs, err := s.view.Queues(r.Context())
-	respond(s, w, orEmpty(qs), err)
+	respond(s, w, api.ListOf(qs), err)
 }
 
 func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
@@ -269,30 +266,18 @@ func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}
-	if f.Limit, err = limitOf(q); err != nil {
+	if f.Limit, err = api.Limit(q); err != nil {
 		s.fail(w, http.StatusBadRequest, err)
 		return
 	}
 	answerAll(s, w, r, f, s.view.Runs, s.view.AllRuns)
 }
 
-func limitOf(q url.Values) (int, error) {
-	v := q.Get("limit")
-	if v == "" {
-		return 100, nil
-	}
-	n, err := strconv.Atoi(v)
-	if err != nil || n < 1 {
-		return 0, fmt.Errorf("limit: %q is not a positive number", v)
-	}
-	return min(n, maxPage), nil
-}
-
 // enqueue sends the body as the payload of a message, whatever its content type is, so that curl works. The
 // message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, and any that names its
 // customer.
 func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxBody))
 	if err != nil {
 		s.badBody(w, err)
 		return
@@ -344,17 +329,17 @@ func carried(name string) bool {
 
 func (s *Server) send(w http.ResponseWriter, r *http.Request) {
 	var req sendRequest
-	if err := readJSON(w, r, &req); err != nil {
+	if err := api.ReadJSON(w, r, &req); err != nil {
 		s.badBody(w, err)
 		return
 	}
 	if len(req.Messages) == 0 {
-		s.fail(w, http.StatusBadRequest, fmt.Errorf("the request has 0 messages; send 1 to %d", maxMessages))
+		s.fail(w, http.StatusBadRequest, fmt.Errorf("the request has 0 messages; send 1 to %d", api.MaxMessages))
 		return
 	}
 	ms := make([]drivers.Message, len(req.Messages))
 	for i, m := range req.Messages {
-		ms[i] = m.plain()
+		ms[i] = m.Plain()
 	}
 	results, err := s.sendFitting(r.Context(), r.PathValue("queue"), ms)
 	if err != nil {
@@ -382,7 +367,7 @@ func (s *Server) badBody(w http.ResponseWriter, err error) {
 }
 
 func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
-	limit, err := limitOf(r.URL.Query())
+	limit, err := api.Limit(r.URL.Query())
 	if err != nil {
 		s.fail(w, http.StatusBadRequest, err)
 		return
@@ -390,7 +375,7 @@ func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
 	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
 		c, queue, chosen := callerOf(r), r.PathValue("queue"), s.chosen(r.URL.Query())
 		page, err := deadPage(r.Context(), d, r.URL.Query().Get("after"), limit, func(l drivers.DeadLetter) bool {
-			return c.covers(queue, l.Job) && chosen(l)
+			return c.Covers(queue, l.Job) && chosen(l)
 		})
 		page.Items = c.visibleLetters(queue, page.Items)
 		page.Summaries = summariesOf(page.Items)
@@ -414,7 +399,7 @@ func (s *Server) chosen(q url.Values) func(drivers.DeadLetter) bool {
 
 // letterPage is a part of a list of dead letters.
 type letterPage struct {
-	list[drivers.DeadLetter]
+	api.List[drivers.DeadLetter]
 	More bool `json:"more,omitempty"` // the page is full, so more may follow
 	// Summaries has each reason of several lines in one line, by the entry of its letter.
 	Summaries map[string]string `json:"summaries,omitempty"`
@@ -443,7 +428,7 @@ func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit in
 		full = len(page) == limit || size >= fullPage
 		return !full
 	})
-	return letterPage{list: orEmpty(page), More: full}, err
+	return letterPage{List: api.ListOf(page), More: full}, err
 }
 
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {
@@ -451,10 +436,10 @@ func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {
 		c, queue, id := callerOf(r), r.PathValue("queue"), pathName(r, "id")
 		ls, err := d.GetDead(r.Context(), id)
 		ls = c.visibleLetters(queue, ls)
-		if !c.covers(queue, "") && len(ls) == 0 && (err == nil || errors.Is(err, drivers.ErrNotFound)) {
+		if !c.Covers(queue, "") && len(ls) == 0 && (err == nil || errors.Is(err, drivers.ErrNotFound)) {
 			return nil, noLetter(id) // the same answer, whether another job has the id or not
 		}
-		return orEmpty(ls), err
+		return api.ListOf(ls), err
 	})
 }
 
@@ -496,8 +481,16 @@ func respond[T any](s *Server, w http.ResponseWriter, v T, err error) {
 
 // statusOf returns the HTTP status for an error. With a 5xx, the request may or may not have been carried out.
 func statusOf(err error) int {
+	if given, ok := errors.AsType[*api.StatusError](err); ok {
+		return given.Status
+	}
+	for _, known := range knownErrors() {
+		if known.Status != 0 && errors.Is(err, known.Err) {
+			return known.Status
+		}
+	}
 	switch {
-	case errors.Is(err, errForbidden):
+	case errors.Is(err, api.ErrForbidden):
 		return http.StatusForbidden
 	case errors.Is(err, drivers.ErrNotFound):
 		return http.StatusNotFound
@@ -505,7 +498,7 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, drivers.ErrUnsupported):
 		return http.StatusUnprocessableEntity
-	case errors.Is(err, host.ErrNoLedger), errors.Is(err, host.ErrNotCancelled), errors.Is(err, host.ErrCohortClosed):
+	case errors.Is(err, host.ErrNoLedger), errors.Is(err, host.ErrNotCancelled):
 		return http.StatusConflict
 	case errors.Is(err, drivers.ErrTooLarge):
 		return http.StatusRequestEntityTooLarge

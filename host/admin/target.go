@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/base/jobname"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -38,28 +39,28 @@ func targetPath(queue string, t host.Target, verb string) string {
 // ownTarget narrows a target to the caller's jobs. It refuses a target that names another job, whatever messages exist.
 func (v view) ownTarget(ctx context.Context, queue string, t host.Target) (_ host.Target, err error) {
 	c := callerIn(ctx)
-	if t.Entry, err = c.unseal(sealedEntry, queue, t.Entry); err != nil || c.covers(queue, "") {
+	if t.Entry, err = c.unseal(sealedEntry, queue, t.Entry); err != nil || c.Covers(queue, "") {
 		return t, err
 	}
 	for _, job := range t.Jobs {
-		if err := c.allow(queue, job); err != nil {
+		if err := c.Allow(queue, job); err != nil {
 			return t, err
 		}
 	}
 	if len(t.Jobs) > 0 {
 		return t, nil
 	}
-	for _, place := range c.places {
+	for _, place := range c.Places {
 		job, ok := strings.CutPrefix(place, queue+"/")
 		if _, isPrefix := jobname.Prefix(job); ok && isPrefix {
 			return v.withKnownJobs(ctx, queue, t)
 		}
-		if ok && c.owns(job) {
+		if ok && c.Owns(job) {
 			t.Jobs = append(t.Jobs, job)
 		}
 	}
 	if len(t.Jobs) == 0 {
-		return t, c.allow(queue, "")
+		return t, c.Allow(queue, "")
 	}
 	return t, nil
 }
@@ -67,7 +68,7 @@ func (v view) ownTarget(ctx context.Context, queue string, t host.Target) (_ hos
 // withKnownJobs narrows a target to the caller's jobs that have had a message with its id. A prefix stands for too many jobs to
 // list them all.
 func (v view) withKnownJobs(ctx context.Context, queue string, t host.Target) (host.Target, error) {
-	f := ledger.Filter{Queue: queue, ID: t.ID, Limit: maxPage, MaxResult: 1}
+	f := ledger.Filter{Queue: queue, ID: t.ID, Limit: api.MaxPage, MaxResult: 1}
 	waiting, err := v.AllWaiting(ctx, f)
 	if err != nil {
 		return t, err
@@ -84,7 +85,7 @@ func (v view) withKnownJobs(ctx context.Context, queue string, t host.Target) (h
 		t.Jobs = append(t.Jobs, r.Job)
 	}
 	if len(t.Jobs) == 0 {
-		return t, callerIn(ctx).outside("a message that no host knows for these jobs (name its job if it still waits at the broker)")
+		return t, callerIn(ctx).Outside("a message that no host knows for these jobs (name its job if it still waits at the broker)")
 	}
 	return t, nil
 }

@@ -7,8 +7,8 @@ import (
 	"testing/iotest"
 
 	"github.com/guesthand/guesthand/host/admin"
-	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 )
 
 // Another implementation of Host keeps no versions. The client learns that before it has read the module.
@@ -19,7 +19,7 @@ func TestHostWithoutVersions(t *testing.T) {
 		t.Fatal(err)
 	}
 	u := shipping.Upload{Job: "orders", Module: iotest.ErrReader(errors.New("the module was read"))}
-	if _, err := c.Shipping().Deploy(t.Context(), u); !errors.Is(err, service.ErrNoShipping) {
+	if _, err := c.Shipping().Deploy(t.Context(), u); !errors.Is(err, deploys.ErrNoShipping) {
 		t.Errorf("Deploy() = %v, want ErrNoShipping", err)
 	}
 	status, answer := request(t, "GET", "http://"+address+"/v1/handlers/orders/versions", "", nil)

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/base/jobname"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -21,9 +22,6 @@ import (
 // view is the host as the caller in a context may use it: within its queues and jobs, and without the data that its
 // roles hide. This file has the methods that read.
 type view struct{ host Host }
-
-// redacted takes the place of a payload or result that the caller may not see.
-const redacted = "[redacted]"
 
 // keep returns the wanted items in a new slice, because the host may share the old one.
 func keep[T any](items []T, wanted func(T) bool) []T {
@@ -39,7 +37,7 @@ func keep[T any](items []T, wanted func(T) bool) []T {
 func (v view) Queues(ctx context.Context) ([]host.QueueStatus, error) {
 	all, err := v.host.Queues(ctx)
 	c, own := callerIn(ctx), v.ownHandlers(ctx)
-	all = keep(all, func(q host.QueueStatus) bool { return c.touches(q.Queue) })
+	all = keep(all, func(q host.QueueStatus) bool { return c.Touches(q.Queue) })
 	for i, q := range all {
 		all[i] = c.withOwnPauses(q, own)
 	}
@@ -58,14 +56,14 @@ func (v view) Problems(ctx context.Context) ([]host.Problem, error) {
 }
 
 // seesProblem hides problems without a queue from limited callers, because their texts can be about any queue.
-func (c caller) seesProblem(p host.Problem) bool { return c.covers(p.Queue, p.Job) }
+func (c caller) seesProblem(p host.Problem) bool { return c.Covers(p.Queue, p.Job) }
 
 func (v view) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
-	if c := callerIn(ctx); !c.sees(queue, "") { // the error for an unknown queue names the others
-		return nil, c.outside(fmt.Sprintf("queue %.100q", queue))
+	if c := callerIn(ctx); !c.Sees(queue, "") { // the error for an unknown queue names the others
+		return nil, c.Outside(fmt.Sprintf("queue %.100q", queue))
 	}
 	all, err := v.host.Causes(ctx, queue)
-	return keep(all, func(c causes.Cause) bool { return callerIn(ctx).covers(c.Queue, c.Job) }), err
+	return keep(all, func(c causes.Cause) bool { return callerIn(ctx).Covers(c.Queue, c.Job) }), err
 }
 
 func (v view) Batches(ctx context.Context) ([]host.Batch, error) {
@@ -73,35 +71,30 @@ func (v view) Batches(ctx context.Context) ([]host.Batch, error) {
 	return keep(all, callerIn(ctx).seesBatch), err
 }
 
-func (c caller) seesBatch(b host.Batch) bool { return c.covers(b.Queue, "") }
-
-func (v view) Schedules(ctx context.Context) ([]host.ScheduleStatus, error) {
-	all, err := v.host.Schedules(ctx)
-	return keep(all, func(s host.ScheduleStatus) bool { return callerIn(ctx).covers(s.Queue, s.Job) }), err
-}
+func (c caller) seesBatch(b host.Batch) bool { return c.Covers(b.Queue, "") }
 
 func (v view) Setup(ctx context.Context) host.Setup {
 	c, s, own := callerIn(ctx), v.host.Setup(), v.ownHandlers(ctx)
-	s.Queues = keep(s.Queues, func(q host.QueueSetup) bool { return c.touches(q.Queue) })
+	s.Queues = keep(s.Queues, func(q host.QueueSetup) bool { return c.Touches(q.Queue) })
 	s.Handlers = keep(s.Handlers, func(h host.HandlerSetup) bool { return own(h.Job) })
 	return s
 }
 
 func (v view) Overview(ctx context.Context) host.Overview {
 	c, o := callerIn(ctx), v.host.Overview(ctx)
-	if !c.limited() {
+	if !c.Limited() {
 		return o
 	}
 	own := v.ownHandlers(ctx)
-	o.Unready = withoutReasons(o.Unready)
+	o.Unready = api.WithoutReasons(o.Unready)
 	o.Hosts = slices.Clone(o.Hosts)
 	for i, h := range o.Hosts {
-		o.Hosts[i].Unready, o.Hosts[i].Differs = withoutReasons(h.Unready), []string{} // differences name handlers and keys
+		o.Hosts[i].Unready, o.Hosts[i].Differs = api.WithoutReasons(h.Unready), []string{} // differences name handlers and keys
 	}
-	o.Queues = keep(o.Queues, func(q host.QueueOverview) bool { return c.touches(q.Queue) })
+	o.Queues = keep(o.Queues, func(q host.QueueOverview) bool { return c.Touches(q.Queue) })
 	for i, q := range o.Queues {
 		o.Queues[i].QueueStatus = c.withOwnPauses(q.QueueStatus, own)
-		o.Queues[i].Jobs = keep(q.Jobs, func(j metrics.Totals) bool { return c.covers(q.Queue, j.Job) })
+		o.Queues[i].Jobs = keep(q.Jobs, func(j metrics.Totals) bool { return c.Covers(q.Queue, j.Job) })
 	}
 	o.Handlers = keep(o.Handlers, func(h host.HandlerOverview) bool { return own(h.Job) })
 	for i, h := range o.Handlers {
@@ -118,15 +111,15 @@ func (v view) Overview(ctx context.Context) host.Overview {
 // answer instead would not work: a busy queue of others could fill its limit.
 // The job that f gets can be a pattern with a prefix. f must then drop the jobs that the caller does not cover.
 func (c caller) eachPlace(queue, job string, f func(queue, job string) error) error {
-	if !c.limited() {
+	if !c.Limited() {
 		return f(queue, job)
 	}
-	if _, isPattern := jobname.Prefix(job); isPattern || !c.sees(queue, job) {
-		return c.outside(fmt.Sprintf("%.200q", strings.Trim(queue+"/"+job, "/")))
+	if _, isPattern := jobname.Prefix(job); isPattern || !c.Sees(queue, job) {
+		return c.Outside(fmt.Sprintf("%.200q", strings.Trim(queue+"/"+job, "/")))
 	}
-	for _, place := range c.places {
+	for _, place := range c.Places {
 		q, j, _ := strings.Cut(place, "/")
-		if !placeHas(q, j, queue, job) {
+		if !api.PlaceHas(q, j, queue, job) {
 			continue
 		}
 		if err := f(q, cmp.Or(job, j)); err != nil {
@@ -151,13 +144,13 @@ type lister[T any] func(context.Context, ledger.Filter) (host.Gathered[T], error
 func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], jobOf func(T) string, order func(a, b T) int) (
 	all host.Gathered[T], err error) {
 	c := callerIn(ctx)
-	if !c.limited() {
+	if !c.Limited() {
 		return list(ctx, f)
 	}
 	// Otherwise the runs of other customers could fill the limit. And a job's name may have belonged to another customer.
-	if only := c.scope.OnlyCustomer(); only != "" {
+	if only := c.Scope.OnlyCustomer(); only != "" {
 		if f.Customer != "" && f.Customer != only {
-			return all, c.outside(fmt.Sprintf("the customer %.100q", f.Customer))
+			return all, c.Outside(fmt.Sprintf("the customer %.100q", f.Customer))
 		}
 		f.Customer = only
 	}
@@ -166,7 +159,7 @@ func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], jobOf f
 		f.Job, f.JobPrefix = jobOrPrefix(job)
 		part, err := list(ctx, f)
 		if f.Job != job { // an older host ignores the prefix, and no host knows the caller's plans
-			part.Items = keep(part.Items, func(item T) bool { return jobname.Matches(job, jobOf(item)) && c.owns(jobOf(item)) })
+			part.Items = keep(part.Items, func(item T) bool { return jobname.Matches(job, jobOf(item)) && c.Owns(jobOf(item)) })
 		}
 		all.Items = append(all.Items, part.Items...)
 		all.Silent = union(all.Silent, part.Silent)
@@ -200,16 +193,16 @@ func (v view) AllRuns(ctx context.Context, f ledger.Filter) (host.Gathered[ledge
 
 func (v view) visibleRuns(ctx context.Context, f ledger.Filter, list lister[ledger.Row]) (host.Gathered[ledger.Row], error) {
 	c := callerIn(ctx)
-	if f.Deep && !c.has(details) {
+	if f.Deep && !c.Has(api.Details) {
 		return host.Gathered[ledger.Row]{}, fmt.Errorf("%w: a search in payloads and logs needs the role inspect or operate, but token %s has only %s",
-			errForbidden, c.name, strings.Join(c.roles.names(), ", "))
+			api.ErrForbidden, c.Name, strings.Join(c.Roles.Names(), ", "))
 	}
 	all, err := gather(ctx, f, list, jobOfRun, newestFirst)
 	all.Items = slices.Clone(all.Items)
-	links := linkFilter{host: v.host, runs: list}
+	links := newLinkFilter(ctx, v.host, list)
 	for i, row := range all.Items {
 		all.Items[i] = c.visibleRun(row)
-		if row.Links != nil && c.limited() && c.has(read) {
+		if row.Links != nil && c.Limited() && c.Has(api.Read) {
 			all.Items[i].Links = links.visible(ctx, row.Links)
 		}
 	}
@@ -222,17 +215,17 @@ func newestFirst(a, b ledger.Row) int { return b.Finished.Compare(a.Finished) }
 
 // visibleRun takes out what the caller's roles hide.
 func (c caller) visibleRun(row ledger.Row) ledger.Row {
-	if c.limited() || !c.has(read) { // a limited caller gets links only through a linkFilter
+	if c.Limited() || !c.Has(api.Read) { // a limited caller gets links only through a linkFilter
 		row.Links = nil
 	}
-	if c.has(details) {
+	if c.Has(api.Details) {
 		return row
 	}
 	row.Log = ""
 	row.Message = nil
 	row.Match = ""
-	if !c.has(send) && len(row.Result) > 0 {
-		row.Result = []byte(redacted)
+	if !c.Has(api.Send) && len(row.Result) > 0 {
+		row.Result = []byte(api.Redacted)
 	}
 	return row
 }
@@ -270,7 +263,7 @@ func byNextRun(a, b worker.Waiting) int {
 
 func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History, error) {
 	c := callerIn(ctx)
-	if !c.limited() {
+	if !c.Limited() {
 		return v.host.History(ctx, f)
 	}
 	own := v.ownHandlers(ctx)
@@ -297,7 +290,7 @@ func (v view) historyOf(ctx context.Context, f ledger.HistoryFilter, queue, job 
 	byJob := f.ByJob
 	f.ByJob = true // a sum would include jobs that the caller does not cover
 	all, err := v.host.History(ctx, f)
-	all.Items = keep(all.Items, func(p ledger.Period) bool { return jobname.Matches(job, p.Job) && callerIn(ctx).owns(p.Job) })
+	all.Items = keep(all.Items, func(p ledger.Period) bool { return jobname.Matches(job, p.Job) && callerIn(ctx).Owns(p.Job) })
 	if !byJob {
 		for i := range all.Items {
 			all.Items[i].Job = ""
@@ -330,7 +323,7 @@ func sumPeriods(periods []ledger.Period) []ledger.Period {
 }
 
 func (v view) Calls(ctx context.Context, f ledger.Filter) (all host.Gathered[records.Transcript], err error) {
-	if err := callerIn(ctx).allow(f.Queue, f.Job); err != nil {
+	if err := callerIn(ctx).Allow(f.Queue, f.Job); err != nil {
 		return all, err
 	}
 	if err := v.allowMessage(ctx, f.Queue, f.Job, f.ID); err != nil {
@@ -341,13 +334,13 @@ func (v view) Calls(ctx context.Context, f ledger.Filter) (all host.Gathered[rec
 
 // visibleLetters returns what the caller may see of the dead letters of a queue.
 func (c caller) visibleLetters(queue string, letters []drivers.DeadLetter) []drivers.DeadLetter {
-	letters = keep(letters, func(l drivers.DeadLetter) bool { return c.covers(queue, l.Job) })
-	if c.has(details) {
+	letters = keep(letters, func(l drivers.DeadLetter) bool { return c.Covers(queue, l.Job) })
+	if c.Has(api.Details) {
 		return letters
 	}
 	for i := range letters {
 		l := &letters[i]
-		l.Payload = []byte(redacted)
+		l.Payload = []byte(api.Redacted)
 		l.Headers = nil
 		l.Errors = slices.Clone(l.Errors)
 		for k := range l.Errors {
@@ -355,4 +348,16 @@ func (c caller) visibleLetters(queue string, letters []drivers.DeadLetter) []dri
 		}
 	}
 	return letters
+}
+
+// withOwnPauses returns a queue without the pauses of other jobs. A handler's own pause shows in every queue.
+func (c caller) withOwnPauses(q host.QueueStatus, ownHandler func(job string) bool) host.QueueStatus {
+	q.Pauses = slices.DeleteFunc(slices.Clone(q.Pauses), func(p worker.Pause) bool {
+		return p.Job != "" && (!c.Covers(q.Queue, p.Job) || (p.ByHandler && !ownHandler(p.Job)))
+	})
+	return q
+}
+
+func (v view) ownHandlers(ctx context.Context) func(job string) bool {
+	return callerIn(ctx).OwnHandlers(v.host)
 }

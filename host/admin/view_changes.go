@@ -20,15 +20,15 @@ import (
 
 // allowSends refuses all messages if one of them is outside the caller's limit.
 func (c caller) allowSends(queue string, ms []drivers.Message) error {
-	if c.covers(queue, "") {
+	if c.Covers(queue, "") {
 		return nil
 	}
 	for _, m := range ms {
-		if err := c.allow(queue, m.Job); err != nil {
+		if err := c.Allow(queue, m.Job); err != nil {
 			return err
 		}
-		if job, _ := m.Headers.Get(abi.HeaderJob); job != "" && !c.covers(queue, job) {
-			return c.allow(queue, job)
+		if job, _ := m.Headers.Get(abi.HeaderJob); job != "" && !c.Covers(queue, job) {
+			return c.Allow(queue, job)
 		}
 	}
 	return nil
@@ -38,7 +38,7 @@ func (c caller) allowSends(queue string, ms []drivers.Message) error {
 // the messages of other jobs.
 func (v view) allowMessage(ctx context.Context, queue, job, id string) error {
 	c := callerIn(ctx)
-	if c.covers(queue, "") {
+	if c.Covers(queue, "") {
 		return nil
 	}
 	f := ledger.Filter{Queue: queue, Job: job, ID: id, Limit: 1}
@@ -51,14 +51,14 @@ func (v view) allowMessage(ctx context.Context, queue, job, id string) error {
 		return err
 	}
 	if len(waiting.Items)+len(runs.Items) == 0 {
-		return c.outside("a message that no host knows for this job")
+		return c.Outside("a message that no host knows for this job")
 	}
 	return nil
 }
 
 // allowLetter looks up the job of a dead letter, if the caller is limited to jobs.
 func (c caller) allowLetter(ctx context.Context, d drivers.DeadLetters, queue, entry string) error {
-	if c.covers(queue, "") {
+	if c.Covers(queue, "") {
 		return nil
 	}
 	letters, err := d.GetDead(ctx, entry) // which also finds the ids of messages
@@ -68,8 +68,8 @@ func (c caller) allowLetter(ctx context.Context, d drivers.DeadLetters, queue, e
 	switch i := slices.IndexFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry == entry }); {
 	case i < 0:
 		return noLetter(entry)
-	case !c.covers(queue, letters[i].Job):
-		return c.outside("a dead letter of another job")
+	case !c.Covers(queue, letters[i].Job):
+		return c.Outside("a dead letter of another job")
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func noLetter(entry string) error {
 }
 
 func (v view) allowBatch(ctx context.Context, id string) error {
-	if !callerIn(ctx).limited() {
+	if !callerIn(ctx).Limited() {
 		return nil
 	}
 	visible, err := v.Batches(ctx)
@@ -121,21 +121,21 @@ func (v view) refuseUnknown(ctx context.Context, queue string, t host.Target, er
 }
 
 func (v view) Pause(ctx context.Context, p worker.Pause) error {
-	if err := callerIn(ctx).allow(p.Queue, p.Job); err != nil {
+	if err := callerIn(ctx).Allow(p.Queue, p.Job); err != nil {
 		return err
 	}
 	return v.host.Pause(ctx, p)
 }
 
 func (v view) Resume(ctx context.Context, p worker.Pause) error {
-	if err := callerIn(ctx).allow(p.Queue, p.Job); err != nil {
+	if err := callerIn(ctx).Allow(p.Queue, p.Job); err != nil {
 		return err
 	}
 	return v.host.Resume(ctx, p)
 }
 
 func (v view) StartBatch(ctx context.Context, verb host.Verb, s host.Selection, wait time.Duration) (host.Batch, error) {
-	if err := callerIn(ctx).allow(s.Queue, ""); err != nil {
+	if err := callerIn(ctx).Allow(s.Queue, ""); err != nil {
 		return host.Batch{}, err
 	}
 	return v.host.StartBatch(ctx, verb, s, wait)
@@ -153,17 +153,4 @@ func (v view) BatchLetters(ctx context.Context, id string, f func(drivers.DeadLe
 		return err
 	}
 	return v.host.BatchLetters(ctx, id, f)
-}
-
-func (v view) RunSchedule(ctx context.Context, name string) (string, error) {
-	if callerIn(ctx).limited() {
-		visible, err := v.Schedules(ctx)
-		if err != nil {
-			return "", err
-		}
-		if !slices.ContainsFunc(visible, func(s host.ScheduleStatus) bool { return s.Schedule == name }) {
-			return "", fmt.Errorf("schedule %s: %w", name, drivers.ErrNotFound)
-		}
-	}
-	return v.host.RunSchedule(ctx, name)
 }

@@ -3,17 +3,26 @@ package admin
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/feature/builtin"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // linkFilter takes out of links what a limited caller may not know. It remembers its lookups, because all runs of a message have
-// the same parent and cohort.
+// the same parent.
 type linkFilter struct {
-	host     Host
 	runs     lister[ledger.Row]
 	messages map[ledger.Link]*ledger.Link
-	cohorts  map[string]string
+	features []func(all, own *ledger.Links)
+}
+
+func newLinkFilter(ctx context.Context, host Host, runs lister[ledger.Row]) *linkFilter {
+	f := &linkFilter{runs: runs, messages: map[ledger.Link]*ledger.Link{}}
+	for _, feature := range builtin.All {
+		if feature.Links != nil {
+			f.features = append(f.features, feature.Links(ctx, host, callerIn(ctx).Caller))
+		}
+	}
+	return f
 }
 
 // visible returns the links within the caller's limit. A link that cannot be checked is left out.
@@ -21,11 +30,12 @@ func (f *linkFilter) visible(ctx context.Context, all *ledger.Links) *ledger.Lin
 	c := callerIn(ctx)
 	own := &ledger.Links{
 		Parent: f.message(ctx, all.Parent), ResentFrom: f.message(ctx, all.ResentFrom), MergedInto: f.message(ctx, all.MergedInto),
-		Cohort: f.cohort(ctx, all.Cohort), Closes: f.cohort(ctx, all.Closes),
-		FollowUps: keep(all.FollowUps, func(l ledger.Link) bool { return c.covers(l.Queue, l.Job) }),
+		FollowUps: keep(all.FollowUps, func(l ledger.Link) bool { return c.Covers(l.Queue, l.Job) }),
 		More:      all.More,
 	}
-	own.Opened = keep(all.Opened, func(id string) bool { return f.cohort(ctx, id) != "" })
+	for _, show := range f.features {
+		show(all, own)
+	}
 	return own
 }
 
@@ -42,29 +52,6 @@ func (f *linkFilter) message(ctx context.Context, l *ledger.Link) *ledger.Link {
 	if err == nil && len(runs.Items) > 0 {
 		found = &ledger.Link{Queue: runs.Items[0].Queue, Job: runs.Items[0].Job, ID: l.ID}
 	}
-	if f.messages == nil {
-		f.messages = map[ledger.Link]*ledger.Link{}
-	}
 	f.messages[*l] = found
-	return found
-}
-
-// cohort returns the id if the caller may see that cohort, and otherwise "".
-func (f *linkFilter) cohort(ctx context.Context, id string) string {
-	cohorts, ok := f.host.(host.CohortService)
-	if id == "" || !ok {
-		return ""
-	}
-	if found, asked := f.cohorts[id]; asked {
-		return found
-	}
-	found := ""
-	if c, err := cohorts.Cohort(ctx, id); err == nil && callerIn(ctx).allowCohort(c) == nil {
-		found = id
-	}
-	if f.cohorts == nil {
-		f.cohorts = map[string]string{}
-	}
-	f.cohorts[id] = found
 	return found
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -12,7 +13,7 @@ import (
 // waiting handles GET /v1/waiting.
 func (s *Server) waiting(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	limit, err := limitOf(q)
+	limit, err := api.Limit(q)
 	if err != nil {
 		s.fail(w, http.StatusBadRequest, err)
 		return
@@ -32,7 +33,7 @@ func answerAll[T any](s *Server, w http.ResponseWriter, r *http.Request, f ledge
 	}
 	if here {
 		items, err := own(r.Context(), f)
-		respond(s, w, orEmpty(items), err)
+		respond(s, w, api.ListOf(items), err)
 		return
 	}
 	list, err := all(r.Context(), f)

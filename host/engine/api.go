@@ -74,8 +74,8 @@ type Input struct {
 	Logger         *slog.Logger // for the guest's log lines; nil: the engine's logger
 	// KeepLog is the size of Result.KeptLog in bytes. A run that does not succeed has at least 2 KiB.
 	KeepLog int
-	// Mark distinguishes the message from other messages with the same id and payload, so that each of them opens its own
-	// cohorts. It may be "".
+	// Mark distinguishes the message from other messages with the same id and payload, so that the ids which a run derives
+	// from its message are its own. It may be "".
 	Mark string
 	// QueueARN is the drivers.Info.ARN of the queue.
 	QueueARN string

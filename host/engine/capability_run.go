@@ -39,9 +39,9 @@ func (r *capabilityRun) Drop(size int)                  { r.run.calls.memory.dro
 func (r *capabilityRun) Release(x *capability.Exchange) { r.run.calls.releaseBodies(x) }
 
 // Identity covers more than the message's id, because a producer may use the same id twice.
-func (r *capabilityRun) Identity() []string {
-	member, _ := r.Header(abi.HeaderCohortMember)
-	parts := []string{r.Queue, (*Call)(r).job(), r.ID, member, string(r.Payload)}
+func (r *capabilityRun) Identity(header string) []string {
+	value, _ := r.Header(header)
+	parts := []string{r.Queue, (*Call)(r).job(), r.ID, value, string(r.Payload)}
 	if r.Mark != "" { // the journals and records of earlier releases have no mark
 		parts = append(parts, r.Mark)
 	}

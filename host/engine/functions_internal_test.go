@@ -211,9 +211,9 @@ func TestEnvironmentOfAScript(t *testing.T) {
 	want(t, "start.memory", read("start.memory"), "67108864")
 
 	run := (*capabilityRun)(r.Call)
-	want(t, "Identity()", strings.Join(run.Identity(), " "), "q j id 7 p")
+	want(t, "Identity()", strings.Join(run.Identity(abi.HeaderCohortMember), " "), "q j id 7 p")
 	r.Mark = "mark"
-	want(t, "Identity() with a mark", strings.Join(run.Identity(), " "), "q j id 7 p mark")
+	want(t, "Identity() with a mark", strings.Join(run.Identity(abi.HeaderCohortMember), " "), "q j id 7 p mark")
 }
 
 func TestFolders(t *testing.T) {

@@ -38,8 +38,11 @@ type Source interface {
 // scrapeBudget is the longest time that a scrape waits for brokers.
 const scrapeBudget = 3 * time.Second
 
-// Watch adds the source's state to the metrics.
+// Watch adds the source's state to the metrics, and its own collectors if it has some.
 func (m *Metrics) Watch(s Source) {
+	if own, ok := s.(interface{ Collectors() []prometheus.Collector }); ok {
+		m.registry.MustRegister(own.Collectors()...)
+	}
 	labels := []string{"queue"}
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, nil)

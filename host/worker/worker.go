@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/stage/builtin"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -65,8 +66,9 @@ type Worker struct {
 
 // New returns a worker without queues. Call Add for each queue, and then Run.
 func New(o Options) *Worker {
-	stages := builtin.Stages(builtin.Stores{Cohorts: cohortstage.Cohorts{StoreOf: o.Cohorts}, Resources: o.Resources,
-		Celery: celeryresults.New(o.Results), Journals: o.Journals, Merges: o.Merges, Records: o.Records})
+	cohorts := &cohortstage.Cohorts{StoreOf: o.Cohorts}
+	stages := builtin.New(builtin.Stores{Resources: o.Resources, Celery: celeryresults.New(o.Results), Journals: o.Journals,
+		Merges: o.Merges, Records: o.Records}).With(cohorts.Stage(), kept.Stage(nil))
 	return &Worker{o, worker.New(worker.Options{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: stages, Pauses: o.Pauses,
 		Events: o.Events, Metrics: o.Metrics, Ledger: o.Ledger, Tracer: o.Tracer, Logger: o.Logger, Bucket: o.Bucket, Limits: o.Limits,
 		OnEnd: o.OnEnd})}

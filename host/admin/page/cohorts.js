@@ -95,3 +95,5 @@ async function cohortsView(show, id, params) {
   await refresh();
   return paced(refresh, id ? 500 : 3000);
 }
+
+addView('cohorts', 'Cohorts', cohortsView);

@@ -36,3 +36,5 @@ async function schedulesView(show) {
   const live = paced(refresh);
   return () => { draw(); return live(); };
 }
+
+addView('schedules', 'Schedules', schedulesView);

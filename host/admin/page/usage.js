@@ -59,3 +59,5 @@ async function usageView(show, _, params) {
   await live();
   return live;
 }
+
+addView('usage', 'Usage', usageView);

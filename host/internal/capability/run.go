@@ -45,7 +45,8 @@ type Run interface {
 	// for further methods of the outbox.
 	Outbox() (outbox any, queue string)
 	// Identity returns texts that are the same in all runs of the message, and differ for a second send with the same id.
-	Identity() []string
+	// One of them is the value of a header.
+	Identity(header string) []string
 	// Await returns what was posted for the message's queue under the call's Target. If nothing is there yet, it ends the run
 	// with the given text, and a later run makes the call again. After the call's TTL the error is ErrNotInTime. The run must
 	// have a journal.

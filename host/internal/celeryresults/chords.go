@@ -17,8 +17,8 @@ import (
 const (
 	// chordsHeader tells a handler that it should write what a producer's chord needs as its output, for the host to count.
 	chordsHeader = "Guesthand-Chords"
-	// cohortHeader names the group of a task that a cohort counts.
-	cohortHeader = "Celery-Chord"
+	// countedHeader names the group of a task whose chord the host counts itself.
+	countedHeader = "Celery-Chord"
 	// unlockTask is Celery's own task that starts the body of a chord. So one of Celery's workers may take it too.
 	unlockTask = "celery.chord_unlock"
 )
@@ -45,10 +45,10 @@ func failedParts(d *drivers.Delivery, prefix string, state taskState, reason str
 	if index, err := strconv.Atoi(place); err == nil {
 		own.Options.Index = &index
 	}
-	cohortGroup, _ := d.Headers.Get(cohortHeader)
+	countedGroup, _ := d.Headers.Get(countedHeader)
 	for _, s := range append(following.Chain, own) {
 		o := s.Options
-		isPart := o.Group != "" && o.Group != cohortGroup && strings.HasPrefix(string(o.Chord), "{")
+		isPart := o.Group != "" && o.Group != countedGroup && strings.HasPrefix(string(o.Chord), "{")
 		if !isPart || s.Type != "" { // a group or chord may stand for many parts, so errorEnding fails the body instead
 			continue
 		}

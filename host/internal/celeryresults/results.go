@@ -73,8 +73,8 @@ func errorEnding(d *drivers.Delivery, prefix string, counts bool, state taskStat
 	}
 	following := workflowOf(d.Payload)
 	successors := following.Chain
-	_, inCohort := d.Headers.Get(cohortHeader)
-	if len(e.parts) == 0 && !inCohort { // else the body fails when the chord is complete
+	_, counted := d.Headers.Get(countedHeader)
+	if len(e.parts) == 0 && !counted { // else the body fails when the chord is complete
 		successors = append(successors, signatureOf(following.Chord))
 	}
 	var ids []string

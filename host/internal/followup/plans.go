@@ -7,7 +7,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/followup/onetask"
 	"github.com/guesthand/guesthand/host/internal/stage"
@@ -22,8 +21,6 @@ func checkPlan(a *stage.Attempt, to *config.Queue, m *drivers.Message) error {
 	}
 	named := slices.DeleteFunc(slices.Clone(a.Queue.Host.Config().Plans[h.Plan].Handler.Send), func(place string) bool { return place == to.Name })
 	switch {
-	case cohort.Concerns(m.Headers):
-		return errors.New("a handler of a plan cannot use cohorts")
 	case slices.Contains(m.Headers[abi.HeaderPriority], drivers.High.String()):
 		return errors.New("a handler of a plan cannot send with high priority")
 	case a.Queue.Host.CustomerOf(to.Route(m.Job)) == h.Customer:

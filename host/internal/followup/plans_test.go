@@ -35,7 +35,6 @@ func TestFollowUpsOfAPlanStayWithTheirCustomer(t *testing.T) {
 		{drivers.Message{Headers: drivers.Header{abi.HeaderCEType: {"theirs"}}}, "plan basic does not name it"},
 		{drivers.Message{Job: "mine", Headers: drivers.Header{"Customer": {"globex"}}}, `needs the customer "acme"`},
 		{drivers.Message{Job: "mine", Headers: drivers.Header{abi.HeaderPriority: {"high"}}}, "high priority"},
-		{drivers.Message{Job: "mine", Headers: drivers.Header{abi.HeaderCohort: {"c"}}}, "cohorts"},
 	} {
 		expectError(t, fmt.Sprintf("Check(%+v)", tc.message), outbox.Check("q", &tc.message), tc.want)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	kinds "github.com/guesthand/guesthand/host/internal/instance/builtin"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/metrics"
@@ -25,11 +26,8 @@ type Meter struct {
 	workers sync.Map
 }
 
-// Stage returns the stage that counts every run, however it ends and whatever becomes of its result. If m is nil, nothing is counted.
+// Stage returns the stage that counts every run, however it ends and whatever becomes of its result.
 func Stage(m *Meter) stage.Stage {
-	if m == nil {
-		return stage.Stage{}
-	}
 	return stage.Stage{Run: func(next stage.Runner) stage.Runner {
 		return func(a *stage.Attempt, p *plugindir.Plugin) {
 			next(a, p)
@@ -49,7 +47,7 @@ func (m *Meter) ran(a *stage.Attempt) {
 	if limits := servingLimits(a); len(limits) > 0 {
 		m.Limits(a.Queue.Name).Charge(h.Job, limits, a.Delivery, used)
 	}
-	if h.Instances == "worker" {
+	if kinds.Named(h.Instances).Background {
 		m.workers.Store(h.Job, h.Limits)
 	}
 }
@@ -74,7 +72,7 @@ func (m *Meter) Outside(h *config.Handler, used time.Duration) {
 	}
 	m.Metrics.UsedCPU(series, h.Plan, used)
 	limits := h.Limits
-	if latest, ok := m.workers.Load(h.Job); ok && h.Instances == "worker" {
+	if latest, ok := m.workers.Load(h.Job); ok && kinds.Named(h.Instances).Background {
 		limits = latest.([]limit.Limit)
 	}
 	if len(limits) == 0 {

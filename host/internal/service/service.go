@@ -16,11 +16,10 @@ import (
 )
 
 var (
-	_ Awaiter       = (*host.Operations)(nil)
-	_ Backlogger    = (*host.Operations)(nil)
-	_ CohortDeleter = (*host.Operations)(nil)
-	_ Metered       = (*host.Operations)(nil)
-	_ Targeter      = (*host.Operations)(nil)
+	_ Awaiter    = (*host.Operations)(nil)
+	_ Backlogger = (*host.Operations)(nil)
+	_ Metered    = (*host.Operations)(nil)
+	_ Targeter   = (*host.Operations)(nil)
 )
 
 // Awaiter is a Service that keeps results for their senders.
@@ -31,11 +30,6 @@ type Awaiter interface {
 // Backlogger is a Service that lists the messages which wait at a queue's broker.
 type Backlogger interface {
 	Backlog(ctx context.Context, q peers.BacklogQuery) (peers.Backlog, error)
-}
-
-// CohortDeleter is a host.CohortService that can delete cohorts.
-type CohortDeleter interface {
-	DeleteCohort(ctx context.Context, id string) (host.Cohort, error)
 }
 
 // Metered is a Service that adds up the processor time of handlers.

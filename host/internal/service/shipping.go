@@ -2,16 +2,12 @@ package service
 
 import (
 	"context"
-	"errors"
 
 	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
-// ErrNoShipping means that a host takes only plain modules: it runs an older release, or is another implementation.
-var ErrNoShipping = errors.New("this host keeps no versions of handlers")
-
 // Shipping is a shipping.Shipper that is called through the API. The host fills in the name of the token, so the fields Token are
-// ignored. Each method can return ErrNoShipping.
+// ignored. Each method can return deploys.ErrNoShipping.
 type Shipping interface {
 	Versions(ctx context.Context, job string) (shipping.Versions, error)
 	Deploy(ctx context.Context, u shipping.Upload) (shipping.Change, error)

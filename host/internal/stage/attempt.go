@@ -61,6 +61,8 @@ type Attempt struct {
 	Batch string
 	// KeepState is true if the next run gets the state that this run has written.
 	KeepState bool
+	// MustRun is true if a stage needs the message's own run, so that it cannot be merged into another message.
+	MustRun bool
 	// Deduplicated is true if a database lets only one of the messages with this Fingerprint succeed.
 	Deduplicated bool
 	// Committed is true if a database may have committed the run. The follow-up messages must then be sent, so a
@@ -105,6 +107,8 @@ type FollowUp struct {
 	drivers.Message
 	// Delay is the delay that the handler asked for. Message.NotBefore already includes it.
 	Delay time.Duration
+	// Claimed is true if a stage at BeforeCommit will publish the message, which then must not be sent as an ordinary one.
+	Claimed bool
 }
 
 // Restart forgets everything except DeliveryNotes.
@@ -193,7 +197,7 @@ func (a *Attempt) Settings() *config.Handler {
 }
 
 // Fingerprint is the same for all deliveries and copies of a message. It covers the payload, because producers may use an id twice.
-// Databases and cohorts store it, so its computation must not change.
+// Databases and buckets store it, so its computation must not change.
 func (a *Attempt) Fingerprint() []byte {
 	h := sha256.New()
 	for _, part := range [][]byte{[]byte(a.Queue.Name), []byte(a.Delivery.Job), []byte(a.ID), a.Payload} {

@@ -1,21 +1,19 @@
 package stage
 
 import (
-	"encoding/json"
-
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 const (
-	// maxLinked is how many follow-up messages the ledger's row of a run names, and also how many new cohorts.
+	// maxLinked is how many follow-up messages the ledger's row of a run names, and also how many things that it has opened.
 	maxLinked = 50
-	// maxLinkedID is the length of the longest id that a row takes from a header, in bytes.
-	maxLinkedID = 1024
+	// MaxLinkedID is the length of the longest id that a row takes from a header, in bytes.
+	MaxLinkedID = 1024
 )
 
-// Sent notes for the ledger that a broker or a cohort has taken a follow-up message.
+// Sent notes for the ledger that a follow-up message was sent.
 func (a *Attempt) Sent(m ledger.Link) {
 	sent := a.ownLinks()
 	if len(sent.FollowUps) == maxLinked {
@@ -25,14 +23,14 @@ func (a *Attempt) Sent(m ledger.Link) {
 	sent.FollowUps = append(sent.FollowUps, m)
 }
 
-// Opened notes for the ledger that the run has opened a cohort.
-func (a *Attempt) Opened(cohort string) {
+// Opened notes for the ledger that the run has opened what has this id.
+func (a *Attempt) Opened(id string) {
 	sent := a.ownLinks()
 	if len(sent.Opened) == maxLinked {
 		sent.More++
 		return
 	}
-	sent.Opened = append(sent.Opened, cohort)
+	sent.Opened = append(sent.Opened, id)
 }
 
 func (a *Attempt) ownLinks() *ledger.Links {
@@ -52,13 +50,10 @@ func (a *Attempt) links() *ledger.Links {
 	if sent != nil {
 		l = *sent
 	}
-	l.Parent = linkTo("", idIn(a.Headers, abi.HeaderParent))
-	l.ResentFrom = linkTo("", idIn(a.Headers, abi.HeaderResentFrom))
+	l.Parent = linkTo("", IDIn(a.Headers, abi.HeaderParent))
+	l.ResentFrom = linkTo("", IDIn(a.Headers, abi.HeaderResentFrom))
 	l.MergedInto = linkTo(a.Queue.Name, a.end.MergedInto)
-	l.Cohort = idIn(a.Headers, abi.HeaderCohort)
-	l.Closes = closedCohort(a.Headers)
-	hasMessages := sent != nil || l.Parent != nil || l.ResentFrom != nil || l.MergedInto != nil
-	if !hasMessages && l.Cohort == "" && l.Closes == "" {
+	if sent == nil && l.Parent == nil && l.ResentFrom == nil && l.MergedInto == nil {
 		return nil
 	}
 	found := l // only this copy is on the heap
@@ -72,24 +67,11 @@ func linkTo(queue, id string) *ledger.Link {
 	return &ledger.Link{Queue: queue, ID: id}
 }
 
-// idIn returns the value of a header, or "". Hosts set these headers, so they have this spelling.
-func idIn(h drivers.Header, name string) string {
+// IDIn returns the id in a header for a link, or "". Hosts set these headers, so they have this spelling.
+func IDIn(h drivers.Header, name string) string {
 	values := h[name]
-	if len(values) == 0 || len(values[0]) > maxLinkedID {
+	if len(values) == 0 || len(values[0]) > MaxLinkedID {
 		return ""
 	}
 	return values[0]
-}
-
-// closedCohort returns the id of the cohort that a message closes, or "".
-func closedCohort(h drivers.Header) string {
-	values := h[abi.HeaderCohortEnd]
-	if len(values) == 0 {
-		return ""
-	}
-	var summary struct{ ID string }
-	if json.Unmarshal([]byte(values[0]), &summary) != nil || len(summary.ID) > maxLinkedID { // no host has written it
-		return ""
-	}
-	return summary.ID
 }

@@ -2,6 +2,7 @@ package stage
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -12,6 +13,15 @@ import (
 
 // List is the stages of a worker, in order. Each of its methods calls the function of that name in all stages.
 type List []Stage
+
+// Check refuses a list in which a function would never be called.
+func (l List) Check() error {
+	works := func(s Stage) bool { return s.Work != nil }
+	if first := slices.IndexFunc(l, works); first >= 0 && slices.ContainsFunc(l[first+1:], works) {
+		return errors.New("two stages have the function Work, but only one can choose the version of a handler; use Run or BeforeRun")
+	}
+	return nil
+}
 
 // Arrive returns the first answer of Stage.Arrive, or nil.
 func (l List) Arrive(ctx context.Context, a *Attempt) *Answer {
@@ -31,6 +41,16 @@ func (l List) Work(ctx context.Context, a *Attempt, steps Steps) *Answer {
 		}
 	}
 	return steps.Run(ctx, a.Plugin)
+}
+
+// Mark returns the answer of the first Stage.Mark, or "".
+func (l List) Mark(a *Attempt, h *config.Handler) string {
+	for i := range l {
+		if l[i].Mark != nil {
+			return l[i].Mark(a, h)
+		}
+	}
+	return ""
 }
 
 // BeforeRun returns the first answer of Stage.BeforeRun, or nil.

@@ -1,7 +1,7 @@
-// Package stage is the contract between the worker and the features that act on a message, such as cohorts or durable runs.
+// Package stage is the contract between the worker and the features that act on a message, such as canaries or durable runs.
 //
-// A feature describes itself in one Stage, in its own folder, and has one line in the list of package builtin. The worker
-// passes each message through that list, and knows no feature by name.
+// Each of them has a Stage, and package builtin puts the stages in order. The worker passes each message through that list, and
+// knows no feature by name.
 //
 // A stage never decides what becomes of a message. It reports how the attempt has ended, as an End. Package policy turns
 // the last End into the decision.
@@ -25,6 +25,8 @@ import (
 // The context of a function that returns an Answer ends when the queue stops. The first Answer that is not nil keeps the
 // message from running, and the later stages are not asked.
 type Stage struct {
+	Place Place
+
 	// Arrive is called before the worker looks for the message's handler.
 	Arrive func(context.Context, *Attempt) *Answer
 	// BeforeAdmission is called when the handler is known, before the waiting room asks its rules.
@@ -34,6 +36,9 @@ type Stage struct {
 	// Work is called when the waiting room has admitted the message, and chooses the version of the handler. It must call
 	// Steps.Run, unless it returns an answer of its own. Only one stage can have this function.
 	Work func(context.Context, *Attempt, Steps) *Answer
+	// Mark returns the engine.Input.Mark of a message for a version of its handler, or "". Journals need it before the run.
+	Mark func(*Attempt, *config.Handler) string
+
 	// BeforeRun is called before each run. It may change Attempt.Input.
 	BeforeRun func(context.Context, *Attempt) *Answer
 	// Recall is called for a message that is about to end without a run; see Answer.UnlessDone. It returns nil unless an
@@ -65,6 +70,16 @@ type Stage struct {
 	// Settled is called last, when the ledger has the attempt, whatever the broker has answered.
 	Settled func(*Attempt)
 }
+
+// Place says where a feature's stage stands among the host's own stages.
+type Place int
+
+// The places, from the last to the first.
+const (
+	AfterCommit  Place = iota // it sees what a database and a journal have made of the run
+	BeforeCommit              // it sees the run's follow-up messages, and can still keep a database from committing them
+	First                     // it is asked first, and its Run is the outermost
+)
 
 // Steps is what Stage.Work can do with an attempt.
 type Steps interface {

@@ -154,7 +154,7 @@ func TestEnds(t *testing.T) {
 		{stage.Ordinary(abi.End{Cause: abi.LeaseLost}), "lease-lost " + ledger.None + " "},
 	} {
 		a := &stage.Attempt{Delivery: &drivers.Delivery{}, Policy: policy.Default(), Queue: &stage.Queue{
-			Host: &stage.Host{Config: config.Defaults}, Config: func() *config.Queue { return &config.Queue{} }}}
+			Host: &stage.Host{Config: func() *config.Config { return config.Defaults() }}, Config: func() *config.Queue { return &config.Queue{} }}}
 		a.SetEnd(tc.end)
 		row := a.Row()
 		stagetest.Equal(t, "the row's outcome, settlement and error", row.Outcome+" "+row.Settlement+" "+row.Error, tc.want)
@@ -243,4 +243,12 @@ func TestTryUntil(t *testing.T) {
 	}
 	refusal := stage.Refusal{Err: errDown}
 	stagetest.Equal(t, "a Refusal wraps its error", errors.Is(refusal, errDown) && refusal.Error() == errDown.Error(), true)
+}
+
+func TestOnlyOneStageWorks(t *testing.T) {
+	works := stage.Stage{Work: func(context.Context, *stage.Attempt, stage.Steps) *stage.Answer { return nil }}
+	stagetest.OK(t, "Check() with one Work", stage.List{{}, works, {}}.Check())
+	if err := (stage.List{works, {}, works}).Check(); err == nil {
+		t.Error("Check() with two Work = nil, want an error")
+	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -28,11 +27,11 @@ type outcome struct {
 	MergedTicket string `json:"merged_ticket,omitempty"` // the ticket of the newer message, if its result is kept
 }
 
-// The formats of an outcome. It has format 2 only if its follow-up messages open or join cohorts, because a host that knows
-// only format 1 would send these as ordinary messages.
+// The formats of an outcome. It has format 2 only if a stage has claimed one of its follow-up messages, because a host that knows
+// only format 1 would send that as an ordinary message.
 const (
-	plainFormat  = 1
-	cohortFormat = 2
+	plainFormat   = 1
+	claimedFormat = 2
 )
 
 type followUp struct {
@@ -73,8 +72,8 @@ func encodeOutcome(a *stage.Attempt) ([]byte, error) {
 	o := outcome{Format: plainFormat, Output: a.Result.Output}
 	now := time.Now().UTC()
 	for i, m := range a.FollowUps {
-		if cohort.Concerns(m.Headers) {
-			o.Format = cohortFormat
+		if m.Claimed {
+			o.Format = claimedFormat
 		}
 		if a.Deduplicated { // one more nanosecond for each message keeps the messages of one run in order
 			m.Headers.Set(merge.HeaderCommitted, now.Add(time.Duration(i)).Format(time.RFC3339Nano))
@@ -89,7 +88,7 @@ func encodeOutcome(a *stage.Attempt) ([]byte, error) {
 func Resume(ctx context.Context, a *stage.Attempt, text []byte) *stage.Answer {
 	a.Deduplicated = true
 	a.Committed = true
-	if err := stored.Check("the committed outcome", text, cohortFormat); err != nil {
+	if err := stored.Check("the committed outcome", text, claimedFormat); err != nil {
 		return awaitResource(ctx, a, err)
 	}
 	var o outcome

@@ -212,6 +212,7 @@ func TestFormatsOfOutcomes(t *testing.T) {
 	a = r.ran(engine.Result{End: stagetest.Returned(abi.Success)})
 	a.Deduplicated = false
 	a.FollowUps = []stage.FollowUp{followUp("m.0", drivers.Header{abi.HeaderCohort: {"c"}})}
+	a.FollowUps[0].Claimed = true
 	r.stage.AfterRun(a)
 	stagetest.Equal(t, "the outcome with a member", string(r.db.Committed), `{"format":2,"sends":[{"queue":"q","id":"m.0","job":"next","key":"k",`+
 		`"headers":{"Guesthand-Cohort":["c"]},"payload":"cA==","not_before":"1970-01-01T00:00:09Z"}]}`)

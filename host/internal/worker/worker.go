@@ -1,7 +1,7 @@
 // Package worker handles the messages of a host's queues from start to end: it receives each message under a lease, runs its
 // handler, asks the policy what becomes of the message, and settles it with the broker.
 //
-// The worker knows no feature, such as cohorts or durable runs. Features act on a message through the list of stages that the
+// The worker knows no feature, such as canaries or durable runs. Features act on a message through the list of stages that the
 // worker is given; see package stage. attempt.go has a map of one message's way.
 package worker
 

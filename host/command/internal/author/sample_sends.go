@@ -13,6 +13,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/capability/send"
 )
 
 // Follow-up messages are a part of a run's result, so no stand-in sees them. A test compares them after the run.
@@ -31,7 +33,7 @@ type sampleSend struct {
 	delay time.Duration
 }
 
-// readSends reads the list under sendCapability. Questions about a cohort are calls, which the stand-in answers.
+// readSends reads the list under sendCapability. What only reads is a call, which the stand-in answers.
 func readSends(list json.RawMessage, known []error) (sends []sampleSend, calls []sampleCall, err error) {
 	var all []sampleSend
 	if err := decodeStrictly(list, &all); err != nil {
@@ -42,8 +44,8 @@ func readSends(list json.RawMessage, known []error) (sends []sampleSend, calls [
 		if err := s.check(known); err != nil {
 			return nil, nil, err
 		}
-		switch {
-		case s.name() == "cohort_members":
+		switch kind, op := builtin.Named(s.name()); {
+		case kind == send.Kind && op.Effect == capability.Reads:
 			calls = append(calls, s.sampleCall)
 			continue
 		case s.Status != 0 || s.Body.set:

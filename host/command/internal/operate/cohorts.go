@@ -6,6 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,13 +18,14 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 type cohortService interface {
 	host.Service
 	host.CohortService
-	service.CohortDeleter
+	cohorts.Deleter
 }
 
 func withCohorts(ctx context.Context, g *cli.Globals, f func(cohortService) error) error {
@@ -197,4 +202,183 @@ func printMembers(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSe
 		})
 	})
 	return errors.Join(failed, err)
+}
+
+func awaitNamedCohort(c *cobra.Command, g *cli.Globals, args []string, timeout string) error {
+	if len(args) == 0 {
+		return cli.Fail(cli.ExitUsage, "", errors.New("--wait needs the id of a cohort"))
+	}
+	longest, err := cli.Positive("timeout", timeout)
+	if err != nil {
+		return err
+	}
+	return withCohorts(c.Context(), g, func(s cohortService) error {
+		found, err := s.Cohort(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		if err := requireHost(g, s, found.Queue); err != nil {
+			return err
+		}
+		return awaitCohort(c.Context(), g, c.OutOrStdout(), s, found, longest)
+	})
+}
+
+// awaitCohort shows a cohort's progress until it ends, and then prints the result of its closing message. It fails unless
+// everything has succeeded.
+func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortService, c host.Cohort, timeout time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c, err := followCohort(waiting, s, c)
+	fmt.Fprintf(os.Stderr, "the cohort is %s: %d succeeded, %d dead, %d cancelled, %d waiting\n",
+		c.State, c.Succeeded, c.Dead, c.Cancelled, c.Waiting)
+	if err != nil {
+		if waiting.Err() != nil {
+			err = errors.New("stopped waiting for the cohort")
+		}
+		return cli.Fail(cli.ExitUnreachable, "it goes on; see: guesthand cohorts "+c.ID, err)
+	}
+	w, noLedger := closingWaiter(ctx, g, s, c.Queue)
+	if c.ClosingID != "" && noLedger != nil {
+		fmt.Fprintf(os.Stderr, "note: cannot wait for the closing message: %v\n", noLedger)
+	}
+	hasResult := c.ClosingID != "" && noLedger == nil
+	if g.JSON || !hasResult {
+		if err := printCohortID(g, out, c); err != nil {
+			return err
+		}
+	}
+	if hasResult {
+		if err := printFate(waiting, g, out, w, c.ClosingID, timeout); err != nil {
+			return err
+		}
+	}
+	if c.Succeeded < c.Total {
+		advice := "see: guesthand cohorts members " + c.ID
+		if c.Succeeded+c.Dead == c.Total {
+			advice += " --state dead"
+		}
+		return cli.Fail(cli.ExitNotFine, advice, fmt.Errorf("%d of %d members have not succeeded", c.Total-c.Succeeded, c.Total))
+	}
+	if c.State != "done" {
+		return cli.ErrNotFine
+	}
+	return nil
+}
+
+// closingWaiter returns what waits for a closing message. A token that only sends may do that, although it may not list runs.
+func closingWaiter(ctx context.Context, g *cli.Globals, s cohortService, queue string) (*waiter, error) {
+	w := &waiter{s: s, queue: queue, ledger: true}
+	_, err := s.Runs(ctx, ledger.Filter{Limit: 1})
+	if refused, ok := errors.AsType[*admin.RemoteError](err); ok && refused.Status == http.StatusForbidden {
+		w.sender, _ = s.(*admin.Client)
+		return w, nil
+	}
+	if keepsResults(g, err) {
+		return w, nil
+	}
+	return w, err
+}
+
+// followCohort returns when a cohort has ended, or only its dead letters hold it.
+func followCohort(ctx context.Context, s cohortService, c host.Cohort) (host.Cohort, error) {
+	p := cli.NewProgress("ended")
+	defer p.End()
+	for c.Ended.IsZero() && (c.Waiting > 0 || c.State == "open") {
+		p.At(c.Total-c.Waiting, c.Total)
+		if !cli.SleepFor(ctx, batchTick) {
+			return c, ctx.Err()
+		}
+		next, err := s.Cohort(ctx, c.ID)
+		if err != nil {
+			return c, err
+		}
+		c = next
+	}
+	return c, nil
+}
+
+// countingFlags are the flags of `send` for cohorts.
+type countingFlags struct {
+	cohort string
+	open   cohortFlags
+}
+
+// countingNames are those of them that must not be empty.
+var countingNames = []string{"cohort", "then"}
+
+func (f *countingFlags) addTo(c *cobra.Command) {
+	c.Flags().StringVar(&f.cohort, "cohort", "", "add the messages to the open cohort with this `ID`")
+	f.open.addTo(c)
+}
+
+// counts reports whether the command sends members of a cohort.
+func (f sendFlags) counts() bool { return f.cohort != "" || f.opens() }
+
+// opens reports whether the command opens a cohort. Waiting for many messages needs one.
+func (f sendFlags) opens() bool {
+	return f.open != cohortFlags{} || (f.wait && f.lines != "")
+}
+
+func (f sendFlags) checkCounting() error {
+	switch {
+	case f.key != "":
+		return errors.New("--key works for one message outside a cohort")
+	case f.cohort != "" && (f.opens() || f.wait):
+		return errors.New("--cohort adds to a cohort that is open already; leave out --then, --hold, --name, --expire and --wait")
+	}
+	return nil
+}
+
+// sendCounted sends the messages as members of a cohort.
+func (b *bulk) sendCounted(ctx context.Context, f sendFlags, timeout time.Duration) error {
+	s := b.s.(cohortService)
+	if !f.opens() {
+		return b.sendMembers(ctx, s, f.cohort)
+	}
+	c, err := b.sendAsCohort(ctx, s, f)
+	if err != nil {
+		return err
+	}
+	if f.wait {
+		return awaitCohort(ctx, b.g, b.out, s, c, timeout)
+	}
+	return printCohortID(b.g, b.out, c)
+}
+
+func (b *bulk) sendMembers(ctx context.Context, s cohortService, id string) error {
+	b.atOnce = func(ctx context.Context, batch []drivers.Message) error {
+		_, err := s.AddMembers(ctx, id, host.NewMembers{Queue: b.queue, Messages: batch})
+		return err
+	}
+	return b.send(ctx)
+}
+
+// sendAsCohort opens, fills and seals a cohort.
+func (b *bulk) sendAsCohort(ctx context.Context, s cohortService, f sendFlags) (c host.Cohort, err error) {
+	if b.total > host.MaxMembers {
+		return c, cli.Fail(cli.ExitUsage, "nothing was sent", fmt.Errorf("%d messages, but a cohort has at most %d members", b.total, host.MaxMembers))
+	}
+	if f.wait {
+		if err := requireHost(b.g, s, b.queue); err != nil {
+			return c, err
+		}
+	}
+	name := b.model.Job
+	if f.lines != "" && f.lines != "-" {
+		name = drivers.Abridge(cli.Printable(filepath.Base(f.lines)), drivers.MaxName)
+	}
+	f.open.name = cmp.Or(f.open.name, name)
+	if c, err = f.open.open(ctx, b.g, s, b.queue, f.priority); err != nil {
+		return c, fmt.Errorf("%w; nothing was sent", err)
+	}
+	id := c.ID
+	if err = b.sendMembers(ctx, s, id); err == nil {
+		c, err = s.SealCohort(ctx, id)
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "guesthand: the cohort is not sealed; send what is missing with --cohort %[1]s, "+
+			"and then run: guesthand cohorts seal %[1]s\n", id)
+	}
+	return c, err
 }

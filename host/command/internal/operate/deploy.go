@@ -16,8 +16,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 )
 
 // deployFlags are the flags of deploy.
@@ -146,7 +146,7 @@ func (r *rollout) send(ctx context.Context, u shipping.Upload, module *os.File) 
 	switch {
 	case err == nil:
 		return change, nil
-	case !errors.Is(err, service.ErrNoShipping):
+	case !errors.Is(err, deploys.ErrNoShipping):
 		return change, r.explain(ctx, err)
 	case u.Plan != "" || u.Customer != "" || len(u.Secrets) > 0:
 		return change, cli.Fail(cli.ExitNotFine, "upgrade guesthand on the host", fmt.Errorf("nothing was deployed: %w, and has no plans", err))

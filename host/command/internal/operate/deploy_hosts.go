@@ -16,8 +16,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -99,7 +99,7 @@ func (r *rollout) explain(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return cli.Fail(cli.ExitNotFine, r.seeVersions(),
 			fmt.Errorf("the host had not finished the change of %s %s, and may still do so", r.job, r.stoppedWhy(ctx)))
-	case errors.Is(err, service.ErrNoShipping):
+	case errors.Is(err, deploys.ErrNoShipping):
 		return errOldHost
 	case onDisk, errors.Is(err, shipping.ErrRefused), errors.Is(err, drivers.ErrQuota):
 		s, _ := r.status(ctx) // without it, only the hint is missing
@@ -111,7 +111,7 @@ func (r *rollout) explain(ctx context.Context, err error) error {
 }
 
 var errOldHost = cli.Fail(cli.ExitNotFine, "versions, rollbacks and canaries need a newer guesthand on the host; a plain deploy works",
-	service.ErrNoShipping)
+	deploys.ErrNoShipping)
 
 // keeps says which version serves after a refusal.
 func keeps(s plugindir.Status) string {

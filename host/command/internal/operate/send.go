@@ -25,10 +25,10 @@ import (
 const SendBatch = 500
 
 type sendFlags struct {
+	countingFlags
 	payload, delay, key, timeout string
 	priority                     string
-	lines, cohort                string
-	open                         cohortFlags
+	lines                        string
 	headers                      []string
 	count                        int
 	wait, noResult               bool
@@ -44,12 +44,12 @@ func NewSend(g *cli.Globals) *cobra.Command {
   guesthand send default orders --payload @- --wait < order.json
   guesthand send default import --lines customers.jsonl --then report`,
 		RunE: func(c *cobra.Command, args []string) error {
-			for _, name := range []string{"lines", "cohort", "then"} { // such as an unset variable in a script
+			for _, name := range slices.Concat([]string{"lines"}, countingNames) { // such as an unset variable in a script
 				if flag := c.Flag(name); flag.Changed && flag.Value.String() == "" {
 					return cli.Fail(cli.ExitUsage, "", fmt.Errorf("--%s must not be empty", name))
 				}
 			}
-			if f.lines != "" || f.cohort != "" || f.opens() {
+			if f.lines != "" || f.counts() {
 				return sendMany(c.Context(), g, c.OutOrStdout(), f, args[0], args[1])
 			}
 			return send(c.Context(), g, c.OutOrStdout(), f, args[0], args[1])
@@ -67,8 +67,7 @@ func NewSend(g *cli.Globals) *cobra.Command {
 	fl.BoolVar(&f.noResult, "no-result", false, "do not keep the result for a later wait; this saves two writes to the store")
 	fl.StringVar(&f.timeout, "timeout", "5m", "the longest `duration` to wait")
 	fl.StringVar(&f.lines, "lines", "", "send a message for each line of JSON in this `FILE`, or - for standard input")
-	fl.StringVar(&f.cohort, "cohort", "", "add the messages to the open cohort with this `ID`")
-	f.open.addTo(c)
+	f.addTo(c)
 	return c
 }
 

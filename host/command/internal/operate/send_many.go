@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -22,33 +21,19 @@ import (
 // batchBytes is the size of payloads at which a batch is sent before it is full.
 const batchBytes = 4 << 20
 
-// opens reports whether the command opens a cohort. Waiting for many messages needs one.
-func (f sendFlags) opens() bool {
-	return f.open != cohortFlags{} || (f.wait && f.lines != "")
-}
-
-func (f sendFlags) checkMany() error {
-	switch {
-	case f.lines != "" && (f.payload != "" || f.count != 1):
-		return errors.New("--lines has the payloads; leave out --payload and --count")
-	case f.key != "":
-		return errors.New("--key works for one message outside a cohort")
-	case f.cohort != "" && (f.opens() || f.wait):
-		return errors.New("--cohort adds to a cohort that is open already; leave out --then, --hold, --name, --expire and --wait")
-	}
-	return nil
-}
-
-// sendMany is `send` with lines, or with a cohort.
+// sendMany is `send` with lines, or with messages that are counted together.
 func sendMany(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, queue, job string) (err error) {
-	if err := f.checkMany(); err != nil {
+	if f.lines != "" && (f.payload != "" || f.count != 1) {
+		return cli.Fail(cli.ExitUsage, "", errors.New("--lines has the payloads; leave out --payload and --count"))
+	}
+	if err := f.checkCounting(); err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
 	model, timeout, err := f.message(job)
 	if err != nil {
 		return err
 	}
-	b := &bulk{g: g, out: out, queue: queue, model: model, cohort: f.cohort}
+	b := &bulk{g: g, out: out, queue: queue, model: model}
 	if f.lines == "" {
 		err = b.repeat(ctx, f.payload, f.count)
 	} else {
@@ -62,30 +47,26 @@ func sendMany(ctx context.Context, g *cli.Globals, out io.Writer, f sendFlags, q
 	if err != nil {
 		return err
 	}
-	return withCohorts(ctx, g, func(s cohortService) error {
-		b.s = s
-		if !f.opens() {
-			return b.send(ctx)
-		}
-		c, err := b.sendAsCohort(ctx, f)
-		if err != nil {
-			return err
-		}
-		if f.wait {
-			return awaitCohort(ctx, g, out, s, c, timeout)
-		}
-		return printCohortID(g, out, c)
-	})
+	s, done, err := g.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if b.s = s; f.counts() {
+		return b.sendCounted(ctx, f, timeout)
+	}
+	return b.send(ctx)
 }
 
 // bulk sends a message for each of many payloads.
 type bulk struct {
-	g      *cli.Globals
-	s      cohortService
-	out    io.Writer
-	queue  string
-	cohort string // "": none
-	model  drivers.Message
+	g     *cli.Globals
+	s     host.Service
+	out   io.Writer
+	queue string
+	model drivers.Message
+	// atOnce sends a whole batch or none of it, and prints no ids. If it is nil, each message has its own answer.
+	atOnce func(context.Context, []drivers.Message) error
 
 	unit  string // what each numbers
 	total int
@@ -109,35 +90,6 @@ func (b *bulk) repeat(ctx context.Context, arg string, count int) error {
 		return nil
 	}
 	return err
-}
-
-// sendAsCohort opens, fills and seals a cohort.
-func (b *bulk) sendAsCohort(ctx context.Context, f sendFlags) (c host.Cohort, err error) {
-	if b.total > host.MaxMembers {
-		return c, cli.Fail(cli.ExitUsage, "nothing was sent", fmt.Errorf("%d messages, but a cohort has at most %d members", b.total, host.MaxMembers))
-	}
-	if f.wait {
-		if err := requireHost(b.g, b.s, b.queue); err != nil {
-			return c, err
-		}
-	}
-	name := b.model.Job
-	if f.lines != "" && f.lines != "-" {
-		name = drivers.Abridge(cli.Printable(filepath.Base(f.lines)), drivers.MaxName)
-	}
-	f.open.name = cmp.Or(f.open.name, name)
-	if c, err = f.open.open(ctx, b.g, b.s, b.queue, f.priority); err != nil {
-		return c, fmt.Errorf("%w; nothing was sent", err)
-	}
-	b.cohort = c.ID
-	if err = b.send(ctx); err == nil {
-		c, err = b.s.SealCohort(ctx, c.ID)
-	}
-	if err != nil {
-		fmt.Fprintf(os.Stderr, "guesthand: the cohort is not sealed; send what is missing with --cohort %[1]s, "+
-			"and then run: guesthand cohorts seal %[1]s\n", b.cohort)
-	}
-	return c, err
 }
 
 func (b *bulk) send(ctx context.Context) error {
@@ -165,8 +117,8 @@ func (b *bulk) send(ctx context.Context) error {
 }
 
 func (b *bulk) flush(ctx context.Context, p *cli.Progress) error {
-	if b.cohort != "" {
-		if _, err := b.s.AddMembers(ctx, b.cohort, host.NewMembers{Queue: b.queue, Messages: b.batch}); err != nil {
+	if b.atOnce != nil {
+		if err := b.atOnce(ctx, b.batch); err != nil {
 			return b.stopped(b.numbers, err)
 		}
 		b.sent += len(b.batch)

@@ -15,8 +15,8 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
@@ -53,7 +53,7 @@ func NewVersions(g *cli.Globals) *cobra.Command {
 
 func versionsOf(ctx context.Context, client *admin.Client, job string) (shipping.Versions, error) {
 	all, err := client.Shipping().Versions(ctx, job)
-	if errors.Is(err, service.ErrNoShipping) {
+	if errors.Is(err, deploys.ErrNoShipping) {
 		return all, errOldHost
 	}
 	return all, err

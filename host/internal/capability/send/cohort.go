@@ -41,7 +41,7 @@ func (s *session) enrol(op *capability.Op, m *capability.Send) (id []byte, err e
 		return nil, fmt.Errorf("%w: %w", capability.ErrMalformed, err)
 	}
 	if s.cohorts == 0 {
-		s.identity = cohort.ID(s.run.Identity()...)
+		s.identity = cohort.ID(s.run.Identity(abi.HeaderCohortMember)...)
 	}
 	s.cohorts++
 	name := cohort.ID(s.identity, strconv.Itoa(s.cohorts))

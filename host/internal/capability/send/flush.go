@@ -10,7 +10,7 @@ import (
 )
 
 // A guest sends messages at once in two steps. It passes each with the line `Guesthand-Send: now`, which adds the message to the
-// run's batch, and then calls flush. So many messages need one round trip to the broker, and a cohort leaves with its members.
+// run's batch, and then calls flush. So many messages need one round trip to the broker.
 
 // timingLine is the name of that line of a message's head.
 const timingLine = "Guesthand-Send"

@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
+	"github.com/guesthand/guesthand/host/ledger"
 )
 
 var (
@@ -96,7 +97,6 @@ func TestMemberEndsAsItWasCounted(t *testing.T) {
 	r := newRig(t)
 	id := cohort.ID("c")
 	members := r.members(id, 5)
-	stagetest.Equal(t, "MustRun() of a member", cohortstage.MustRun(&members[0]), true)
 	rejected := stage.Ordinary(abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Reject}, Text: "spam"})
 	stagetest.Equal(t, "BeforeSettle()", r.count(r.ended(drivers.Delivery{}, stage.Success()), r.ended(members[0], stage.Success()),
 		r.ended(members[1], stage.DeadLetter("why")), r.ended(members[2], rejected), r.ended(members[3], stage.Cancelled(""))), make([]error, 5))
@@ -285,5 +285,32 @@ func TestHandlerOfAPlanCannotReadCohorts(t *testing.T) {
 		stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
 		_, finds := a.Input.Outbox.(interface{ Cohorts(string) *cohort.Store })
 		stagetest.Equal(t, fmt.Sprintf("whether a handler of plan %q finds cohorts", plan), finds, want)
+		if !want {
+			member := &drivers.Message{Job: "job", Headers: drivers.Header{abi.HeaderCohort: {"c"}}}
+			stagetest.Equal(t, "the error for a member", fmt.Sprint(a.Input.Outbox.Check("q", member)), "a handler of a plan cannot use cohorts")
+		}
 	}
+}
+
+func TestWhatOtherStagesLearn(t *testing.T) {
+	r := newRig(t)
+	id := cohort.ID("c")
+	for _, tc := range []struct {
+		d     drivers.Delivery
+		links *ledger.Links
+	}{
+		{drivers.Delivery{}, nil},
+		{r.members(id, 1)[0], &ledger.Links{Cohort: id}},
+		{drivers.Delivery{Headers: drivers.Header{abi.HeaderCohortEnd: {`{"id":"closed"}`}}}, &ledger.Links{Closes: "closed"}},
+	} {
+		a := r.Attempt(tc.d)
+		stagetest.GoesOn(t, "Arrive()", r.stage.Arrive(t.Context(), a))
+		stagetest.Equal(t, "MustRun", a.MustRun, tc.links != nil)
+		stagetest.Equal(t, "the links", r.stage.Describe(a, ledger.Row{}).Links, tc.links)
+	}
+	a := r.Attempt(drivers.Delivery{})
+	a.FollowUps = []stage.FollowUp{{Queue: "q"}, {Queue: "q", Message: drivers.Message{Job: "job", Headers: drivers.Header{abi.HeaderCohort: {id}}}}}
+	sent := a.FollowUps
+	r.stage.AfterRun(a)
+	stagetest.Equal(t, "which messages are claimed", []bool{sent[0].Claimed, sent[1].Claimed}, []bool{false, true})
 }

@@ -7,6 +7,7 @@ package cohortstage
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -37,7 +38,8 @@ type Cohorts struct {
 
 // Stage returns the feature's stage.
 func (c *Cohorts) Stage() stage.Stage {
-	return stage.Stage{Arrive: c.arrive, BeforeRun: c.prepareRun, AfterRun: c.checkOrders, Publish: c.carryOrders, BeforeSettle: c.count}
+	return stage.Stage{Place: stage.BeforeCommit, Arrive: c.arrive, Mark: c.Mark, BeforeRun: c.prepareRun, AfterRun: c.checkOrders,
+		Publish: c.carryOrders, BeforeSettle: c.count, Describe: link}
 }
 
 func (c *Cohorts) store(queue string) *cohort.Store {
@@ -47,13 +49,9 @@ func (c *Cohorts) store(queue string) *cohort.Store {
 	return c.StoreOf(queue)
 }
 
-// MustRun reports whether a message is a member or a closing message. A cohort needs that message's own run, so it cannot be merged.
-func MustRun(d *drivers.Delivery) bool {
-	return len(d.Headers[abi.HeaderCohortMember])+len(d.Headers[abi.HeaderCohortEnd]) > 0
-}
-
 // arrive ends a member that was counted before, or whose cohort is cancelled.
 func (c *Cohorts) arrive(ctx context.Context, a *stage.Attempt) *stage.Answer {
+	a.MustRun = a.MustRun || len(a.Headers[abi.HeaderCohortMember])+len(a.Headers[abi.HeaderCohortEnd]) > 0
 	ref, isMember := cohort.RefOf(a.Headers)
 	if !isMember {
 		return nil
@@ -162,4 +160,30 @@ func memberEnd(a *stage.Attempt, ref cohort.Ref) cohort.End {
 		e.Result = a.Result.Output
 	}
 	return e
+}
+
+// link adds to a row of the ledger the cohort that its message belongs to, or closes.
+func link(a *stage.Attempt, row ledger.Row) ledger.Row {
+	member, closes := stage.IDIn(a.Headers, abi.HeaderCohort), closedCohort(a.Headers)
+	if member == "" && closes == "" {
+		return row
+	}
+	if row.Links == nil {
+		row.Links = &ledger.Links{}
+	}
+	row.Links.Cohort, row.Links.Closes = member, closes
+	return row
+}
+
+// closedCohort returns the id of the cohort that a message closes, or "".
+func closedCohort(h drivers.Header) string {
+	values := h[abi.HeaderCohortEnd]
+	if len(values) == 0 {
+		return ""
+	}
+	var summary struct{ ID string }
+	if json.Unmarshal([]byte(values[0]), &summary) != nil || len(summary.ID) > stage.MaxLinkedID { // no host has written it
+		return ""
+	}
+	return summary.ID
 }

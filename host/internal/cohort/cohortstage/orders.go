@@ -2,10 +2,12 @@ package cohortstage
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability/send"
 	"github.com/guesthand/guesthand/host/internal/cohort"
@@ -26,6 +28,7 @@ const olderHostTimeout = 2 * time.Second
 // prepareRun gives the run what it needs to open cohorts and to read their members.
 func (c *Cohorts) prepareRun(_ context.Context, a *stage.Attempt) *stage.Answer {
 	if a.Handler.Plan != "" { // it must not read the other members of its message's cohort, which may belong to other customers
+		a.Input.Outbox = planOutbox{a.Input.Outbox}
 		return nil
 	}
 	a.Input.Mark = c.Mark(a, a.Handler)
@@ -44,6 +47,22 @@ func (o outbox) Cohorts(queue string) *cohort.Store { return o.cohorts.store(que
 
 // Flush implements send.Flusher. Embedding does not pass this method on, because engine.Outbox lacks it.
 func (o outbox) Flush(ctx context.Context, b send.Batch) error {
+	return o.Outbox.(send.Flusher).Flush(ctx, b)
+}
+
+// planOutbox is the engine.Outbox of a plan's handler, which could reach other customers through a cohort.
+type planOutbox struct{ engine.Outbox }
+
+// Check implements engine.Outbox.
+func (o planOutbox) Check(queue string, m *drivers.Message) error {
+	if cohort.Concerns(m.Headers) {
+		return errors.New("a handler of a plan cannot use cohorts")
+	}
+	return o.Outbox.Check(queue, m)
+}
+
+// Flush implements send.Flusher.
+func (o planOutbox) Flush(ctx context.Context, b send.Batch) error {
 	return o.Outbox.(send.Flusher).Flush(ctx, b)
 }
 
@@ -90,6 +109,9 @@ func forCohort(m stage.FollowUp) bool { return cohort.Concerns(m.Headers) }
 func (c *Cohorts) checkOrders(a *stage.Attempt) {
 	if !slices.ContainsFunc(a.FollowUps, forCohort) {
 		return
+	}
+	for i, m := range a.FollowUps {
+		a.FollowUps[i].Claimed = forCohort(m)
 	}
 	delayClosing(a)
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)

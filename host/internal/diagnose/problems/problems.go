@@ -77,8 +77,14 @@ func ByUrgency(all []Problem) []Problem {
 	// What stops messages now comes before dead letters, which may have a thousand causes.
 	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Deployed, Split, Failing, NoHandler, Unscheduled,
 		Lacking, Interrupted, Refused, Unkept, Starting, DeadLetter, Paused}
+	rank := func(p Problem) int {
+		if i := slices.Index(order, p.Kind); i >= 0 {
+			return i
+		}
+		return slices.Index(order, Unkept) // a kind of a feature's own
+	}
 	slices.SortFunc(list, func(a, b Problem) int {
-		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), b.Count-a.Count, strings.Compare(a.ID, b.ID))
+		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, strings.Compare(a.ID, b.ID))
 	})
 	return list
 }

@@ -2,13 +2,20 @@
 package builtin
 
 import (
+	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/kept/results"
+	"github.com/guesthand/guesthand/host/internal/meter/usage"
 	"github.com/guesthand/guesthand/host/internal/schedules"
+	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 )
 
-// All has the features.
+// All has the features in the order in which they are opened. A feature can use the earlier ones. deploys has the handlers, whose
+// worker instances use the others while they stop, so it is the last one, and is closed first.
 var All = feature.List{
 	results.Feature,
+	usage.Feature,
+	cohorts.Feature,
 	schedules.Feature,
+	deploys.Feature,
 }

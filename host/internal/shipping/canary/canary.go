@@ -89,13 +89,10 @@ type feature struct {
 	Options
 }
 
-// Stage returns the feature's stage. If t is nil, no job has a canary.
+// Stage returns the feature's stage.
 func Stage(t *Table, o Options) stage.Stage {
-	if t == nil {
-		return stage.Stage{}
-	}
 	f := feature{t, o}
-	return stage.Stage{BeforeAdmission: f.holdBack, EarlyRule: f.awaitRoom, Work: f.work, Settled: countLast}
+	return stage.Stage{Place: stage.First, BeforeAdmission: f.holdBack, EarlyRule: f.awaitRoom, Work: f.work, Settled: countLast}
 }
 
 func (f feature) work(ctx context.Context, a *stage.Attempt, steps stage.Steps) *stage.Answer {

@@ -1,10 +1,10 @@
 package canary
 
 import (
-	"runtime"
 	"context"
 	"maps"
 	"math"
+	"runtime"
 	"sync"
 	"time"
 

@@ -71,12 +71,9 @@ type pending struct {
 	modules Modules
 }
 
-// Stage returns the stage that feeds a meter. If m is nil, nothing is counted.
+// Stage returns the stage that feeds a meter.
 func Stage(m *Meter) stage.Stage {
-	if m == nil {
-		return stage.Stage{}
-	}
-	return stage.Stage{Discard: m.count, Settled: m.count}
+	return stage.Stage{Place: stage.First, Discard: m.count, Settled: m.count}
 }
 
 func (m *Meter) count(a *stage.Attempt) {

@@ -140,7 +140,7 @@ func (g guarded) ofOthers() string {
 	return all.String()
 }
 
-// isolationRequests has every route. QUEUE is the token's own queue, and ID each id of the messages. OTHER is zebra, and then a
+// isolationRequests has the requests for the routes. QUEUE is the token's own queue, and ID each id of the messages. OTHER is zebra, and then a
 // name that nobody has. Those with a * would use the reach of a queue that lists no jobs.
 var isolationRequests = []string{
 	"GET /", "GET /healthz", "GET /readyz", "GET /v1/token", "GET /v1/openapi.json", "GET /metrics", "GET /v1/hosts",
@@ -201,7 +201,14 @@ func TestLimitedTokensAreIsolated(t *testing.T) {
 		}
 	}
 	for pattern := range api.untried {
-		t.Errorf("isolationRequests lacks %s", pattern)
+		t.Logf("isolationRequests lacks %s, so its requests are guessed", pattern)
+		for token, queue := range ownQueue {
+			for _, request := range []string{guessed(pattern, queue, "OTHER"), guessed(pattern, "OTHERs", "mine"), guessed(pattern, queue, "mine")} {
+				withoutQuery, _, _ := strings.Cut(request, "?")
+				g.expectNothingOfOthers(api, token, request)
+				g.expectNothingOfOthers(api, token, withoutQuery)
+			}
+		}
 	}
 	for _, queue := range []string{"shared", "zebras"} { // what a request has started comes before these
 		g.Ran(g.SendTo(queue, "stores", ""))

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ type schema struct {
 }
 
 type operation struct {
+	Roles     []string `json:"x-roles"`
 	Responses map[string]*struct {
 		Content map[string]struct{ Schema *schema }
 	}
@@ -53,6 +55,14 @@ func (g guarded) document() *document {
 	}
 	d.untried = maps.Clone(d.operations)
 	return d
+}
+
+var pathParameter = regexp.MustCompile(`\{\w+\}`)
+
+// guessed returns a request for a route that no table lists, with one name for the queue, and another for all else.
+func guessed(pattern, queue, name string) string {
+	request := pathParameter.ReplaceAllString(strings.ReplaceAll(pattern, "{queue}", queue), name)
+	return request + "?queue=" + queue + "&job=" + name
 }
 
 // expectDescribed fails the test if an answer in JSON differs from its description.

@@ -10,7 +10,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/durable"
 	"github.com/guesthand/guesthand/host/internal/kept"
@@ -132,7 +131,7 @@ func (m *merger) ask(ctx context.Context, a *stage.Attempt, settings *config.Mer
 	}
 	// An operator who replays a message wants it to run. The time of the replay also does not make its payload the newest.
 	replayed := len(a.Headers[abi.HeaderReplays]) > 0
-	mustRun := halfDone || replayed || cohortstage.MustRun(a.Delivery)
+	mustRun := halfDone || replayed || a.MustRun
 	store := m.storeOf(a.Queue.Name)
 	if a.Handler.Unique != nil {
 		// A message whose earlier run was committed does not run again, so it cannot do the work of other messages.

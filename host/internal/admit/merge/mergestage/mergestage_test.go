@@ -114,15 +114,14 @@ func TestUnique(t *testing.T) {
 		change func(*stage.Attempt)
 		want   string
 	}{
-		"a second message":    {func(*stage.Attempt) {}, `merged: merged into "first", unless done: false`},
-		"one that stalled":    {func(a *stage.Attempt) { a.Carry.Stalls = 1 }, `merged: merged into "first", unless done: true`},
-		"another payload":     {func(a *stage.Attempt) { a.Payload = []byte("other") }, gathers},
-		"one that failed":     {func(a *stage.Attempt) { a.Carry.Failures = 1 }, "run"},
-		"one with a state":    {func(a *stage.Attempt) { a.Carry.State = []byte("s") }, "run"},
-		"a replay":            {func(a *stage.Attempt) { a.Headers.Set(abi.HeaderReplays, "1") }, "run"},
-		"a cohort's member":   {func(a *stage.Attempt) { a.Headers.Set(abi.HeaderCohortMember, "1") }, "run"},
-		"a closing message":   {func(a *stage.Attempt) { a.Headers.Set(abi.HeaderCohortEnd, "1") }, "run"},
-		"one maybe committed": {func(a *stage.Attempt) { a.Carry.Stalls = 1; stagetest.Grant(a.Handler, "main") }, "run"},
+		"a second message":       {func(*stage.Attempt) {}, `merged: merged into "first", unless done: false`},
+		"one that stalled":       {func(a *stage.Attempt) { a.Carry.Stalls = 1 }, `merged: merged into "first", unless done: true`},
+		"another payload":        {func(a *stage.Attempt) { a.Payload = []byte("other") }, gathers},
+		"one that failed":        {func(a *stage.Attempt) { a.Carry.Failures = 1 }, "run"},
+		"one with a state":       {func(a *stage.Attempt) { a.Carry.State = []byte("s") }, "run"},
+		"a replay":               {func(a *stage.Attempt) { a.Headers.Set(abi.HeaderReplays, "1") }, "run"},
+		"one that a stage needs": {func(a *stage.Attempt) { a.MustRun = true }, "run"},
+		"one maybe committed":    {func(a *stage.Attempt) { a.Carry.Stalls = 1; stagetest.Grant(a.Handler, "main") }, "run"},
 	} {
 		both := r.receive("unique", name, "first", "second")
 		r.expect("the first message", r.stage.EarlyRule, both[0], gathers)

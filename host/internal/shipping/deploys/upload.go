@@ -1,4 +1,4 @@
-package admin
+package deploys
 
 import (
 	"errors"
@@ -10,16 +10,20 @@ import (
 	"strconv"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 )
 
 // The parts of the form with a new version, in their order.
 const (
-	sidecarPart = "sidecar"
-	secretsPart = "secrets"
-	modulePart  = "module"
+	SidecarPart = "sidecar"
+	SecretsPart = "secrets"
+	ModulePart  = "module"
 )
+
+// maxModule is the size of the largest module in bytes, as in the plug-in directory.
+const maxModule = 256 << 20
 
 // maxForm is the size of that form, with room for the sidecar, the secrets and the heads of all parts.
 const maxForm = maxModule + 2*shipping.MaxSidecar + maxSecretsText
@@ -28,40 +32,39 @@ const maxForm = maxModule + 2*shipping.MaxSidecar + maxSecretsText
 const formRule = "send multipart/form-data with the optional parts sidecar and secrets first, and the part module last"
 
 // addVersion is the changer of POST /v1/handlers/JOB/versions.
-func (s *Server) addVersion(w http.ResponseWriter, r *http.Request, shipper *shipping.Shipper, job string) (shipping.Change, error) {
+func addVersion(r *api.Request, shipper *shipping.Shipper, job string) (shipping.Change, error) {
 	u, err := describeUpload(r, job)
 	if err != nil {
 		return shipping.Change{}, err
 	}
 	kind, attributes, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil || kind != "multipart/form-data" || attributes["boundary"] == "" {
-		return shipping.Change{}, &bodyError{errors.New("it is not a form; " + formRule)}
+		return shipping.Change{}, &api.BodyError{Err: errors.New("it is not a form; " + formRule)}
 	}
-	arrived, err := s.admitModule(w)
+	body, arrived, err := r.Upload(maxForm)
 	if err != nil {
 		return shipping.Change{}, err
 	}
 	defer arrived()
-	body := http.MaxBytesReader(w, uncounted(r.Body), maxForm)
 	// A client that is still sending may miss the answer. An error here is the one that the answer reports, or the client is gone.
 	defer func() { _, _ = io.Copy(io.Discard, body) }()
 
 	form := &versionForm{parts: multipart.NewReader(body, attributes["boundary"]), arrived: arrived}
 	if err := form.readUntilModule(&u); err != nil {
-		return shipping.Change{}, &bodyError{err}
+		return shipping.Change{}, &api.BodyError{Err: err}
 	}
 	module := &upload{body: form}
 	u.Module = module
 	done, err := shipper.Deploy(r.Context(), u)
 	if module.err != nil {
-		return shipping.Change{}, &bodyError{module.err}
+		return shipping.Change{}, &api.BodyError{Err: module.err}
 	}
 	return done, err
 }
 
 // describeUpload returns what the query says about a new version.
-func describeUpload(r *http.Request, job string) (shipping.Upload, error) {
-	u := shipping.Upload{Job: job, Token: callerOf(r).name}
+func describeUpload(r *api.Request, job string) (shipping.Upload, error) {
+	u := shipping.Upload{Job: job, Token: r.Caller.Name}
 	q, err := strictQuery(r, "label", "canary", "successes", "failures", "patience_ms", "plan", "customer")
 	if err != nil {
 		return u, err
@@ -108,13 +111,13 @@ func (f *versionForm) readUntilModule(u *shipping.Upload) error {
 		case errors.Is(err, io.EOF):
 			return errors.New("the form has no module; " + formRule)
 		case err != nil:
-		case part.FormName() == modulePart:
+		case part.FormName() == ModulePart:
 			f.module = part
 			return nil
-		case part.FormName() == sidecarPart && u.Sidecar == nil:
+		case part.FormName() == SidecarPart && u.Sidecar == nil:
 			// The result of ReadAll is not nil for an empty part. Upload.Validate refuses the byte beyond the limit.
 			u.Sidecar, err = io.ReadAll(io.LimitReader(part, shipping.MaxSidecar+1))
-		case part.FormName() == secretsPart && u.Secrets == nil:
+		case part.FormName() == SecretsPart && u.Secrets == nil:
 			err = readSecrets(part, &u.Secrets, `{"API_KEY":"..."}`)
 		default:
 			err = fmt.Errorf("the form has an unexpected part %.100q; %s", part.FormName(), formRule)
@@ -139,4 +142,59 @@ func (f *versionForm) Read(p []byte) (int, error) {
 	}
 	f.arrived()
 	return n, io.EOF
+}
+
+// putModule handles PUT /v1/handlers/JOB. The body is the module.
+func putModule(r *api.Request) (any, error) {
+	job, err := beginChange(r)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Caller.Scope.Plans) > 0 {
+		return nil, fmt.Errorf("%w: token %s is limited to plans, and this route cannot name one; "+
+			"use POST /v1/handlers/JOB/versions?plan=NAME", api.ErrForbidden, r.Caller.Name)
+	}
+	body, arrived, err := r.Upload(maxModule)
+	if err != nil {
+		return nil, err
+	}
+	defer arrived()
+	module := &upload{body: body}
+	switch err := install(r, job, module); {
+	case module.err != nil:
+		return nil, &api.BodyError{Err: module.err}
+	case err != nil:
+		return nil, api.WithStatus(http.StatusConflict, fmt.Errorf("deploy: %w", err))
+	}
+	return struct{}{}, nil
+}
+
+// install gives a module to the host in the best way that the host has. Every admin.Host has the last one.
+func install(r *api.Request, job string, module io.Reader) error {
+	switch h := r.Host.(type) {
+	case Host:
+		return h.Shipping().DeployLater(shipping.Upload{Job: job, Module: module, Token: r.Caller.Name}, r.Caller.Scope)
+	case interface{ DeployFrom(string, io.Reader) error }:
+		return h.DeployFrom(job, module)
+	}
+	whole, err := io.ReadAll(module)
+	if err != nil {
+		return err
+	}
+	return r.Host.(interface{ Deploy(string, []byte) error }).Deploy(job, whole)
+}
+
+// upload keeps the error of a body, to tell it from an error of the disk.
+type upload struct {
+	body io.Reader
+	err  error
+}
+
+// Read implements io.Reader.
+func (u *upload) Read(p []byte) (int, error) {
+	n, err := u.body.Read(p)
+	if !errors.Is(err, io.EOF) {
+		u.err = err
+	}
+	return n, err
 }

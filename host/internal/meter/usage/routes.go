@@ -1,0 +1,44 @@
+package usage
+
+import (
+	"cmp"
+	"net/http"
+
+	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/meter"
+)
+
+var routes = []api.Route{
+	{Pattern: "GET /v1/usage", Roles: api.Read, Reach: api.ByJob, Handle: feature.Handle((*Usage).answer), Operation: api.Operation{
+		ID: "getUsage", Summary: "The processor time of jobs and customers, on all hosts", Answer: meter.Report{},
+		Parameters: "month since until by top queue job customer", Own: map[string]api.Parameter{
+			"month": api.Query("string", "A calendar month in UTC, such as 2026-01, or this or last"),
+			"until": api.Query("string", "Only before this time, in RFC 3339"),
+			"top":   api.Query("integer", "The most items; all by default"),
+		}}},
+}
+
+func (u *Usage) answer(r *api.Request) (any, error) {
+	q, err := meter.QueryOf(r.URL.Query())
+	if err := cmp.Or(err, q.Validate()); err != nil {
+		return nil, api.WithStatus(http.StatusBadRequest, err)
+	}
+	c := r.Caller
+	if !c.Limited() {
+		return u.Report(r.Context(), q)
+	}
+	own := c.OwnHandlers(r.Host)
+	q.Visible = func(a meter.Account) bool {
+		if only := c.Scope.OnlyCustomer(); only != "" && a.Customer != only { // the job's name may have belonged to another customer
+			return false
+		}
+		if a.Queue == "" { // a start belongs to a handler, and to no queue
+			return own(a.Job)
+		}
+		return c.Covers(a.Queue, a.Job)
+	}
+	report, err := u.Report(r.Context(), q)
+	report.Silent = api.WithoutReasons(report.Silent) // they name brokers and files
+	return report, err
+}

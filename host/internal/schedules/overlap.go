@@ -1,0 +1,151 @@
+package schedules
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
+	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/schedule"
+)
+
+// This file tells a schedule with overlap = "skip" when the work of its last message has ended.
+
+// overlapOptions returns the options with which a scheduler asks for that.
+func (s *Schedules) overlapOptions() schedule.Options {
+	return schedule.Options{Gone: s.isGone, CohortsEnded: s.cohortsEnded}
+}
+
+// watchOpened makes a message's work include what the message has opened.
+func (s *Schedules) watchOpened() {
+	feature.Of[cohorts.Cohorts](s.site.Parts).OnOpened(s.cohortsOpened)
+}
+
+// goneBudget is how long a host looks for an end that no host has noted. Other schedules wait meanwhile.
+const goneBudget = 2 * time.Second
+
+// isGone finds the end of a message whose host was killed at that moment, or is of an earlier release, or that
+// was cancelled while no host ran.
+func (s *Schedules) isGone(ctx context.Context, queue, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, goneBudget)
+	defer cancel()
+	var counts drivers.Counts
+	q, err := s.site.Queue(ctx, queue)
+	// The counts of other brokers are estimates, or lack what other hosts hold.
+	if err == nil && q.Info().Caps.FindDelayed {
+		if counts, err = q.Counts(ctx); err == nil && counts.Depth == 0 {
+			return true
+		}
+	}
+	var last []ledger.Row
+	if err == nil && id != "" {
+		last, err = s.site.Lookup().LastRuns(ctx, queue, id)
+	}
+	if err != nil {
+		s.site.Log.Debug("could not look for the end of a scheduled message", logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
+	}
+	return len(last) > 0 && last[0].Final()
+}
+
+// cohortsOpened lets a schedule wait for the cohorts that its message has opened.
+func (s *Schedules) cohortsOpened(ctx context.Context, queue string, d *drivers.Delivery, ids []string) error {
+	if !schedule.Awaited(d.Headers) {
+		return nil
+	}
+	err := schedule.NoteCohorts(ctx, s.bucket(s.site.Config().BucketBroker(queue)), d.Headers, ids)
+	if drivers.Refused(err) { // the run is not at fault
+		s.site.Log.Warn("could not note the cohorts of a scheduled message, so its schedule does not wait for them",
+			logkey.Queue, queue, logkey.ID, d.ID, logkey.Error, err)
+		return nil
+	}
+	return err
+}
+
+// cohortsEnded reports whether cohorts have ended or are deleted. The last ones of a run tend to end last.
+func (s *Schedules) cohortsEnded(ctx context.Context, ids []string) (bool, error) {
+	for _, id := range slices.Backward(ids) {
+		switch c, err := feature.Of[cohorts.Cohorts](s.site.Parts).Cohort(ctx, id); {
+		case errors.Is(err, drivers.ErrNotFound):
+		case err != nil || c.Ended.IsZero():
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// ending is a message that has ended here, and that a schedule waits for.
+type ending struct {
+	queue, id string
+	headers   drivers.Header
+	tries     int
+}
+
+const (
+	// maxEnds is how many ends may wait for the broker. A schedule has only one message at a time.
+	maxEnds = 1024
+	// endTries is how often a host tries to note an end, a tick apart.
+	endTries = 60
+)
+
+// settled implements stage.Stage.Settled.
+func (s *Schedules) settled(a *stage.Attempt) {
+	if a.Finished && schedule.Awaited(a.Headers) {
+		s.ended(ending{queue: a.Queue.Name, id: a.ID, headers: a.Headers})
+	}
+}
+
+// ended passes an end on to noteEnds. It does not block, because other settlements wait behind it.
+func (s *Schedules) ended(end ending) {
+	select {
+	case s.ends <- end:
+	default:
+		s.site.Log.Warn("could not note the end of a scheduled message, because too many wait", logkey.Queue, end.queue, logkey.ID, end.id)
+	}
+}
+
+// noteEnds tells all hosts of these ends until ctx ends. Then it has one more try for those that are left.
+func (s *Schedules) noteEnds(ctx context.Context) error {
+	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	for ctx.Err() == nil {
+		select {
+		case end := <-s.ends:
+			if !s.noteEnd(writing, end) {
+				select {
+				case <-time.After(tick):
+				case <-ctx.Done():
+				}
+			}
+		case <-ctx.Done():
+		}
+	}
+	defer time.AfterFunc(goneBudget, cancel).Stop()
+	for range len(s.ends) {
+		end := <-s.ends
+		end.tries = endTries
+		s.noteEnd(writing, end)
+	}
+	return nil
+}
+
+// noteEnd makes one try. It returns false if there will be another one.
+func (s *Schedules) noteEnd(ctx context.Context, end ending) (done bool) {
+	ctx, cancel := context.WithTimeout(ctx, goneBudget)
+	defer cancel()
+	err := schedule.NoteEnd(ctx, s.bucket(s.site.Config().BucketBroker(end.queue)), end.headers)
+	if end.tries++; err != nil && end.tries < endTries && !drivers.Refused(err) {
+		s.ended(end)
+		return false
+	}
+	if err != nil {
+		s.site.Log.Warn("could not note the end of a scheduled message, so its schedule may skip times",
+			logkey.Queue, end.queue, logkey.ID, end.id, logkey.Error, err)
+	}
+	return true
+}
