@@ -12,8 +12,8 @@ import (
 // Ask records a call before it is made. If an earlier run has the answer, Ask stores that answer in x, and sets
 // x.Replayed.
 func (t *Tape) Ask(x *Exchange) {
-	if t.CatchUp(); !x.Op.Tentative {
-		t.commit()
+	if t.CatchUp(); t.durable != nil && !x.Op.Tentative {
+		t.writer.commit()
 	}
 	c := x.Call
 	if x.Op.Noted != nil {
@@ -32,10 +32,10 @@ func (t *Tape) Ask(x *Exchange) {
 	case t.durable != nil:
 		t.meet(x, &c)
 	case t.rehearsal != nil:
-		t.cue(x, &c)
+		t.rehearsal.cue(x, &c, &t.left)
 	case t.replay != nil:
 		t.followResumes()
-		x.replay(t.find(&c))
+		x.replay(t.left.find(&c))
 	}
 }
 
@@ -63,20 +63,28 @@ func headerSize(h map[string][]string) (n int) {
 	return n
 }
 
-// find returns the recorded call that a call repeats: an identical call, or else the next call with the same name and
-// target. It returns nil if the record has neither.
-func (t *Tape) find(o *capability.Call) *capability.Call {
-	same := func(r *capability.Call) bool { return r.Name == o.Name && r.Target == o.Target }
-	i := slices.IndexFunc(t.left, func(r *capability.Call) bool { return same(r) && r.Same(o) })
+// unrepeated has the calls of a record that the guest has not repeated yet.
+type unrepeated []*capability.Call
+
+// take removes and returns the first call that is best, or else the first that will do. It returns nil if there is neither.
+func (u *unrepeated) take(best, willDo func(*capability.Call) bool) *capability.Call {
+	i := slices.IndexFunc(*u, best)
 	if i < 0 {
-		i = slices.IndexFunc(t.left, same)
+		i = slices.IndexFunc(*u, willDo)
 	}
 	if i < 0 {
 		return nil
 	}
-	r := t.left[i]
-	t.left = slices.Delete(t.left, i, i+1)
+	r := (*u)[i]
+	*u = slices.Delete(*u, i, i+1)
 	return r
+}
+
+// find returns the recorded call that a call repeats: an identical call, or else the next call with the same name and
+// target. It returns nil if the record has neither.
+func (u *unrepeated) find(o *capability.Call) *capability.Call {
+	same := func(r *capability.Call) bool { return r.Name == o.Name && r.Target == o.Target }
+	return u.take(func(r *capability.Call) bool { return same(r) && r.Same(o) }, same)
 }
 
 // replay gives x the answer of a recorded call. recorded is nil if the record has no matching call.
@@ -113,11 +121,11 @@ func (t *Tape) Answered(x *Exchange) {
 		t.run.TimeOut()
 	}
 	if x.expired != nil {
-		t.renewed(x)
+		x.renewed()
 	}
-	if t.durable != nil && t.held != nil && x.write && !x.Op.Tentative && !t.run.MidStep() {
+	if t.durable != nil && t.writer.held != nil && x.write && !x.Op.Tentative && !t.run.MidStep() {
 		// Commit the held steps now, or a later failure would lose the answer to this write.
-		t.commit()
+		t.writer.commit()
 	}
 	relays := len(t.waits) > 0 && t.waits[0].Relayed
 	if t.repeating() && !t.run.Busy() && !relays {
@@ -143,8 +151,8 @@ func (t *Tape) Answered(x *Exchange) {
 		t.step()
 	default:
 		s := stepAnswer(x.index, a)
-		s.Expired = t.sourcesOf(x.Expired)
-		t.store(Step{Answer: s}, x.write)
+		s.Expired = t.renewals.sourcesOf(x.Expired)
+		t.writer.store(Step{Answer: s}, x.write)
 	}
 }
 

@@ -5,10 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/capability"
@@ -22,7 +20,6 @@ type Difference struct {
 
 // durable is the part of a tape that only runs with a journal have.
 type durable struct {
-	journal  Journal
 	current  *RunStart   // this run
 	digest   string      // the digest of the module that took the last recorded step
 	past     []pastCall  // calls of earlier runs that this one has not repeated yet
@@ -30,12 +27,12 @@ type durable struct {
 	runs     []takeover  // the runs whose start is not reached yet; empty once this run is live
 	waited   []int       // for each call of earlier runs, how many waits came before it
 	repeated int         // how many calls, answers, waits and sleeps this run has repeated
-	sums     map[callSum]int
-	ahead    bool // true if the guest's clock has skipped a sleep for which the host has not waited yet
-	dozed    bool // true if the guest has repeated a part of sleeps[0]
+	ahead    bool        // true if the guest's clock has skipped a sleep for which the host has not waited yet
+	dozed    bool        // true if the guest has repeated a part of sleeps[0]
 
-	inputs
-	tentative
+	writer   writer
+	keys     keys
+	renewals renewals
 }
 
 // pastCall is a call of an earlier run.
@@ -52,7 +49,7 @@ type takeover struct {
 
 // resume prepares a tape to repeat the steps in a journal, and returns the start of the journal's first run.
 func (t *Tape) resume(j Journal) *RunStart {
-	d := &durable{journal: j}
+	d := &durable{writer: writer{run: t.run, journal: j, timeout: t.o.Timeout, failed: &t.NoJournal}}
 	var past Record
 	steps := 0
 	ticks := 0
@@ -87,8 +84,9 @@ func (t *Tape) resume(j Journal) *RunStart {
 		refused = len(past.Refused)
 		d.digest = d.current.Digest
 	}
+	t.settings.keeps = true
 	if len(d.runs) > 1 {
-		d.kept = SettingsOf(j.Past(), false)
+		t.settings.kept = SettingsOf(j.Past(), false)
 	}
 	first := d.runs[0].run
 	d.runs = d.runs[1:]
@@ -133,18 +131,18 @@ func (t *Tape) step() {
 // note adds a step to the journal, unless the run has no journal, or is only repeating the step.
 func (t *Tape) note(s Step) {
 	if t.durable != nil && t.replay == nil {
-		t.store(s, false)
+		t.writer.store(s, false)
 	}
 }
 
 // add adds a call or a sleep to the journal, together with the settings that the guest has read since the previous call
 // or sleep.
 func (t *Tape) add(s Step) {
-	if read := t.read; len(read) > 0 {
+	if read := t.settings.unstored; len(read) > 0 {
 		s.Read = &read
-		t.read = nil
+		t.settings.unstored = nil
 	}
-	t.store(s, false)
+	t.writer.store(s, false)
 }
 
 // meet prepares a call of a durable run. c is the call in the form in which it is recorded. A call that may change
@@ -164,44 +162,47 @@ func (t *Tape) meet(x *Exchange, c *capability.Call) {
 	case t.replay != nil:
 		call = t.repeatCall(x, call)
 	case x.Op.Tentative:
-		if t.held == nil {
-			t.held = []Step{}
+		if t.writer.held == nil {
+			t.writer.held = []Step{}
 		}
 		t.add(Step{Call: call})
 	default:
 		if t.add(Step{Call: call}); x.write {
-			t.sync()
+			t.writer.sync()
 		}
 	}
 	if x.write {
-		x.Key = t.key(call.Sum)
+		x.Key = t.keys.next(t.record.Seed, call.Sum)
 	}
 }
 
 // repeatCall checks that a call matches the next call of the earlier runs, and gives it the stored answer, if one
 // exists. It returns the stored call.
 func (t *Tape) repeatCall(x *Exchange, call *StepCall) *StepCall {
-	if len(t.past) == 0 || t.past[0].Sum != call.Sum && !t.sameButForSecrets(t.past[0], call) {
+	if len(t.past) == 0 || t.past[0].Sum != call.Sum && !t.past[0].sameButForSecrets(call, t.current, t.digest) {
 		t.run.End(t.differ(x.index, call.String()))
 	}
 	was := t.past[0].StepCall
 	t.past = t.past[1:]
-	if a := t.replay.Calls[x.index].Answer; a != nil && !t.renews(x, call, a) {
+	if a := t.replay.Calls[x.index].Answer; a != nil && !t.renewals.renews(t.current, x, call, a) {
 		x.recall(a)
 	}
 	t.step()
 	return was
 }
 
-// key returns the idempotency key of a call; see capability.Exchange.Key. If one run makes the same call twice, the
+// keys counts how often a run has made each call that may change something.
+type keys map[callSum]int
+
+// next returns the idempotency key of a call; see capability.Exchange.Key. If one run makes the same call twice, the
 // keys differ.
-func (t *Tape) key(sum callSum) string {
-	if t.sums == nil {
-		t.sums = map[callSum]int{}
+func (k *keys) next(seed []byte, sum callSum) string {
+	if *k == nil {
+		*k = keys{}
 	}
-	mac := hmac.New(sha256.New, t.record.Seed)
-	mac.Write(binary.AppendUvarint(sum[:], uint64(t.sums[sum])))
-	t.sums[sum]++
+	mac := hmac.New(sha256.New, seed)
+	mac.Write(binary.AppendUvarint(sum[:], uint64((*k)[sum])))
+	(*k)[sum]++
 	return hex.EncodeToString(mac.Sum(nil)[:16])
 }
 
@@ -236,7 +237,7 @@ func (t *Tape) judge(end abi.End) abi.End {
 	if t.repeating() && len(t.past)+len(t.sleeps) > 0 && (succeeded || t.digest != t.current.Digest) {
 		return t.differ(t.calls, "the end of the run ("+end.Word()+")")
 	}
-	hint := t.hint
+	hint := t.renewals.hint
 	if end.Cause == abi.Timeout && t.lead() >= t.long() {
 		hint = "the handler's timers go off too often during a long sleep; stop them before it"
 	}
@@ -248,36 +249,4 @@ func (t *Tape) judge(end abi.End) abi.End {
 
 func permanent(text string) abi.End {
 	return abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Permanent, Code: abi.CodePermanent, Text: text}}
-}
-
-// fail ends the run as if the guest had returned a permanent failure.
-func (t *Tape) fail(text string) {
-	t.run.End(permanent(text))
-}
-
-// sync waits until the journal is stored. If that is not possible, the run ends.
-func (t *Tape) sync() {
-	began := time.Now()
-	t.afterJournal(began, t.journal.Sync(t.run.Context()))
-}
-
-// slowJournal is how long a run must have waited for a failing journal before a missed deadline is blamed on the
-// journal, not on the handler. If half of the handler's timeout is shorter, that time applies.
-const slowJournal = time.Second
-
-// afterJournal must be called after an operation on the journal. It ends the run if the operation has failed.
-func (t *Tape) afterJournal(began time.Time, err error) {
-	if err == nil || t.run.Stopped() || time.Since(began) < min(slowJournal, t.o.Timeout/2) {
-		t.run.Resume()
-	}
-	switch {
-	case err == nil:
-	case errors.Is(err, ErrTaken):
-		t.run.End(abi.End{Cause: abi.LeaseLost, Text: err.Error()})
-	case errors.Is(err, ErrJournalFull), errors.Is(err, ErrBadSignal):
-		t.fail(err.Error())
-	default:
-		t.NoJournal = true
-		t.run.End(abi.End{Cause: abi.Interrupted, Text: "the message's journal is not available: " + err.Error()})
-	}
 }

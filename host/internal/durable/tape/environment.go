@@ -34,16 +34,14 @@ func (t *Tape) Environment(values map[string]string) []string {
 		block = b.String()
 	}
 	if t != nil && (t.still || t.durable != nil) {
-		t.noteEnvironment(&block)
+		t.settings.noteEnvironment(&block)
 	}
 	return strings.FieldsFunc(block, func(r rune) bool { return r == 0 })
 }
 
-func (t *Tape) noteEnvironment(block *string) {
-	if t.durable != nil {
-		if kept := t.kept[EnvironmentName]; kept != nil && *kept != *block {
-			delete(t.kept, EnvironmentName)
-		}
+func (s *settingsRead) noteEnvironment(block *string) {
+	if kept := s.kept[EnvironmentName]; kept != nil && *kept != *block {
+		delete(s.kept, EnvironmentName)
 	}
-	t.setting(EnvironmentName, block)
+	s.read(EnvironmentName, block)
 }

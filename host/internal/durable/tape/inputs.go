@@ -62,17 +62,11 @@ func (s Settings) Over(values map[string]string) map[string]string {
 	return values
 }
 
-// inputs is what a durable run knows about the settings and answers that the earlier runs got.
-type inputs struct {
-	kept    Settings     // the settings that the message has read, which must keep their values
-	answers []pastAnswer // the stored answers that this run has repeated
-	hint    string       // advice that is added to the error text if the run fails
-}
-
-type pastAnswer struct {
-	index int
-	call  *StepCall
-	*capability.Answer
+// settingsRead has the settings that a guest has read.
+type settingsRead struct {
+	unstored Settings // the ones that no step has stored yet
+	keeps    bool     // true if the run has a journal
+	kept     Settings // if keeps is true, the ones that the message has read, which must keep their values
 }
 
 // maxUnset is how many missing settings a run may look up, and maxName is how long their names may be. Lookups beyond
@@ -83,14 +77,14 @@ const maxUnset, maxName = 1000, 256
 // t may be nil.
 func (t *Tape) Setting(values map[string]string, name string) (string, bool) {
 	value, ok := values[name]
-	if t == nil || !t.still && t.durable == nil || !ok && (len(name) > maxName || len(t.read) >= maxUnset) {
+	if t == nil || !t.still && t.durable == nil || !ok && (len(name) > maxName || len(t.settings.unstored) >= maxUnset) {
 		return value, ok
 	}
 	var current *string
 	if ok {
 		current = &value
 	}
-	if v := t.setting(name, current); v != nil {
+	if v := t.settings.read(name, current); v != nil {
 		return *v, true
 	}
 	return "", false
@@ -102,26 +96,26 @@ func (t *Tape) Lacks(name string) bool {
 	if t == nil || t.durable == nil {
 		return false
 	}
-	value, read := t.kept[name]
+	value, read := t.settings.kept[name]
 	return read && value == nil
 }
 
-// setting returns the value that the message has for a name. If the message has not read the name before, setting
+// read returns the value that the message has for a name. If the message has not read the name before, read
 // records and returns v.
-func (t *Tape) setting(name string, v *string) *string {
-	if t.durable != nil {
-		if kept, ok := t.kept[name]; ok {
+func (s *settingsRead) read(name string, v *string) *string {
+	if s.keeps {
+		if kept, ok := s.kept[name]; ok {
 			return kept
 		}
-		if t.kept == nil {
-			t.kept = Settings{}
+		if s.kept == nil {
+			s.kept = Settings{}
 		}
-		t.kept[name] = v
+		s.kept[name] = v
 	}
-	if t.read == nil {
-		t.read = Settings{}
+	if s.unstored == nil {
+		s.unstored = Settings{}
 	}
-	t.read[name] = v
+	s.unstored[name] = v
 	return v
 }
 
@@ -133,8 +127,8 @@ func (t *Tape) adopt(read Settings) {
 	}
 	for name, has := range read {
 		if name == EnvironmentName {
-			t.noteEnvironment(has)
-		} else if want := t.setting(name, has); (want == nil) != (has == nil) || want != nil && *want != *has {
+			t.settings.noteEnvironment(has)
+		} else if want := t.settings.read(name, has); (want == nil) != (has == nil) || want != nil && *want != *has {
 			t.run.End(t.diverge("config."+name, "one value", "another"))
 		}
 	}
@@ -145,12 +139,12 @@ var marks = lazy.Regexp(`\[secret\.[^\]]*\]`)
 
 // sameButForSecrets reports whether a call repeats an earlier call although their checksums differ. A checksum cannot
 // show that only a secret differs, because a secret may be anywhere in a call, even in a signature. So this method
-// relies on the module: the same module makes the same calls again if only a secret has a new value.
-func (t *Tape) sameButForSecrets(was pastCall, is *StepCall) bool {
+// relies on the module: the same module makes the same calls again if only a secret has a new value. now is this run,
+// and digest is that of the module that took the last recorded step.
+func (was pastCall) sameButForSecrets(is *StepCall, now *RunStart, digest string) bool {
 	then := was.by
-	now := t.current
 	switch {
-	case t.digest != now.Digest || was.Name != is.Name:
+	case digest != now.Digest || was.Name != is.Name:
 		return false
 	case then.Secrets == "":
 		// An older version of the host, which recorded neither secrets nor settings, has made the earlier call.
@@ -176,11 +170,23 @@ func fits(plain, hidden string) bool {
 	return err == nil && same // an error means that the target is too long to be a pattern
 }
 
+// renewals finds the stored answers whose credentials have expired.
+type renewals struct {
+	answers []pastAnswer // the stored answers that this run has repeated
+	hint    string       // advice that is added to the error text if the run fails
+}
+
+type pastAnswer struct {
+	index int
+	call  *StepCall
+	*capability.Answer
+}
+
 // renews reports whether a repeated call must really be made again, because the credentials in its stored answer have
-// expired.
-func (t *Tape) renews(x *Exchange, call *StepCall, a *capability.Answer) bool {
-	t.answers = append(t.answers, pastAnswer{x.index, call, a})
-	if x.write || x.Op.Tentative || t.current.Strict || !slices.Contains(t.current.Expired, x.index) {
+// expired. current is this run.
+func (r *renewals) renews(current *RunStart, x *Exchange, call *StepCall, a *capability.Answer) bool {
+	r.answers = append(r.answers, pastAnswer{x.index, call, a})
+	if x.write || x.Op.Tentative || current.Strict || !slices.Contains(current.Expired, x.index) {
 		return false
 	}
 	x.expired = a
@@ -189,7 +195,7 @@ func (t *Tape) renews(x *Exchange, call *StepCall, a *capability.Answer) bool {
 
 // renewed gives the guest the new answer to a call that renews credentials. If that call has failed, the guest gets the
 // stored answer.
-func (t *Tape) renewed(x *Exchange) {
+func (x *Exchange) renewed() {
 	fresh := x.Answer
 	x.recall(x.expired)
 	if fresh != nil && fresh.Status < http.StatusBadRequest {
@@ -209,15 +215,15 @@ func (a pastAnswer) has(credential string) bool {
 }
 
 // sourcesOf returns the calls of earlier runs whose answers have one of the credentials.
-func (t *Tape) sourcesOf(credentials []string) (calls []int) {
+func (r *renewals) sourcesOf(credentials []string) (calls []int) {
 	for _, c := range credentials {
-		for _, a := range t.answers {
+		for _, a := range r.answers {
 			if len(c) < minCredential || !a.has(c) {
 				continue
 			}
 			calls = append(calls, a.index)
 			if a.call.Write {
-				t.hint = fmt.Sprintf("an earlier run got the refused token from %s; if that call changes nothing, list it in "+
+				r.hint = fmt.Sprintf("an earlier run got the refused token from %s; if that call changes nothing, list it in "+
 					"durable.reads, and the next run asks for a new token", withoutQuery(a.call.Target))
 			}
 		}

@@ -65,7 +65,7 @@ func (t *Tape) repeat(p *Poll) (due bool) {
 		// Another version of the guest may poll once more before it looks at its timers, so report the timer again.
 		w.Due = t.wasDue
 		t.wasDue = false
-		if at, ok := t.leftAfter(p); ok { // The earlier run may have found its timer due without polling, and cancelled the call.
+		if at, ok := p.leftAfter(t.now); ok { // The earlier run may have found its timer due without polling, and cancelled the call.
 			w.At = at
 			w.Due = true
 		}
@@ -86,13 +86,13 @@ func (t *Tape) repeat(p *Poll) (due bool) {
 
 // leftAfter returns the time at which an earlier run cancelled one of the polled calls, if the poll's timer expires by
 // then. ok is false once the clock has reached that time, so that the guest cannot poll for ever.
-func (t *Tape) leftAfter(p *Poll) (at int64, ok bool) {
+func (p *Poll) leftAfter(now int64) (at int64, ok bool) {
 	for _, x := range p.Calls {
 		if !x.Replayed || x.Err == nil || x.Err.Error() != capability.ErrLeft.Error() {
 			// Compare the texts, because a journal keeps only the text of this error.
 			continue
 		}
-		if p.After >= 0 && x.at > t.now && x.at-t.now >= int64(p.After) {
+		if p.After >= 0 && x.at > now && x.at-now >= int64(p.After) {
 			return x.at, true
 		}
 	}

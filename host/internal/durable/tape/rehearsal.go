@@ -21,6 +21,7 @@ type Rehearsal struct {
 	Drawn int // how many random bytes the guest has read
 
 	seed    []byte
+	began   int64 // when the recorded run began
 	streams map[int]*rand.ChaCha8
 }
 
@@ -29,6 +30,7 @@ func Rehearse(run Run, replay *Record, r *Rehearsal) *Tape {
 	t := New(run, &Record{Incomplete: "the run is a rehearsal"}, Options{Replay: replay})
 	t.rehearsal = r
 	r.seed = replay.Seed
+	r.began = replay.Began
 	r.streams = map[int]*rand.ChaCha8{}
 	return t
 }
@@ -49,23 +51,17 @@ func (r *Rehearsal) Read(b []byte) (int, error) {
 
 // cue answers a call of a warm-up run. Targets depend on settings and may contain ids, so the next recorded call with
 // the same name is good enough. But a Tentative call needs the same target, because its target says what the call does.
-func (t *Tape) cue(x *Exchange, c *capability.Call) {
-	i := slices.IndexFunc(t.left, func(r *capability.Call) bool { return r.Name == c.Name && r.Target == c.Target })
-	if i < 0 && !x.Op.Tentative {
-		i = slices.IndexFunc(t.left, func(r *capability.Call) bool { return r.Name == c.Name })
-	}
-	var recorded *capability.Call
-	if i >= 0 {
-		recorded = t.left[i]
-		t.left = slices.Delete(t.left, i, i+1)
-	}
+func (r *Rehearsal) cue(x *Exchange, c *capability.Call, left *unrepeated) {
+	recorded := left.take(
+		func(old *capability.Call) bool { return old.Name == c.Name && old.Target == c.Target },
+		func(old *capability.Call) bool { return old.Name == c.Name && !x.Op.Tentative })
 	x.replay(recorded)
-	x.due = t.replay.Began + x.at
+	x.due = r.began + x.at
 	x.at = 0
 	if x.unanswered {
 		x.due = math.MaxInt64
 	}
-	t.rehearsal.Asked(&x.Exchange, recorded != nil)
+	r.Asked(&x.Exchange, recorded != nil)
 }
 
 // improvise ends a wait of a warm-up run with the earliest answer, or with the timer if the timer is earlier.

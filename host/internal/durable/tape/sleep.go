@@ -23,7 +23,8 @@ func (t *Tape) long() time.Duration { return min(maxNap, t.o.Timeout) }
 // the difference.
 func (t *Tape) sleep(d time.Duration) {
 	if t.o.Durable && d > abi.MaxDelay-max(0, t.lead()) {
-		t.fail(fmt.Sprintf("the handler sleeps for %s, which is over the limit of 365 days", max(d, d+t.lead()).Round(time.Second)))
+		length := max(d, d+t.lead()).Round(time.Second)
+		t.run.End(permanent(fmt.Sprintf("the handler sleeps for %s, which is over the limit of 365 days", length)))
 	}
 	if t.o.Durable && d >= maxNap && t.grow(entrySize) {
 		t.record.Sleeps = append(t.record.Sleeps, d.Round(time.Second))
@@ -64,7 +65,7 @@ func (t *Tape) lead() time.Duration {
 func (t *Tape) CatchUp() {
 	switch lead := t.lead(); {
 	case lead <= 0:
-	case lead >= t.long() || t.run.Left()-lead < t.o.Timeout/4 && (t.held == nil || !t.run.MidStep()):
+	case lead >= t.long() || t.run.Left()-lead < t.o.Timeout/4 && (t.writer.held == nil || !t.run.MidStep()):
 		t.sleepAtBroker(t.now)
 	default:
 		t.run.Poll(&Poll{After: lead})
@@ -82,9 +83,9 @@ func (t *Tape) Silent() bool {
 
 // sleepAtBroker stores a sleep in the journal, and ends the run with a delay. The next run continues after the sleep.
 func (t *Tape) sleepAtBroker(until int64) {
-	t.commit()
+	t.writer.commit()
 	t.add(Step{Sleep: &Sleep{until}})
-	t.sync()
+	t.writer.sync()
 	t.suspend(time.Unix(0, until), "the handler sleeps")
 }
 
@@ -135,9 +136,9 @@ func (t *Tape) endSleep() {
 func (t *Tape) Await(x *capability.Exchange, text string) ([]byte, error) {
 	until := time.Unix(0, t.asked).Add(x.TTL) // the guest's clock at the call is the same in every run
 	began := time.Now()
-	payload, err := t.journal.Signal(t.run.Context(), x.Target)
+	payload, err := t.writer.journal.Signal(t.run.Context(), x.Target)
 	if !errors.Is(err, drivers.ErrNotFound) {
-		t.afterJournal(began, err)
+		t.writer.afterJournal(began, err)
 		return payload, nil
 	}
 	t.run.Resume()

@@ -73,14 +73,15 @@ type Tape struct {
 	replay  *Record // nil if this run is live; a durable run becomes live where the earlier runs were cut off
 	random  *rand.ChaCha8
 	reseeds bool
-	calls   int      // how many calls the guest has made
-	checks  int      // how often Check was called
-	size    int      // the size of the record, in bytes
-	read    Settings // the settings that the guest has read, and that no step has stored yet
+	calls   int // how many calls the guest has made
+	checks  int // how often Check was called
+	size    int // the size of the record, in bytes
+
+	settings settingsRead
 
 	// left has the calls in replay that the guest has not repeated yet. ticks, waits and resumes have the remaining
 	// entries of their kinds.
-	left    []*capability.Call
+	left    unrepeated
 	ticks   []Tick
 	waits   []Wait
 	resumes []Resume
@@ -205,7 +206,7 @@ type Image struct {
 }
 
 // Image returns what the instance has learned during its start. The tape must come from Starting.
-func (t *Tape) Image() Image { return Image{t.now - t.zero + 1, t.read} }
+func (t *Tape) Image() Image { return Image{t.now - t.zero + 1, t.settings.unstored} }
 
 // Enter must be called just before the guest's handler is called. from describes the instance's memory image, and is
 // nil if the instance was started for this run.
