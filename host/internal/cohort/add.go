@@ -100,13 +100,13 @@ func (s *Store) prepare(ctx context.Context, id string, a Addition) (*head, erro
 func (s *Store) add(ctx context.Context, h *head, a Addition) (Added, error) {
 	own := unsent{Key: ID(a.Key), receipt: receipt{Count: len(a.Messages), Sum: checksum(a.Messages)}}
 	var err error
-	if own.Messages, own.Parts, err = s.putBlob(ctx, h, a.Messages); err != nil {
+	if own.Messages, own.Parts, err = s.blobs.put(ctx, h, a.Messages); err != nil {
 		return Added{}, err
 	}
 	u, err := s.number(ctx, h, a, own)
 	duplicate := err == nil && u.Messages != own.Messages
 	if duplicate || Refused(err) || errors.Is(err, drivers.ErrQuota) {
-		s.dropBlob(ctx, h, own.Messages, own.Parts)
+		s.blobs.drop(ctx, h, own.Messages, own.Parts)
 	}
 	if err != nil {
 		return Added{}, err
@@ -178,7 +178,7 @@ func (h *head) receiptKey(key string) []byte { return []byte(h.life().key("added
 // resume sends the rest of an addition that another call has begun.
 func (s *Store) resume(ctx context.Context, h *head, u unsent) error {
 	var ms []*Message
-	err := s.getBlob(ctx, h, u.Messages, &ms)
+	err := s.blobs.get(ctx, h, u.Messages, &ms)
 	if err == nil {
 		return s.sendAll(ctx, h, u, ms)
 	}
@@ -225,7 +225,7 @@ func (s *Store) finish(ctx context.Context, h *head, u unsent) error {
 		return nil
 	})
 	if err == nil {
-		s.dropBlob(ctx, h, u.Messages, u.Parts)
+		s.blobs.drop(ctx, h, u.Messages, u.Parts)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -22,21 +23,24 @@ func (b blob) key(h *head, part int) []byte {
 	return []byte(h.life().key("blob", strconv.FormatUint(uint64(b), 36)+"-"+strconv.Itoa(part)))
 }
 
-// putBlob stores a new blob. If that fails, it leaves nothing, because the store may be full.
-func (s *Store) putBlob(ctx context.Context, h *head, v any) (b blob, parts int, err error) {
+// blobStore reads and writes the blobs of a Store.
+type blobStore struct{ o *Options }
+
+// put stores a new blob. If that fails, it leaves nothing, because the store may be full.
+func (bs *blobStore) put(ctx context.Context, h *head, v any) (b blob, parts int, err error) {
 	b = blob(rand.Uint64()>>1 | 1)
-	if parts, err = s.writeBlob(ctx, h, b, v); err != nil {
-		s.dropBlob(ctx, h, b, parts)
+	if parts, err = bs.write(ctx, h, b, v); err != nil {
+		bs.drop(ctx, h, b, parts)
 		return 0, 0, err
 	}
 	return b, parts, nil
 }
 
-// writeBlob returns how many parts it has written, or tried to.
-func (s *Store) writeBlob(ctx context.Context, h *head, b blob, v any) (parts int, err error) {
+// write returns how many parts it has written, or tried to.
+func (bs *blobStore) write(ctx context.Context, h *head, b blob, v any) (parts int, err error) {
 	text, err := json.Marshal(v)
 	for ; err == nil && parts*partSize <= len(text); parts++ {
-		err = s.o.Bucket.Put(ctx, b.key(h, parts), text[parts*partSize:min((parts+1)*partSize, len(text))], h.ttl())
+		err = bs.o.Bucket.Put(ctx, b.key(h, parts), text[parts*partSize:min((parts+1)*partSize, len(text))], h.ttl())
 	}
 	return parts, err
 }
@@ -44,10 +48,10 @@ func (s *Store) writeBlob(ctx context.Context, h *head, b blob, v any) (parts in
 // errNoBlob is not drivers.ErrNotFound, which would say that there is no such cohort.
 var errNoBlob = errors.New("a value is missing from bucket " + BucketName)
 
-func (s *Store) getBlob(ctx context.Context, h *head, b blob, v any) error {
+func (bs *blobStore) get(ctx context.Context, h *head, b blob, v any) error {
 	var text []byte
 	for i := 0; len(text) == i*partSize; i++ {
-		part, err := s.o.Existing.Get(ctx, b.key(h, i))
+		part, err := bs.o.Existing.Get(ctx, b.key(h, i))
 		if errors.Is(err, drivers.ErrNotFound) {
 			return fmt.Errorf("%w: %s", errNoBlob, b.key(h, i))
 		}
@@ -59,24 +63,68 @@ func (s *Store) getBlob(ctx context.Context, h *head, b blob, v any) error {
 	return json.Unmarshal(text, v)
 }
 
-// dropBlob frees a blob early. If that fails, it expires with its cohort.
-func (s *Store) dropBlob(ctx context.Context, h *head, b blob, parts int) {
+// drop frees a blob early. If that fails, it expires with its cohort.
+func (bs *blobStore) drop(ctx context.Context, h *head, b blob, parts int) {
 	for i := range parts {
-		if err := s.o.Bucket.Delete(ctx, b.key(h, i)); err != nil && !errors.Is(err, drivers.ErrNotFound) {
-			s.o.Logger.Debug("could not delete the stored copies of members", logkey.Cohort, h.ID, logkey.Error, err)
+		if err := bs.o.Bucket.Delete(ctx, b.key(h, i)); err != nil && !errors.Is(err, drivers.ErrNotFound) {
+			bs.o.Logger.Debug("could not delete the stored copies of members", logkey.Cohort, h.ID, logkey.Error, err)
 			return
 		}
 	}
 }
 
 // deleteParts deletes the parts of a blob from one on. It ends at the first that is missing.
-func (s *Store) deleteParts(ctx context.Context, h *head, b blob, from int) error {
+func (bs *blobStore) deleteParts(ctx context.Context, h *head, b blob, from int) error {
 	for i := from; ; i++ {
-		switch err := s.o.Bucket.Delete(ctx, b.key(h, i)); {
+		switch err := bs.o.Bucket.Delete(ctx, b.key(h, i)); {
 		case errors.Is(err, drivers.ErrNotFound):
 			return nil
 		case err != nil:
 			return err
 		}
 	}
+}
+
+// details returns the content of a blob by the members' numbers.
+func (bs *blobStore) details(ctx context.Context, h *head, b blob) (map[int]Details, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+	var list []Details
+	if err := bs.get(ctx, h, b, &list); err != nil {
+		return nil, err
+	}
+	all := make(map[int]Details, len(list))
+	for _, d := range list {
+		all[d.Number] = d
+	}
+	return all, nil
+}
+
+// dropDetails frees blobs early. If that fails, they expire with their cohort.
+func (bs *blobStore) dropDetails(ctx context.Context, h *head, details []blob) {
+	for _, b := range slices.Compact(slices.DeleteFunc(slices.Clone(details), func(b blob) bool { return b == 0 })) {
+		if err := bs.deleteParts(ctx, h, b, 0); err != nil {
+			bs.o.Logger.Debug("could not delete results that do not count", logkey.Cohort, h.ID, logkey.Error, err)
+			return
+		}
+	}
+}
+
+// strip takes the results out of a blob of details.
+func (bs *blobStore) strip(ctx context.Context, h *head, b blob) error {
+	var list []Details
+	if err := bs.get(ctx, h, b, &list); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(list, func(d Details) bool { return len(d.Result) > 0 }) {
+		return nil
+	}
+	for i := range list {
+		list[i].dropResult()
+	}
+	parts, err := bs.write(ctx, h, b, list)
+	if err != nil {
+		return err
+	}
+	return bs.deleteParts(ctx, h, b, parts)
 }

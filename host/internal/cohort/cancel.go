@@ -19,7 +19,7 @@ type Canceller struct {
 
 // DropWaiting implements drivers.Canceller.
 func (c Canceller) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	if f, ok := c.Queue.(drivers.Finder); ok && !c.Store.surelyUnused(ctx) {
+	if f, ok := c.Queue.(drivers.Finder); ok && !c.Store.index.surelyUnused(ctx) {
 		if err := c.countFirst(ctx, f, id); err != nil {
 			return nil, err
 		}

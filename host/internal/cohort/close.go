@@ -93,7 +93,7 @@ func (s *Store) change(ctx context.Context, known *head, edit func(*head) error)
 	if claimed {
 		err = s.sendClosing(ctx, h)
 	} else if h.finished() && !wasFinished {
-		err = s.retire(ctx, h.listed())
+		err = s.index.retire(ctx, h.listed())
 	}
 	if err != nil { // the change itself stands
 		s.o.Logger.Warn("could not close a cohort, trying again", logkey.Cohort, h.ID, logkey.Error, err)
@@ -117,7 +117,7 @@ func delayOf(h drivers.Header) (time.Duration, error) {
 
 func (s *Store) sendClosing(ctx context.Context, h *head) error {
 	var closing Message
-	if err := s.getBlob(ctx, h, h.Closing, &closing); err != nil {
+	if err := s.blobs.get(ctx, h, h.Closing, &closing); err != nil {
 		return err
 	}
 	summary, err := json.Marshal(Summary{h.ID, h.Name, h.End.State, h.End.Counts})

@@ -2,7 +2,8 @@
 // a bucket, and none of them leads.
 //
 // Each member has a number. A page has the states of 512 members (page.go). The head has the sums of each page, and decides
-// when the cohort ends (head.go). Both change only by compare-and-swap (cell.go). Any step can be repeated after a crash:
+// when the cohort ends (head.go). Both change only by compare-and-swap (cell.go). Messages and results are in blobs (blob.go).
+// Any step can be repeated after a crash:
 //
 //   - Adding (add.go) stores the messages, numbers them in the head, sends them, and leaves a receipt. The receipt makes a
 //     repeated addition change nothing.
@@ -106,8 +107,8 @@ type Store struct {
 	o      Options
 	heads  cells[string, head]
 	pages  cells[pageName, page]
-	shards cells[int, shard]
-	used   atomic.Bool // the bucket is known to have an index
+	index  shardIndex
+	blobs  blobStore
 	active atomic.Bool // this host has read a head since the last sweep
 
 	// replays has a second page for each page of a cohort with Hold. It notes the replays that have begun (letters.go).
@@ -122,7 +123,8 @@ func New(o Options) *Store {
 	s.heads = cells[string, head]{o: &s.o, key: headKey, decode: decodeJSON[head], encode: encodeJSON[head]}
 	s.pages = cells[pageName, page]{o: &s.o, key: pageName.key, decode: decodePage, encode: encodePage}
 	s.replays = cells[pageName, page]{o: &s.o, key: pageName.replaysKey, decode: decodePage, encode: encodePage}
-	s.shards = cells[int, shard]{o: &s.o, key: shardKey, decode: decodeJSON[shard], encode: encodeJSON[shard]}
+	s.index = shardIndex{o: &s.o, shards: cells[int, shard]{o: &s.o, key: shardKey, decode: decodeJSON[shard], encode: encodeJSON[shard]}}
+	s.blobs = blobStore{o: &s.o}
 	return s
 }
 

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // End is a member's new state.
@@ -115,14 +114,14 @@ const countBytes = 2 << 20
 func (s *Store) note(ctx context.Context, h *head, ends []*End) error {
 	details, err := s.putDetails(ctx, h, ends)
 	if err != nil {
-		s.dropDetails(ctx, h, details)
+		s.blobs.dropDetails(ctx, h, details)
 		return err
 	}
 	written, err := s.writePages(ctx, h, ends, details)
 	if err != nil { // the details stay, because a page may name them all the same
 		return err
 	}
-	s.dropDetails(ctx, h, unnamed(details, written))
+	s.blobs.dropDetails(ctx, h, unnamed(details, written))
 	// Update the head even if no page has changed: the host that changed the page may have died before this step.
 	_, err = s.change(ctx, h, func(h *head) error {
 		for index, p := range written {
@@ -132,7 +131,7 @@ func (s *Store) note(ctx context.Context, h *head, ends []*End) error {
 		return nil
 	})
 	if errors.Is(err, drivers.ErrNotFound) {
-		s.dropDetails(ctx, h, details)
+		s.blobs.dropDetails(ctx, h, details)
 	}
 	return err
 }
@@ -149,16 +148,6 @@ func unnamed(details []blob, pages map[int]*page) []blob {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(details), func(b blob) bool { return named[b] })
-}
-
-// dropDetails frees blobs early. If that fails, they expire with their cohort.
-func (s *Store) dropDetails(ctx context.Context, h *head, details []blob) {
-	for _, b := range slices.Compact(slices.DeleteFunc(slices.Clone(details), func(b blob) bool { return b == 0 })) {
-		if err := s.deleteParts(ctx, h, b, 0); err != nil {
-			s.o.Logger.Debug("could not delete results that do not count", logkey.Cohort, h.ID, logkey.Error, err)
-			return
-		}
-	}
 }
 
 // latest returns one end for each member, so that a blob has no details of a copy that does not count.
@@ -211,7 +200,7 @@ func (s *Store) putDetails(ctx context.Context, h *head, ends []*End) ([]blob, e
 		if len(some) == 0 || (size < partSize/2 && i < len(ends)-1) {
 			continue
 		}
-		b, _, err := s.putBlob(ctx, h, some)
+		b, _, err := s.blobs.put(ctx, h, some)
 		if err != nil {
 			return blobs, err
 		}
@@ -282,7 +271,7 @@ func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Deli
 		err = s.Count(ctx, []End{{Ref: r, State: Waiting, Details: Details{ID: d.ID, Queue: queue, Job: d.Job}}})[0]
 	}
 	if e.state > Withdrawn {
-		all, err := s.details(ctx, h, e.details)
+		all, err := s.blobs.details(ctx, h, e.details)
 		if errors.Is(err, errNoBlob) { // the cohort is being deleted, and the state still holds
 			err = nil
 		}

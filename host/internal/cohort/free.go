@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -86,7 +85,7 @@ func always(*head) bool { return true }
 func (s *Store) shed(ctx context.Context, h *head) (*head, error) {
 	s.shedding.Lock()
 	defer s.shedding.Unlock()
-	if err := s.eachBlob(ctx, h, func(b blob) error { return s.strip(ctx, h, b) }); err != nil {
+	if err := s.eachBlob(ctx, h, func(b blob) error { return s.blobs.strip(ctx, h, b) }); err != nil {
 		return nil, err
 	}
 	news := false
@@ -98,25 +97,6 @@ func (s *Store) shed(ctx context.Context, h *head) (*head, error) {
 		s.o.Logger.Warn("the store is full, so a cohort that is cancelled or has expired gives up the results of its members", logkey.Cohort, h.ID)
 	}
 	return h, err
-}
-
-// strip takes the results out of a blob of details.
-func (s *Store) strip(ctx context.Context, h *head, b blob) error {
-	var list []Details
-	if err := s.getBlob(ctx, h, b, &list); err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(list, func(d Details) bool { return len(d.Result) > 0 }) {
-		return nil
-	}
-	for i := range list {
-		list[i].dropResult()
-	}
-	parts, err := s.writeBlob(ctx, h, b, list)
-	if err != nil {
-		return err
-	}
-	return s.deleteParts(ctx, h, b, parts)
 }
 
 // eachBlob calls f for the blobs with the details of a cohort's members. It skips missing blobs.
@@ -150,7 +130,7 @@ func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
 	if h.End == nil {
 		return Status{}, Refuse(drivers.ErrInvalid, "cohort %s is %s; cancel it, and delete it when it has ended", id, h.state())
 	}
-	if err := s.eachBlob(ctx, h, func(b blob) error { return s.deleteParts(ctx, h, b, 0) }); err != nil {
+	if err := s.eachBlob(ctx, h, func(b blob) error { return s.blobs.deleteParts(ctx, h, b, 0) }); err != nil {
 		return Status{}, err
 	}
 	// A full store may have blocked the closing message, and another cohort may wait for that message.
@@ -167,7 +147,7 @@ func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
 	if err := s.removeHead(ctx, h); err != nil {
 		return Status{}, err
 	}
-	errs := []error{s.delist(ctx, h.listed()), s.deleteParts(ctx, h, h.Closing, 0)}
+	errs := []error{s.index.delist(ctx, h.listed()), s.blobs.deleteParts(ctx, h, h.Closing, 0)}
 	for index := 0; index*pageSize < h.Total; index++ {
 		errs = append(errs, s.pages.remove(ctx, pageName{h.life(), index}))
 		if h.Hold {

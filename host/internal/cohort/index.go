@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -64,52 +65,58 @@ func takeLife(list *[]listed, ended listed) bool {
 	return len(*list) < n
 }
 
+// shardIndex lists the cohorts of a Store.
+type shardIndex struct {
+	o      *Options
+	shards cells[int, shard]
+	used   atomic.Bool // the bucket is known to have an index
+}
+
 // everUsed reports whether a cohort was ever opened in this store.
-func (s *Store) everUsed(ctx context.Context) (bool, error) {
-	if s.used.Load() {
+func (x *shardIndex) everUsed(ctx context.Context) (bool, error) {
+	if x.used.Load() {
 		return true, nil
 	}
-	_, err := s.o.Existing.Get(ctx, []byte(usedKey))
+	_, err := x.o.Existing.Get(ctx, []byte(usedKey))
 	if errors.Is(err, drivers.ErrNotFound) {
 		return false, nil
 	}
-	s.used.Store(err == nil)
+	x.used.Store(err == nil)
 	return err == nil, err
 }
 
 // surelyUnused saves the search for members. It has no error, because a store that is away must not stop the work on other messages.
-func (s *Store) surelyUnused(ctx context.Context) bool {
+func (x *shardIndex) surelyUnused(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	used, err := s.everUsed(ctx)
+	used, err := x.everUsed(ctx)
 	return !used && err == nil
 }
 
-func (s *Store) enlist(ctx context.Context, h *head) error {
-	defer s.active.Store(true)
-	if err := s.o.Bucket.Put(ctx, []byte(usedKey), []byte("1"), 0); err != nil {
+func (x *shardIndex) enlist(ctx context.Context, h *head) error {
+	if err := x.o.Bucket.Put(ctx, []byte(usedKey), []byte("1"), 0); err != nil {
 		return err
 	}
 	l := h.listed()
-	if done, err := s.enlistIn(ctx, mainShard(h.ID), mainOpen, l); done || err != nil {
+	if done, err := x.enlistIn(ctx, mainShard(h.ID), mainOpen, l); done || err != nil {
 		return err
 	}
-	done, err := s.enlistIn(ctx, spillShard(h.ID), spillOpen, l)
+	done, err := x.enlistIn(ctx, spillShard(h.ID), spillOpen, l)
 	if err != nil {
 		return err
 	}
 	if !done { // not a refusal, because it passes by itself
 		return fmt.Errorf("over a million cohorts have not ended yet; wait for some, or cancel them: %w", drivers.ErrQuota)
 	}
-	return s.o.Bucket.Put(ctx, []byte(spilledKey), []byte(rand.Text()), 0)
+	return x.o.Bucket.Put(ctx, []byte(spilledKey), []byte(rand.Text()), 0)
 }
 
 // enlistIn adds a cohort to a shard, unless the shard is full. most is its limit of unfinished cohorts.
-func (s *Store) enlistIn(ctx context.Context, n, most int, l listed) (done bool, err error) {
-	if sh, err := s.shards.read(ctx, n, time.Now().Add(-maxAge)); err != nil || len(sh.Open) >= most {
+func (x *shardIndex) enlistIn(ctx context.Context, n, most int, l listed) (done bool, err error) {
+	if sh, err := x.shards.read(ctx, n, time.Now().Add(-maxAge)); err != nil || len(sh.Open) >= most {
 		return false, err
 	}
-	_, err = s.shards.update(ctx, n, 0, func(sh *shard) error {
+	_, err = x.shards.update(ctx, n, 0, func(sh *shard) error {
 		take(&sh.Finished, l.ID)
 		take(&sh.Open, l.ID)
 		if done = len(sh.Open) < most; done {
@@ -121,9 +128,9 @@ func (s *Store) enlistIn(ctx context.Context, n, most int, l listed) (done bool,
 }
 
 // retire notes that a cohort needs no more sweeps.
-func (s *Store) retire(ctx context.Context, l listed) error {
+func (x *shardIndex) retire(ctx context.Context, l listed) error {
 	inMain := false
-	_, err := s.shards.update(ctx, mainShard(l.ID), 0, func(sh *shard) error {
+	_, err := x.shards.update(ctx, mainShard(l.ID), 0, func(sh *shard) error {
 		inMain = takeLife(&sh.Open, l)
 		take(&sh.Finished, l.ID)
 		sh.Finished = append(sh.Finished[max(0, len(sh.Finished)-mainFinished+1):], l)
@@ -132,16 +139,16 @@ func (s *Store) retire(ctx context.Context, l listed) error {
 	if err != nil || inMain {
 		return err
 	}
-	return s.delistFrom(ctx, spillShard(l.ID), l)
+	return x.delistFrom(ctx, spillShard(l.ID), l)
 }
 
 // delist takes a cohort out of the index.
-func (s *Store) delist(ctx context.Context, l listed) error {
-	return cmp.Or(s.delistFrom(ctx, mainShard(l.ID), l), s.delistFrom(ctx, spillShard(l.ID), l))
+func (x *shardIndex) delist(ctx context.Context, l listed) error {
+	return cmp.Or(x.delistFrom(ctx, mainShard(l.ID), l), x.delistFrom(ctx, spillShard(l.ID), l))
 }
 
-func (s *Store) delistFrom(ctx context.Context, n int, l listed) error {
-	_, err := s.shards.update(ctx, n, 0, func(sh *shard) error {
+func (x *shardIndex) delistFrom(ctx context.Context, n int, l listed) error {
+	_, err := x.shards.update(ctx, n, 0, func(sh *shard) error {
 		takeLife(&sh.Open, l)
 		takeLife(&sh.Finished, l)
 		return nil
@@ -150,13 +157,13 @@ func (s *Store) delistFrom(ctx context.Context, n int, l listed) error {
 }
 
 // readShards returns n shards from the first on, as one.
-func (s *Store) readShards(ctx context.Context, first, n int) (all shard, err error) {
+func (x *shardIndex) readShards(ctx context.Context, first, n int) (all shard, err error) {
 	now, found := time.Now(), make([]*shard, n)
 	var reading errgroup.Group
 	reading.SetLimit(atOnce)
 	for i := range found {
 		reading.Go(func() (err error) {
-			found[i], err = s.shards.read(ctx, first+i, now)
+			found[i], err = x.shards.read(ctx, first+i, now)
 			return err
 		})
 	}
@@ -170,27 +177,27 @@ func (s *Store) readShards(ctx context.Context, first, n int) (all shard, err er
 	return all, nil
 }
 
-// index returns the main shards as one, and the value of spilledKey, or nil.
-func (s *Store) index(ctx context.Context) (all shard, spilled []byte, err error) {
-	if used, err := s.everUsed(ctx); !used {
+// readMain returns the main shards as one, and the value of spilledKey, or nil.
+func (x *shardIndex) readMain(ctx context.Context) (all shard, spilled []byte, err error) {
+	if used, err := x.everUsed(ctx); !used {
 		return all, nil, err
 	}
-	spilled, err = s.o.Existing.Get(ctx, []byte(spilledKey))
+	spilled, err = x.o.Existing.Get(ctx, []byte(spilledKey))
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return all, nil, err
 	}
-	all, err = s.readShards(ctx, 0, mainShards)
+	all, err = x.readShards(ctx, 0, mainShards)
 	return all, spilled, err
 }
 
 // List returns the newest cohorts. Unfinished ones come first. Of more than MaxListed cohorts, it returns a part.
 func (s *Store) List(ctx context.Context) ([]Status, error) {
-	index, spilled, err := s.index(ctx)
+	index, spilled, err := s.index.readMain(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for n := 0; spilled != nil && n < spillShards && len(index.Open) < MaxListed; n += spillWindow {
-		more, err := s.readShards(ctx, mainShards+n, spillWindow)
+		more, err := s.index.readShards(ctx, mainShards+n, spillWindow)
 		if err != nil {
 			return nil, err
 		}

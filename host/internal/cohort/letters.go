@@ -18,7 +18,7 @@ type Letters struct {
 
 // member returns the member that a dead letter is, or nil.
 func (d Letters) member(ctx context.Context, entry string) (*End, error) {
-	if d.Store.surelyUnused(ctx) {
+	if d.Store.index.surelyUnused(ctx) {
 		return nil, nil
 	}
 	letters, err := d.GetDead(ctx, entry)

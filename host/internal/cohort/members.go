@@ -70,7 +70,7 @@ func (s *Store) Members(ctx context.Context, id string, f Filter) (Members, erro
 			return Members{list.Items[:i], m.Number}, nil
 		}
 		if b != 0 && read[b] == nil {
-			if err := s.readAhead(ctx, h, blobs[i:], read); err != nil {
+			if err := s.blobs.readAhead(ctx, h, blobs[i:], read); err != nil {
 				return Members{}, err
 			}
 		}
@@ -138,7 +138,7 @@ func (h *head) mayHave(index int, state string) bool {
 }
 
 // readAhead adds the next few blobs to read. Slow members end one by one, so each may have its own.
-func (s *Store) readAhead(ctx context.Context, h *head, blobs []blob, read map[blob]map[int]Details) error {
+func (bs *blobStore) readAhead(ctx context.Context, h *head, blobs []blob, read map[blob]map[int]Details) error {
 	if len(read) >= maxBlobs {
 		clear(read)
 	}
@@ -152,7 +152,7 @@ func (s *Store) readAhead(ctx context.Context, h *head, blobs []blob, read map[b
 	var reading errgroup.Group
 	for i, b := range next {
 		reading.Go(func() (err error) {
-			found[i], err = s.details(ctx, h, b)
+			found[i], err = bs.details(ctx, h, b)
 			return err
 		})
 	}
@@ -163,19 +163,4 @@ func (s *Store) readAhead(ctx context.Context, h *head, blobs []blob, read map[b
 		read[b] = found[i]
 	}
 	return nil
-}
-
-// details returns the content of a blob by the members' numbers.
-func (s *Store) details(ctx context.Context, h *head, b blob) (map[int]Details, error) {
-	ctx, cancel := context.WithTimeout(ctx, readTime)
-	defer cancel()
-	var list []Details
-	if err := s.getBlob(ctx, h, b, &list); err != nil {
-		return nil, err
-	}
-	all := make(map[int]Details, len(list))
-	for _, d := range list {
-		all[d.Number] = d
-	}
-	return all, nil
 }

@@ -90,13 +90,15 @@ func (s *Store) open(ctx context.Context, id string, c Settings, closing Message
 	now := time.Now().UTC().Truncate(time.Millisecond)
 	h = &head{ID: id, Name: c.Name, Queue: closing.Queue, Then: closing.Job, Hold: c.Hold,
 		Opened: now, Deadline: now.Add(cmp.Or(c.Timeout, DefaultTimeout))}
-	if err := s.enlist(ctx, h); err != nil { // first, so that no cohort is without a sweeper
+	err = s.index.enlist(ctx, h) // first, so that no cohort is without a sweeper
+	s.active.Store(true)
+	if err != nil {
 		return nil, err
 	}
 	if closing.Job != "" {
 		closing.Closes, closing.Headers = nil, closing.Headers.Clone()
 		h.life().stamp(closing.Headers)
-		if h.Closing, _, err = s.putBlob(ctx, h, closing); err != nil {
+		if h.Closing, _, err = s.blobs.put(ctx, h, closing); err != nil {
 			return nil, err
 		}
 	}

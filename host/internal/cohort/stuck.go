@@ -20,10 +20,10 @@ const quietTime = 10 * time.Second
 
 // patience returns how long this cohort must be idle. That is a whole lease if its queues may have messages in flight, because
 // a member whose host has died returns only after its lease.
-func (s *Store) patience(ctx context.Context, h *head) (time.Duration, error) {
+func (w *sweeper) patience(ctx context.Context, h *head) (time.Duration, error) {
 	longest := quietTime
 	for _, name := range h.Queues {
-		q, err := s.o.Open(ctx, name)
+		q, err := w.o.Open(ctx, name)
 		if err != nil {
 			return 0, err
 		}
@@ -83,26 +83,26 @@ func (h *head) noteBusy() {
 }
 
 // endCancelled counts the waiting members of a cancelled cohort as cancelled, once no host has any. They never run.
-func (s *Store) endCancelled(ctx context.Context, h *head) error {
+func (w *sweeper) endCancelled(ctx context.Context, h *head) error {
 	quiet := min(time.Since(h.Cancelled), time.Since(h.Busy))
 	if quiet < quietTime {
 		return nil
 	}
-	if all, err := s.o.AllTell(ctx); !all {
+	if all, err := w.o.AllTell(ctx); !all {
 		return err
 	}
-	if longest, err := s.patience(ctx, h); err != nil || quiet < longest {
+	if longest, err := w.patience(ctx, h); err != nil || quiet < longest {
 		return err
 	}
-	return s.orShed(ctx, h, always, func(h *head) error { return s.cancelWaiting(ctx, h) })
+	return w.store.orShed(ctx, h, always, func(h *head) error { return w.cancelWaiting(ctx, h) })
 }
 
-func (s *Store) cancelWaiting(ctx context.Context, h *head) error {
-	none, _, err := s.putBlob(ctx, h, []Details{}) // released hosts expect details
+func (w *sweeper) cancelWaiting(ctx context.Context, h *head) error {
+	none, _, err := w.store.blobs.put(ctx, h, []Details{}) // released hosts expect details
 	if err != nil {
 		return err
 	}
-	return s.restate(ctx, h, "waiting", func(_ int, e entry) entry {
+	return w.restate(ctx, h, "waiting", func(_ int, e entry) entry {
 		if e.state > Withdrawn {
 			return e
 		}
@@ -115,13 +115,13 @@ func (s *Store) cancelWaiting(ctx context.Context, h *head) error {
 }
 
 // restate changes the members in all pages that may have some in a state. next gets the number and the entry of each.
-func (s *Store) restate(ctx context.Context, h *head, state string, next func(int, entry) entry) error {
+func (w *sweeper) restate(ctx context.Context, h *head, state string, next func(int, entry) entry) error {
 	written := map[int]sums{}
 	for index := 0; index*pageSize < h.Total; index++ {
 		if !h.mayHave(index, state) {
 			continue
 		}
-		p, err := s.pages.update(ctx, pageName{h.life(), index}, h.ttl(), func(p *page) error {
+		p, err := w.store.pages.update(ctx, pageName{h.life(), index}, h.ttl(), func(p *page) error {
 			for n := range min(pageSize, h.Total-index*pageSize) {
 				p.set(n, next(index*pageSize+n, p.entries[n]))
 			}
@@ -132,7 +132,7 @@ func (s *Store) restate(ctx context.Context, h *head, state string, next func(in
 		}
 		written[index] = p.sums()
 	}
-	_, err := s.change(ctx, h, func(h *head) error {
+	_, err := w.store.change(ctx, h, func(h *head) error {
 		for index, sums := range written {
 			h.take(index, sums)
 		}
@@ -198,18 +198,18 @@ func (w *sweeper) releaseHold(ctx context.Context, h *head) error {
 }
 
 // uncountedReplays returns the numbers of the members that count as dead, although their replay has begun.
-func (s *Store) uncountedReplays(ctx context.Context, h *head) (map[int]bool, error) {
+func (w *sweeper) uncountedReplays(ctx context.Context, h *head) (map[int]bool, error) {
 	numbers := map[int]bool{}
 	for index := 0; index*pageSize < h.Total; index++ {
 		if !h.mayHave(index, "dead") {
 			continue
 		}
 		name := pageName{h.life(), index}
-		begun, err := s.replays.read(ctx, name, time.Now())
+		begun, err := w.store.replays.read(ctx, name, time.Now())
 		if err != nil {
 			return nil, err
 		}
-		p, err := s.pages.read(ctx, name, time.Now())
+		p, err := w.store.pages.read(ctx, name, time.Now())
 		if err != nil {
 			return nil, err
 		}

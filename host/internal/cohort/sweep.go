@@ -24,9 +24,11 @@ const (
 	openTime = time.Hour
 )
 
-// sweeper is what Run remembers from one sweep to the next.
+// sweeper visits the unfinished cohorts of a Store, and helps them to their ends. Only the goroutine of Run uses it.
 type sweeper struct {
-	*Store
+	o     *Options
+	store *Store
+
 	round int
 	// A lap reads all shards for spilled cohorts, a window in each sweep.
 	lap, window int
@@ -40,7 +42,7 @@ func (s *Store) Run(ctx context.Context) {
 	var telling sync.WaitGroup
 	defer telling.Wait()
 	telling.Go(func() { s.tellHeld(ctx) })
-	w := &sweeper{Store: s, losses: map[life]loss{}, surveys: map[string]survey{}}
+	w := &sweeper{o: &s.o, store: s, losses: map[life]loss{}, surveys: map[string]survey{}}
 	tick := time.NewTicker(busyTick)
 	defer tick.Stop()
 	var last time.Time
@@ -56,7 +58,7 @@ func (s *Store) Run(ctx context.Context) {
 		}
 		last = time.Now()
 		err := w.sweep(ctx)
-		if err != nil && !failed && s.used.Load() && ctx.Err() == nil {
+		if err != nil && !failed && s.index.used.Load() && ctx.Err() == nil {
 			s.o.Logger.Warn("unfinished cohorts may not end in time", logkey.Error, err)
 		}
 		failed = err != nil
@@ -66,7 +68,7 @@ func (s *Store) Run(ctx context.Context) {
 func (w *sweeper) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sweepTime)
 	defer cancel()
-	index, spilled, err := w.index(ctx)
+	index, spilled, err := w.store.index.readMain(ctx)
 	if err != nil || (len(index.Open) == 0 && spilled == nil) {
 		return err
 	}
@@ -81,11 +83,11 @@ func (w *sweeper) sweep(ctx context.Context) error {
 // sweepSpilled visits the cohorts in the next window of spill shards. If a whole lap has found none, and no cohort has spilled
 // meanwhile, it removes spilledKey, so that hosts stop reading those shards.
 func (w *sweeper) sweepSpilled(ctx context.Context, spilled []byte) error {
-	w.active.Store(true)
+	w.store.active.Store(true)
 	if w.window == 0 {
 		w.spilled = spilled
 	}
-	some, err := w.readShards(ctx, mainShards+w.window, spillWindow)
+	some, err := w.store.index.readShards(ctx, mainShards+w.window, spillWindow)
 	if err != nil {
 		return err
 	}
@@ -119,16 +121,16 @@ func (w *sweeper) visitSome(ctx context.Context, open []listed, turn int) (first
 }
 
 func (w *sweeper) visit(ctx context.Context, l listed) error {
-	h, err := w.head(ctx, l.ID, time.Now())
+	h, err := w.store.head(ctx, l.ID, time.Now())
 	switch missing := errors.Is(err, drivers.ErrNotFound); {
 	case missing && time.Since(time.UnixMilli(l.Opened)) < openTime:
 		return nil
 	case missing:
-		return w.delist(ctx, l)
+		return w.store.index.delist(ctx, l)
 	case err != nil:
 		return err
 	case h.finished():
-		return w.retire(ctx, l)
+		return w.store.index.retire(ctx, l)
 	case h.End != nil || len(h.Unsent) > 0 || !time.Now().Before(h.Deadline):
 		return w.goOn(ctx, h)
 	case h.state() == "cancelling":
@@ -140,7 +142,7 @@ func (w *sweeper) visit(ctx context.Context, l listed) error {
 }
 
 // goOn ends a cohort if that is due, and sends what other hosts have left unsent.
-func (s *Store) goOn(ctx context.Context, h *head) error {
+func (w *sweeper) goOn(ctx context.Context, h *head) error {
 	var left []unsent
 	claim := func(h *head) error {
 		left = nil
@@ -152,15 +154,15 @@ func (s *Store) goOn(ctx context.Context, h *head) error {
 		}
 		return nil
 	}
-	err := s.orShed(ctx, h, (*head).givenUp, func(h *head) error {
-		_, err := s.change(ctx, h, claim)
+	err := w.store.orShed(ctx, h, (*head).givenUp, func(h *head) error {
+		_, err := w.store.change(ctx, h, claim)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	for _, u := range left {
-		err = cmp.Or(err, s.resume(ctx, h, u))
+		err = cmp.Or(err, w.store.resume(ctx, h, u))
 	}
 	return err
 }
