@@ -27,26 +27,27 @@ type Name struct {
 func (s *Shipper) Rollback(ctx context.Context, job string, version Name, token string) (Change, error) {
 	return s.run(ctx, job, func(ctx context.Context, r record.Record, deployed bool) (Change, error) {
 		if version == (Name{}) && r.Running() != nil {
-			return s.decideByHand(ctx, r, deployed, record.Rejected, token)
+			return s.judge.decideByHand(ctx, r, deployed, record.Rejected, token)
 		}
 		v, err := find(r, version)
 		if err != nil {
 			return Change{}, err
 		}
 		if stateAfter(&r, v.Number) == record.Accepted {
-			return s.acceptByHand(ctx, r, deployed, token)
+			return s.judge.acceptByHand(ctx, r, deployed, token)
 		}
-		from := origin{reason: "a rollback by " + token + " has ended it", counts: s.knownCounts(ctx, r, deployed)}
+		from := origin{reason: "a rollback by " + token + " has ended it", counts: s.counts.known(ctx, r, deployed)}
 		if s.store == nil {
 			return s.rollBackFiles(ctx, r, v, from)
 		}
-		if err := s.checkAdoption(r, deployed); err != nil {
+		if err := s.files.checkAdoption(r, deployed); err != nil {
 			return Change{}, err
 		}
-		if err := s.try(ctx, job, r.Owner, func(ctx context.Context) (_, _ []byte, _ error) { return s.read(ctx, v) }); err != nil {
+		read := func(ctx context.Context) (_, _ []byte, _ error) { return s.contents.read(ctx, v) }
+		if err := s.try(ctx, job, r.Owner, read); err != nil {
 			return Change{}, err
 		}
-		return s.apply(ctx, r, deployed, func(next *record.Record) {
+		return s.publisher.apply(ctx, r, deployed, func(next *record.Record) {
 			now := time.Now().UTC()
 			next.EndCanary(record.Rejected, from.reason, from.counts, now)
 			next.Serve(next.Add(v), now)
@@ -63,11 +64,11 @@ func stateAfter(r *record.Record, serving int) record.State {
 }
 
 func (s *Shipper) rollBackFiles(ctx context.Context, r record.Record, v record.Version, from origin) (Change, error) {
-	if err := s.restoreFiles(ctx, r.Job, v, from); err != nil {
+	if err := s.files.restore(ctx, r.Job, v, from); err != nil {
 		return Change{}, err
 	}
 	if now := s.history.get(r.Job); now.Running() != nil { // the version was serving already
-		if err := s.decide(ctx, now, false, verdict{record.Rejected, from.reason, from.counts, catalog.Operator}); err != nil {
+		if err := s.judge.decide(ctx, now, false, verdict{record.Rejected, from.reason, from.counts, catalog.Operator}); err != nil {
 			return Change{}, err
 		}
 	}
@@ -147,21 +148,10 @@ func (s *Shipper) Decide(ctx context.Context, job, id string, accept bool, token
 		case id != "" && id != c.ID:
 			return Change{}, fail(ErrConflict, "that canary of %s has ended, and another one runs now", job)
 		case !accept:
-			return s.decideByHand(ctx, r, deployed, record.Rejected, token)
+			return s.judge.decideByHand(ctx, r, deployed, record.Rejected, token)
 		}
-		return s.acceptByHand(ctx, r, deployed, token)
+		return s.judge.acceptByHand(ctx, r, deployed, token)
 	})
-}
-
-func (s *Shipper) acceptByHand(ctx context.Context, r record.Record, deployed bool, token string) (Change, error) {
-	switch host, err := s.lacking(ctx, r, deployed); {
-	case err != nil:
-		return Change{}, fmt.Errorf("find out whether all hosts have loaded the canary: %w", err)
-	case host != nil:
-		return Change{}, fail(ErrConflict, "the canary of %s goes on, because host %s has not loaded it; see: guesthand versions %[1]s",
-			r.Job, host.Worker)
-	}
-	return s.decideByHand(ctx, r, deployed, record.Accepted, token)
 }
 
 // loadBudget is how long the acceptance of a canary waits for the hosts that load it.
@@ -169,15 +159,15 @@ const loadBudget = 2 * time.Minute
 
 // awaitLoads waits until no host is loading the job's canary. It does not claim the job, so a rejection works meanwhile.
 func (s *Shipper) awaitLoads(ctx context.Context, job string) error {
-	if err := cmp.Or(checkJob(job), s.admitKnown(job, scopeIn(ctx))); err != nil {
+	if err := cmp.Or(checkJob(job), s.records.admitKnown(job, scopeIn(ctx))); err != nil {
 		return err
 	}
 	for began := time.Now(); time.Since(began) < loadBudget; {
-		r, deployed := s.recordOf(job)
+		r, deployed := s.records.of(job)
 		if r.Running() == nil {
 			break
 		}
-		if host, err := s.lacking(ctx, r, deployed); err != nil || host == nil || host.State != Loading {
+		if host, err := s.hosts.lacking(ctx, r, deployed); err != nil || host == nil || host.State != Loading {
 			break // Decide asks again, and reports an error
 		}
 		if !clock.Sleep(ctx, tick/2) {
@@ -185,15 +175,6 @@ func (s *Shipper) awaitLoads(ctx context.Context, job string) error {
 		}
 	}
 	return nil
-}
-
-func (s *Shipper) decideByHand(ctx context.Context, r record.Record, deployed bool, state record.State, token string) (Change, error) {
-	v := verdict{state: state, reason: "decided by " + token, counts: s.knownCounts(ctx, r, deployed), by: catalog.Operator}
-	if err := s.decide(ctx, r, deployed, v); err != nil {
-		return Change{}, err
-	}
-	r.EndCanary(state, v.reason, v.counts, time.Now())
-	return changeOf(r), nil
 }
 
 // Removal says what Remove removes.
@@ -216,13 +197,13 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 		if err := s.checkRemoval(r, deployed, how, scope); err != nil {
 			return Change{}, err
 		}
-		counts := s.knownCounts(ctx, r, deployed)
+		counts := s.counts.known(ctx, r, deployed)
 		end := func(next *record.Record) {
 			now := time.Now().UTC()
 			next.EndCanary(record.Rejected, "the job was removed by "+how.Token, counts, now)
 			next.Serve(0, now)
 			next.UsesFile = how.UseFile
-			s.trim(ctx, next, 0)
+			s.counts.trim(ctx, next, 0)
 			if next.Owner.Exists() {
 				next.Owner.Secrets = nil
 				next.Versions = nil
@@ -234,8 +215,8 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 		}
 		var err error
 		if s.store != nil {
-			_, err = s.apply(ctx, r, deployed, end)
-		} else if err = s.removeFiles(ctx, job); err == nil {
+			_, err = s.publisher.apply(ctx, r, deployed, end)
+		} else if err = s.files.remove(ctx, job); err == nil {
 			err = s.history.change(ctx, job, func(next *record.Record) error { end(next); return nil })
 		}
 		switch {
@@ -269,7 +250,7 @@ func (s *Shipper) warnOfSchedules(job string, how Removal) string {
 func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scope Scope) error {
 	troubled := s.store != nil && slices.ContainsFunc(s.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == r.Job })
 	_, configured := s.config().Handlers[r.Job]
-	known := r.Revision != 0 || s.hasFile(r.Job) || troubled || (configured && how.Values)
+	known := r.Revision != 0 || s.files.has(r.Job) || troubled || (configured && how.Values)
 	switch {
 	case how.UseFile && !deployed && !troubled:
 		return fail(drivers.ErrNotFound, "the store has no deployed version of %s, so its file counts already", r.Job)
@@ -288,11 +269,11 @@ func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scop
 const drainBudget = time.Minute
 
 func (s *Shipper) removeValues(ctx context.Context, job, bucket string) error {
-	s.follow()
+	s.jobs.follow()
 	waiting, cancel := context.WithTimeout(ctx, drainBudget)
 	defer cancel()
 	for {
-		user, err := s.userOf(waiting, job)
+		user, err := s.hosts.userOf(waiting, job)
 		if err == nil && user == "" {
 			break
 		}
@@ -303,26 +284,8 @@ func (s *Shipper) removeValues(ctx context.Context, job, bucket string) error {
 			return fmt.Errorf("%s is removed, but its values stay until you remove it again: %w", job, err)
 		}
 	}
-	if err := s.o.ClearValues(ctx, job, bucket); err != nil {
+	if err := s.clearValues(ctx, job, bucket); err != nil {
 		return fmt.Errorf("%s is removed, but not all of its values: %w", job, err)
 	}
 	return nil
-}
-
-// userOf returns a host that is reached by deploys, and has not finished with a removed job. It returns "" if there is none.
-func (s *Shipper) userOf(ctx context.Context, job string) (string, error) {
-	if s.Plugins.InUse(job) || s.canaries.InUse(job) {
-		return s.o.Name, nil
-	}
-	r, deployed := s.recordOf(job)
-	if !deployed {
-		return "", nil
-	}
-	hosts, err := s.hostStates(ctx, r, deployed)
-	for _, h := range hosts {
-		if h.State == Loading || r.Serving != 0 {
-			return h.Worker, nil
-		}
-	}
-	return "", err
 }

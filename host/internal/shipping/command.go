@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -61,16 +62,16 @@ func (s *Shipper) start(job string, scope Scope, do work, last func(error)) (<-c
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
-	if err := s.admitKnown(job, scope); err != nil {
+	if err := s.records.admitKnown(job, scope); err != nil {
 		return nil, err
 	}
-	release, err := s.claim(job)
+	release, err := s.claims.claim(job)
 	if err != nil {
 		return nil, err
 	}
 	ended := make(chan outcome, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(s.life, commandBudget)
+		ctx, cancel := context.WithTimeout(s.claims.life, commandBudget)
 		defer cancel()
 		c, err := s.carryOut(ctx, job, scope, do)
 		last(err)
@@ -80,28 +81,18 @@ func (s *Shipper) start(job string, scope Scope, do work, last func(error)) (<-c
 	return ended, nil
 }
 
-// admitKnown refuses a job that this host knows to be outside a scope. A command for it must not get in the way of the owner's
-// commands, or show in the job's status. carryOut checks again, with the newest record.
-func (s *Shipper) admitKnown(job string, scope Scope) error {
-	if !scope.limited() {
-		return nil
-	}
-	r, _ := s.recordOf(job)
-	return scope.admit(r)
-}
-
 func (s *Shipper) carryOut(ctx context.Context, job string, scope Scope, do work) (Change, error) {
 	if s.store != nil {
 		if err := s.store.catalog.Read(ctx, job); err != nil {
 			return Change{}, fmt.Errorf("nothing was changed, because the store does not answer: %w", err)
 		}
-		if err := s.checkKeys(ctx, job); err != nil {
+		if err := s.hosts.checkKeys(ctx, job); err != nil {
 			return Change{}, err
 		}
 	}
-	defer s.follow()
+	defer s.jobs.follow()
 	s.Plugins.AwaitReports() // a file serves before the history has it
-	r, deployed := s.recordOf(job)
+	r, deployed := s.records.of(job)
 	if err := scope.admit(r); err != nil {
 		return Change{}, err
 	}
@@ -138,24 +129,42 @@ func await(ctx context.Context, ended <-chan outcome) (Change, error) {
 	}
 }
 
+// claims gives each job to one command at a time.
+type claims struct {
+	// life ends with close. Commands run under it, so that a command's death does not leave its change half done.
+	life     context.Context
+	end      context.CancelFunc
+	mu       sync.Mutex // guards claimed, and the start of commands
+	claimed  map[string]bool
+	commands sync.WaitGroup
+}
+
 // claim reserves a job for one command.
-func (s *Shipper) claim(job string) (release func(), err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (c *claims) claim(job string) (release func(), err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
-	case s.life.Err() != nil:
+	case c.life.Err() != nil:
 		return nil, fail(drivers.ErrClosed, "the host is stopping")
-	case s.claimed[job]:
+	case c.claimed[job]:
 		return nil, fail(ErrConflict, "another deploy or change of %s is under way; try again when it has ended", job)
 	}
-	s.claimed[job] = true
-	s.commands.Add(1)
+	c.claimed[job] = true
+	c.commands.Add(1)
 	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.claimed, job)
-		s.commands.Done()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.claimed, job)
+		c.commands.Done()
 	}, nil
+}
+
+// close ends all commands, and waits for them.
+func (c *claims) close() {
+	c.mu.Lock()
+	c.end()
+	c.mu.Unlock()
+	c.commands.Wait()
 }
 
 func checkJob(job string) error {

@@ -3,11 +3,14 @@ package shipping
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/cas"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
@@ -29,11 +32,25 @@ type counter struct {
 	key    seal.Key // nil on the disk, where the seal only shows damage
 }
 
-func (s *Shipper) counter(deployed bool) counter {
+// counting stores what the versions of jobs have done, and tells from that which versions must stay.
+type counting struct {
+	config  func() *config.Config
+	log     *slog.Logger
+	usage   *usage.Meter
+	records *records
+	own     counter  // on the disk
+	shared  *counter // in the store; nil without [store] handlers
+
+	// storing is held for writing while usage is on its way from the meter to its bucket, so that no reader misses it.
+	storing     sync.RWMutex
+	lastCounted string // the job whose counts were stored last; only storeSomeUsage uses it
+}
+
+func (cs *counting) counter(deployed bool) counter {
 	if deployed {
-		return s.store.counts
+		return *cs.shared
 	}
-	return s.disk.counts
+	return cs.own
 }
 
 func countsKey(job string) string { return "counts." + record.Key(job) }
@@ -73,10 +90,10 @@ func (c counter) change(ctx context.Context, job string, edit func(*counts) bool
 }
 
 // storeUsage adds what this host has counted for a job. It forgets the modules that the job no longer has.
-func (s *Shipper) storeUsage(ctx context.Context, job string) error {
-	r, deployed := s.recordOf(job)
-	taken := s.Usage.Take(job)
-	_, err := s.counter(deployed).change(ctx, job, func(c *counts) bool {
+func (cs *counting) storeUsage(ctx context.Context, job string) error {
+	r, deployed := cs.records.of(job)
+	taken := cs.usage.Take(job)
+	_, err := cs.counter(deployed).change(ctx, job, func(c *counts) bool {
 		c.Modules.AddAll(taken)
 		if len(c.Modules) > len(r.Versions)+record.Kept { // the rest is for modules that only other hosts know yet
 			maps.DeleteFunc(c.Modules, func(digest string, _ usage.Usage) bool {
@@ -86,19 +103,47 @@ func (s *Shipper) storeUsage(ctx context.Context, job string) error {
 		return true
 	})
 	if err != nil {
-		s.Usage.GiveBack(job, taken)
+		cs.usage.GiveBack(job, taken)
 	}
 	return err
 }
 
+// storeSomeUsage stores the counts of durable jobs, which say what versions must stay, and of at most so many others, in turns.
+func (cs *counting) storeSomeUsage(ctx context.Context, most int) error {
+	var durable, others []string
+	for _, job := range cs.usage.Jobs() {
+		if cs.config().Handlers[job].Durable != nil {
+			durable = append(durable, job)
+		} else {
+			others = append(others, job)
+		}
+	}
+	slices.Sort(others)
+	next, _ := slices.BinarySearch(others, cs.lastCounted+"\x00")
+	others = slices.Concat(others[next:], others[:next])[:min(most, len(others))]
+	for _, job := range append(durable, others...) {
+		if ctx.Err() != nil { // the disk does not look at it
+			return ctx.Err()
+		}
+		cs.lastCounted = job
+		cs.storing.Lock()
+		err := cs.storeUsage(ctx, job)
+		cs.storing.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // usageOf returns the usage of a job's modules: from the store, from this host's files, and what is not stored yet.
-func (s *Shipper) usageOf(ctx context.Context, job string) (usage.Modules, error) {
-	s.chores.storing.RLock()
-	defer s.chores.storing.RUnlock()
-	all, _, err := s.disk.counts.read(ctx, job)
-	all.Modules.AddAll(s.Usage.Peek(job))
-	if s.store != nil {
-		shared, _, sharedErr := s.store.counts.read(ctx, job)
+func (cs *counting) usageOf(ctx context.Context, job string) (usage.Modules, error) {
+	cs.storing.RLock()
+	defer cs.storing.RUnlock()
+	all, _, err := cs.own.read(ctx, job)
+	all.Modules.AddAll(cs.usage.Peek(job))
+	if cs.shared != nil {
+		shared, _, sharedErr := cs.shared.read(ctx, job)
 		all.Modules.AddAll(shared.Modules)
 		err = errors.Join(err, sharedErr)
 	}
@@ -106,9 +151,9 @@ func (s *Shipper) usageOf(ctx context.Context, job string) (usage.Modules, error
 }
 
 // storeMessages adds what this host has counted for a running canary, and returns the sum of all hosts.
-func (s *Shipper) storeMessages(ctx context.Context, j job) (record.Counts, error) {
+func (cs *counting) storeMessages(ctx context.Context, j job) (record.Counts, error) {
 	return j.canary.stage.Store(func(own record.Counts) (record.Counts, error) {
-		all, err := s.counter(j.deployed).change(ctx, j.record.Job, func(c *counts) bool {
+		all, err := cs.counter(j.deployed).change(ctx, j.record.Job, func(c *counts) bool {
 			if c.Canary != j.canary.id && c.Revision > j.record.Revision { // other hosts already run a later canary
 				return false
 			}
@@ -125,14 +170,14 @@ func (s *Shipper) storeMessages(ctx context.Context, j job) (record.Counts, erro
 	})
 }
 
-// knownCounts returns the stored counts of a running canary, for people. They are zero if they cannot be read.
-func (s *Shipper) knownCounts(ctx context.Context, r record.Record, deployed bool) record.Counts {
+// known returns the stored counts of a running canary, for people. They are zero if they cannot be read.
+func (cs *counting) known(ctx context.Context, r record.Record, deployed bool) record.Counts {
 	if r.Running() == nil {
 		return record.Counts{}
 	}
-	all, _, err := s.counter(deployed).read(ctx, r.Job)
+	all, _, err := cs.counter(deployed).read(ctx, r.Job)
 	if err != nil {
-		s.log.Warn("could not read the counts of a canary", logkey.Job, r.Job, logkey.Error, err)
+		cs.log.Warn("could not read the counts of a canary", logkey.Job, r.Job, logkey.Error, err)
 	}
 	if all.Canary != r.Canary.ID {
 		return record.Counts{}
@@ -145,15 +190,15 @@ const uncounted = time.Hour
 
 // trim drops the versions of a record beyond keep, unless a durable message may need them. That is the case for as long as the
 // message's journal is kept.
-func (s *Shipper) trim(ctx context.Context, r *record.Record, keep int) {
-	durable := s.config().Handlers[r.Job].Durable
+func (cs *counting) trim(ctx context.Context, r *record.Record, keep int) {
+	durable := cs.config().Handlers[r.Job].Durable
 	if durable == nil {
 		r.Trim(keep, func(record.Version) record.Need { return record.Unneeded })
 		return
 	}
-	used, err := s.usageOf(ctx, r.Job)
+	used, err := cs.usageOf(ctx, r.Job)
 	if err != nil {
-		s.log.Warn("could not read which versions durable messages need, so all of them stay", logkey.Job, r.Job, logkey.Error, err)
+		cs.log.Warn("could not read which versions durable messages need, so all of them stay", logkey.Job, r.Job, logkey.Error, err)
 	}
 	r.Trim(keep, func(v record.Version) record.Need {
 		switch u := used[v.Digest]; {
@@ -169,13 +214,13 @@ func (s *Shipper) trim(ctx context.Context, r *record.Record, keep int) {
 }
 
 // checkVersions refuses a new version if the job's record could only take it by dropping one that sleeping messages need.
-func (s *Shipper) checkVersions(ctx context.Context, r record.Record, v record.Version) error {
+func (cs *counting) checkVersions(ctx context.Context, r record.Record, v record.Version) error {
 	if len(r.Versions) < record.MostAsleep {
 		return nil
 	}
 	r = r.Clone()
 	r.Add(v)
-	if s.trim(ctx, &r, record.Kept); len(r.Versions) <= record.MostAsleep {
+	if cs.trim(ctx, &r, record.Kept); len(r.Versions) <= record.MostAsleep {
 		return nil
 	}
 	return fail(ErrRefused, "%s has %d versions, which is the most, and sleeping durable messages need them; "+

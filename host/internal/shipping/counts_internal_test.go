@@ -27,11 +27,11 @@ func TestDurableMessagesKeepTheirVersions(t *testing.T) {
 		"a message sleeps beyond keep":       {ago(100 * day), usage.Usage{Runs: 1, Wakes: ago(-day)}, true},
 		"a dead letter can still be resumed": {ago(100 * day), usage.Usage{Runs: 1, Wakes: ago(6 * day)}, true},
 	} {
-		s := &Shipper{config: func() *config.Config { return c }, log: slog.New(slog.DiscardHandler)}
-		s.disk.counts = counter{bucket: &shippingtest.Bucket{}}
-		s.Usage.GiveBack("job", usage.Modules{"digest": tc.used})
+		cs := &counting{config: func() *config.Config { return c }, log: slog.New(slog.DiscardHandler), usage: new(usage.Meter),
+			own: counter{bucket: &shippingtest.Bucket{}}}
+		cs.usage.GiveBack("job", usage.Modules{"digest": tc.used})
 		r := record.Record{Job: "job", Versions: []record.Version{{Number: 1, Digest: "digest", Left: tc.left}}}
-		s.trim(t.Context(), &r, 0)
+		cs.trim(t.Context(), &r, 0)
 		if stays := len(r.Versions) == 1; stays != tc.stays {
 			t.Errorf("%s: the version stays = %v, want %v", name, stays, tc.stays)
 		}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
@@ -88,11 +89,11 @@ func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
 // tells how the deploy ends.
 func (s *Shipper) DeployLater(u Upload, scope Scope) error {
 	if s.store == nil { // a later module then takes the place of one that is still being loaded
-		if r, _ := s.recordOf(u.Job); r.Running() != nil {
+		if r, _ := s.records.of(u.Job); r.Running() != nil {
 			return checkDeploy(u, r)
 		}
 		_, err := s.Plugins.InstallUpload(u.Job, plugindir.Upload{Module: u.Module, Note: origin{token: u.Token, label: u.Label}})
-		return s.explainWrite(err)
+		return s.files.explainWrite(err)
 	}
 	_, err := s.startDeploy(u, scope, true)
 	return err
@@ -109,16 +110,16 @@ func (s *Shipper) startDeploy(u Upload, scope Scope, unattended bool) (<-chan ou
 	if err := u.Validate(); err != nil {
 		return nil, err
 	}
-	if err := s.admitKnown(u.Job, scope); err != nil {
+	if err := s.records.admitKnown(u.Job, scope); err != nil {
 		return nil, err
 	}
-	up, err := s.spool(u)
+	up, err := s.uploads.spool(u)
 	if err != nil {
 		return nil, err
 	}
 	expected := s.Plugins.Expect(u.Job, !unattended)
 	last := func(err error) {
-		s.removeSpooled(up.file)
+		s.uploads.remove(up.file)
 		var refused *refusal
 		if errors.As(err, &refused) && !refused.shown {
 			err = refused.cause
@@ -137,11 +138,17 @@ func (s *Shipper) startDeploy(u Upload, scope Scope, unattended bool) (<-chan ou
 	return ended, err
 }
 
-func (s *Shipper) spool(u Upload) (up spooled, err error) {
-	if err := os.MkdirAll(s.disk.uploads, 0o700); err != nil {
+// uploads is the folder in which modules wait for their deploys.
+type uploads struct {
+	dir string
+	log *slog.Logger
+}
+
+func (us *uploads) spool(u Upload) (up spooled, err error) {
+	if err := os.MkdirAll(us.dir, 0o700); err != nil {
 		return up, err
 	}
-	f, err := os.CreateTemp(s.disk.uploads, "")
+	f, err := os.CreateTemp(us.dir, "")
 	if err != nil {
 		return up, err
 	}
@@ -154,19 +161,19 @@ func (s *Shipper) spool(u Upload) (up spooled, err error) {
 		err = closeErr
 	}
 	if err != nil {
-		s.removeSpooled(f.Name())
+		us.remove(f.Name())
 	}
 	return spooled{u, f.Name(), hex.EncodeToString(sum.Sum(nil))}, err
 }
 
-func (s *Shipper) removeSpooled(file string) {
+func (us *uploads) remove(file string) {
 	if err := os.Remove(file); err != nil {
-		s.log.Warn("could not remove an uploaded module; the next start of the host does that", logkey.Error, err)
+		us.log.Warn("could not remove an uploaded module; the next start of the host does that", logkey.Error, err)
 	}
 }
 
 func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.Record, deployed bool) (Change, error) {
-	owner, err := s.ownerAfter(up.Upload, r, scope)
+	owner, err := s.ownership.ownerAfter(up.Upload, r, scope)
 	if err != nil {
 		return Change{}, err
 	}
@@ -178,18 +185,18 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 	}
 	from := origin{token: up.Token, label: up.Label}
 	if s.store == nil && up.Canary == nil {
-		return s.deployFile(ctx, up, from)
+		return s.files.deploy(ctx, up, from)
 	}
 	sidecar, err := s.sidecarFor(ctx, up, owner, r, deployed)
 	if err == nil && owner.Exists() {
-		owner, err = s.withSecrets(r.Job, owner, SecretChange{Set: up.Secrets})
+		owner, err = s.ownership.withSecrets(r.Job, owner, SecretChange{Set: up.Secrets})
 	}
 	if err != nil {
 		return Change{}, err
 	}
-	triesSecrets := up.Canary != nil && !s.hasSecrets(r.Job, r.Owner, up.Secrets)
+	triesSecrets := up.Canary != nil && !s.ownership.hasSecrets(r.Job, r.Owner, up.Secrets)
 	if triesSecrets {
-		if err := s.checkAnswers(ctx); err != nil {
+		if err := s.hosts.checkAnswers(ctx); err != nil {
 			return Change{}, err
 		}
 	}
@@ -202,7 +209,8 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 		}
 		up.Canary = nil
 	}
-	if err := cmp.Or(s.checkCount(r, owner), s.checkVersions(ctx, r, uploaded)); err != nil { // before the start, which the customer pays for
+	// These checks come before the start, which the customer pays for.
+	if err := cmp.Or(s.ownership.checkCount(r, owner), s.counts.checkVersions(ctx, r, uploaded)); err != nil {
 		return Change{}, err
 	}
 	var module []byte
@@ -213,25 +221,25 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 	if err != nil {
 		return Change{}, err
 	}
-	release, err := s.reserve(r, owner)
+	release, err := s.ownership.reserve(r, owner)
 	if err != nil {
 		return Change{}, err
 	}
 	defer release()
 	if r.Owner.Exists() && r.Owner.ID != owner.ID { // its removal may have ended early, and the new record forgets its bucket
-		if err := s.o.ClearValues(ctx, r.Job, r.Owner.Bucket()); err != nil {
+		if err := s.clearValues(ctx, r.Job, r.Owner.Bucket()); err != nil {
 			return Change{}, fmt.Errorf("delete the values of the removed handler of that name: %w", err)
 		}
 	}
-	s.disk.inUse.RLock()
-	defer s.disk.inUse.RUnlock()
-	defer s.chores.sweepLater()
-	v, err := s.keep(ctx, up.digest, module, sidecar, from)
+	s.contents.inUse.RLock()
+	defer s.contents.inUse.RUnlock()
+	defer s.contents.sweepLater()
+	v, err := s.contents.keep(ctx, up.digest, module, sidecar, from)
 	if err != nil {
 		return Change{}, fmt.Errorf("keep the version in the data directory: %w", err)
 	}
 	v.Owner = owner.ID
-	return s.apply(ctx, r, deployed, func(next *record.Record) {
+	return s.publisher.apply(ctx, r, deployed, func(next *record.Record) {
 		now := time.Now().UTC()
 		if up.Canary == nil {
 			next.Own(owner)
@@ -244,16 +252,16 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 			number := next.Add(v)
 			next.Canary = &record.Canary{ID: rand.Text(), Version: number, Against: next.Serving, Rules: *up.Canary, State: record.Running, Began: now}
 		}
-		s.trim(ctx, next, s.versionsToKeep(*next))
+		s.counts.trim(ctx, next, s.publisher.versionsToKeep(*next))
 	})
 }
 
 // sidecarFor returns the whole sidecar of an upload.
 func (s *Shipper) sidecarFor(ctx context.Context, up spooled, owner record.Owner, r record.Record, deployed bool) ([]byte, error) {
 	if owner.Exists() {
-		return s.sidecarInPlan(ctx, up.Upload, r, owner)
+		return s.ownership.sidecarInPlan(ctx, up.Upload, r, owner)
 	}
-	return s.sidecarOf(ctx, up, r, deployed)
+	return s.files.sidecarOf(ctx, up, r, deployed)
 }
 
 // deployDuringCanary takes the two deploys that a pipeline makes during a canary. The same deploy again follows the canary. A deploy
@@ -272,12 +280,12 @@ func (s *Shipper) deployDuringCanary(ctx context.Context, up spooled, owner reco
 	v := record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar), Owner: owner.ID}
 	namesAll := !slices.ContainsFunc(slices.Collect(maps.Keys(r.CanarySecrets)), func(name string) bool { return up.Secrets[name] == "" })
 	switch {
-	case up.Canary != nil && tried.Same(v) && namesAll && s.hasSecrets(r.Job, r.CanaryOwner(), up.Secrets):
+	case up.Canary != nil && tried.Same(v) && namesAll && s.ownership.hasSecrets(r.Job, r.CanaryOwner(), up.Secrets):
 		c := changeOf(r)
 		c.Warning = "this version runs as a canary already, which goes on with its rules"
 		return c, nil
-	case serving.Same(v) && !tried.Same(v) && s.hasSecrets(r.Job, r.Owner, up.Secrets):
-		c, err := s.decideByHand(ctx, r, deployed, record.Rejected, up.Token)
+	case serving.Same(v) && !tried.Same(v) && s.ownership.hasSecrets(r.Job, r.Owner, up.Secrets):
+		c, err := s.judge.decideByHand(ctx, r, deployed, record.Rejected, up.Token)
 		c.Warning = fmt.Sprintf("this version serves already, so the canary of version %d is rolled back", tried.Number)
 		return c, err
 	}

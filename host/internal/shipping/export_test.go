@@ -18,16 +18,16 @@ func (s *Shipper) CanarySecrets(job string) map[string]string {
 
 // JudgeWith gives the running canary of a job these counts, and judges it once.
 func (s *Shipper) JudgeWith(ctx context.Context, name string, c record.Counts) error {
-	s.follow()
+	s.jobs.follow()
 	j, _ := s.jobs.look(name)
-	_, err := s.counter(j.deployed).change(ctx, name, func(all *counts) bool {
+	_, err := s.counts.counter(j.deployed).change(ctx, name, func(all *counts) bool {
 		all.Canary, all.Revision, all.Messages = j.canary.id, j.record.Revision, c
 		return true
 	})
-	return cmp.Or(err, s.judge(ctx, j))
+	return cmp.Or(err, s.judge.review(ctx, j))
 }
 
 // CheckVersions is checkVersions.
 func (s *Shipper) CheckVersions(ctx context.Context, r record.Record, v record.Version) error {
-	return s.checkVersions(ctx, r, v)
+	return s.counts.checkVersions(ctx, r, v)
 }

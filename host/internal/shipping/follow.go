@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -15,13 +16,21 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
+	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
-// following is how far this host has come in serving what the records say.
+// following assigns the versions and canaries that the records name, and knows how far this host has come with them.
 type following struct {
+	log               *slog.Logger
+	plugins, canaries *plugindir.Directory
+	table             *canary.Table
+	contents          *contents
+	records           *records
+	notes             *filebucket.Bucket // the deployed version of each job that last served here
+
 	wake chan struct{} // has room for one signal
 
 	marking sync.Mutex // guards marked. Callbacks take it, so its holder calls nothing.
@@ -29,8 +38,8 @@ type following struct {
 
 	mu       sync.Mutex // guards what follows, and each job
 	all      map[string]*job
-	watched  map[string]bool           // the jobs that watch has work for
-	served   map[string]record.Version // as in disk.served
+	watched  map[string]bool           // the jobs that the watcher has work for
+	served   map[string]record.Version // as in notes
 	plans    map[string]config.Plan    // as the last reload left them
 	editions map[string]int            // by plan; see terms
 }
@@ -76,7 +85,7 @@ type running struct {
 	id string
 	*version
 	stage *canary.Canary
-	// slow is usage.Usage.Slow of the serving version, as it was read at slowAt. Only watch uses them.
+	// slow is usage.Usage.Slow of the serving version, as it was read at slowAt. Only the watcher uses them.
 	slow   time.Duration
 	slowAt time.Time
 }
@@ -88,15 +97,6 @@ func (c *running) wasAccepted(r record.Record) bool {
 	}
 	serving, _ := r.Version(r.Serving)
 	return serving.Same(c.Version)
-}
-
-func (f *following) init() {
-	f.wake = make(chan struct{}, 1)
-	f.marked = map[string]bool{}
-	f.all = map[string]*job{}
-	f.watched = map[string]bool{}
-	f.served = map[string]record.Version{}
-	f.editions = map[string]int{}
 }
 
 // mark notes that the record of a job has changed, or that one of its loads has ended.
@@ -115,8 +115,7 @@ func signal(wake chan struct{}) {
 }
 
 // follow assigns the versions of all marked jobs. It does not wait for their loads.
-func (s *Shipper) follow() {
-	f := &s.jobs
+func (f *following) follow() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.marking.Lock()
@@ -130,19 +129,19 @@ func (s *Shipper) follow() {
 			f.all[name] = j
 		}
 		before := j.record.Revision
-		s.chores.sweepLater()
-		j.record, j.deployed = s.recordOf(name)
-		s.followServing(name, j, j.record.Revision != before)
-		s.followCanary(name, j)
-		s.Canaries.SetRejected(name, j.record.NeverServed())
+		f.contents.sweepLater()
+		j.record, j.deployed = f.records.of(name)
+		f.followServing(name, j, j.record.Revision != before)
+		f.followCanary(name, j)
+		f.table.SetRejected(name, j.record.NeverServed())
 		f.watched[name] = true
 	}
 }
 
 // followServing assigns the version that should serve. If the record has changed, a refused version gets another try.
-func (s *Shipper) followServing(name string, j *job, changed bool) {
+func (f *following) followServing(name string, j *job, changed bool) {
 	want, _ := j.record.Version(j.record.Serving)
-	now := s.jobs.termsOf(j)
+	now := f.termsOf(j)
 	before := cmp.Or(j.main, &version{}) // without one, a file may serve
 	urgent := !before.terms.equal(now) || (before.urgent && !before.serves.Load())
 	// Old settings and secrets may serve while the new ones are loaded, but not after that has failed. The version of another owner
@@ -151,14 +150,14 @@ func (s *Shipper) followServing(name string, j *job, changed bool) {
 	switch {
 	case !j.deployed && j.main != nil:
 		j.main = nil
-		s.Plugins.Assign(name, nil)
+		f.plugins.Assign(name, nil)
 		return
 	case !j.deployed:
 		return
 	case withdraw:
 		urgent = false
-		if s.isServed(name) {
-			s.Plugins.Assign(name, &plugindir.Assignment{})
+		if f.isServed(name) {
+			f.plugins.Assign(name, &plugindir.Assignment{})
 		}
 	case j.main != nil && j.main.Same(want) && j.main.terms.equal(now) && !(changed && j.main.failure() != nil):
 		return
@@ -169,12 +168,12 @@ func (s *Shipper) followServing(name string, j *job, changed bool) {
 	}
 	a := &plugindir.Assignment{}
 	if want.Number != 0 {
-		a = s.assignment(name, j.main, false)
-		if last, ok := s.jobs.served[name]; ok && !last.Same(want) && last.Owner == want.Owner {
-			a.Fallback = s.assignment(name, &version{Version: last, terms: now}, false)
+		a = f.assignment(name, j.main, false)
+		if last, ok := f.served[name]; ok && !last.Same(want) && last.Owner == want.Owner {
+			a.Fallback = f.assignment(name, &version{Version: last, terms: now}, false)
 		}
 	}
-	s.Plugins.Assign(name, a)
+	f.plugins.Assign(name, a)
 }
 
 // withdrawals returns an error for each job that has lost its handler, because its version cannot be loaded under new terms.
@@ -190,31 +189,34 @@ func (f *following) withdrawals() (errs []error) {
 }
 
 // isServed reports whether a version of the job gets its messages on this host.
-func (s *Shipper) isServed(job string) bool {
-	p, _ := s.Plugins.Acquire(job)
+func (f *following) isServed(job string) bool {
+	p, _ := f.plugins.Acquire(job)
 	if p != nil {
 		p.Release()
 	}
 	return p != nil
 }
 
-func (s *Shipper) assignment(name string, v *version, trusted bool) *plugindir.Assignment {
+// inUse reports whether a version or a canary of the job may still run on this host.
+func (f *following) inUse(job string) bool { return f.plugins.InUse(job) || f.canaries.InUse(job) }
+
+func (f *following) assignment(name string, v *version, trusted bool) *plugindir.Assignment {
 	return &plugindir.Assignment{Trusted: trusted, Resolve: resolverOf(name, v.terms.owner),
-		Read:    func(ctx context.Context) (module, sidecar []byte, err error) { return s.read(ctx, v.Version) },
+		Read:    func(ctx context.Context) (module, sidecar []byte, err error) { return f.contents.read(ctx, v.Version) },
 		Digest:  v.Digest,
-		Sidecar: func(ctx context.Context) ([]byte, error) { return s.content(ctx, v.Sidecar) },
+		Sidecar: func(ctx context.Context) ([]byte, error) { return f.contents.get(ctx, v.Sidecar) },
 		OnLoad: func(err error) {
 			if err == nil {
 				v.serves.Store(true)
 			} else {
 				v.err.Store(&err)
 			}
-			s.jobs.mark(name)
+			f.mark(name)
 		}}
 }
 
 // followCanary starts and ends the job's canary.
-func (s *Shipper) followCanary(name string, j *job) {
+func (f *following) followCanary(name string, j *job) {
 	want := j.record.Running()
 	if j.canary != nil && (want == nil || want.ID != j.canary.id) {
 		if j.canary.wasAccepted(j.record) {
@@ -228,59 +230,26 @@ func (s *Shipper) followCanary(name string, j *job) {
 			return
 		}
 		j.canary = nil
-		s.Canaries.Set(name, nil)
-		s.canaries.Assign(name, nil)
+		f.table.Set(name, nil)
+		f.canaries.Assign(name, nil)
 	}
 	if want == nil {
 		return
 	}
 	v, _ := j.record.Version(want.Version)
-	next := &version{Version: v, terms: s.jobs.termsOf(j)}
+	next := &version{Version: v, terms: f.termsOf(j)}
 	next.terms.owner = j.record.CanaryOwner()
 	if j.canary != nil {
 		if !j.canary.terms.equal(next.terms) { // if the canary cannot be loaded under them, the hosts reject it
 			j.canary = &running{id: want.ID, version: next, stage: j.canary.stage}
-			s.canaries.Assign(name, s.assignment(name, next, !j.deployed))
+			f.canaries.Assign(name, f.assignment(name, next, !j.deployed))
 		}
 		return
 	}
 	j.canary = &running{id: want.ID, version: next, stage: &canary.Canary{ID: want.ID, Digest: v.Digest, Rules: want.Rules,
-		Acquire: func() (*plugindir.Plugin, plugindir.State) { return s.canaries.Acquire(name) }}}
-	s.canaries.Assign(name, s.assignment(name, j.canary.version, !j.deployed))
-	s.Canaries.Set(name, j.canary.stage)
-}
-
-// watch follows the records, tells the other hosts how far this one has come, and judges canaries.
-func (s *Shipper) watch(ctx context.Context) {
-	failed := false
-	for {
-		s.follow()
-		var errs []error
-		for _, name := range s.jobs.watchedNames() {
-			if err := s.watchJob(ctx, name); err != nil {
-				errs = append(errs, err)
-			}
-			if ctx.Err() != nil {
-				return
-			}
-		}
-		if len(errs) > 0 && !failed {
-			s.log.Warn("could not report on a deploy or a canary, trying again", logkey.Error, errs[0])
-		}
-		failed = len(errs) > 0
-		var again <-chan time.Time
-		if failed {
-			again = time.After(troubleTick)
-		} else if len(s.jobs.watchedNames()) > 0 {
-			again = time.After(tick)
-		}
-		select {
-		case <-again:
-		case <-s.jobs.wake:
-		case <-ctx.Done():
-			return
-		}
-	}
+		Acquire: func() (*plugindir.Plugin, plugindir.State) { return f.canaries.Acquire(name) }}}
+	f.canaries.Assign(name, f.assignment(name, j.canary.version, !j.deployed))
+	f.table.Set(name, j.canary.stage)
 }
 
 func (f *following) watchedNames() []string {
@@ -300,62 +269,52 @@ func (f *following) look(name string) (job, bool) {
 	return *j, true
 }
 
-// watchJob does the work of watch for one job, and ends the watch if nothing more will happen without a mark.
-func (s *Shipper) watchJob(ctx context.Context, name string) error {
-	f := &s.jobs
-	f.mu.Lock()
-	delete(f.watched, name)
-	j := *f.all[name]
-	f.mu.Unlock()
-
-	if j.record.Running() != nil {
-		s.endHangs(ctx, j)
-	}
-	now := s.reportOf(name, j)
-	s.noteServed(ctx, name, j)
-	told, err := s.tell(ctx, name, j, now)
-	isKnown := err == nil
-	if j.record.Running() != nil {
-		err = errors.Join(err, s.judge(ctx, j))
-	}
-
+// beginWatch takes a job off the watched ones, and returns a copy of its state.
+func (f *following) beginWatch(name string) job {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if isKnown {
-		f.all[name].told = now
-	}
-	if told {
-		f.all[name].toldAt = time.Now()
-	}
-	draining := now.State == Loading && j.record.Serving == 0
-	if err != nil || draining || j.record.Running() != nil {
-		f.watched[name] = true
-	}
-	return err
+	delete(f.watched, name)
+	return *f.all[name]
 }
 
-// lastServed is a value of disk.served.
+// endWatch lets note change the state of a job. The job is watched again if again is true.
+func (f *following) endWatch(name string, again bool, note func(*job)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	note(f.all[name])
+	if again {
+		f.watched[name] = true
+	}
+}
+
+// lastServed is a value of following.notes.
 type lastServed struct {
 	Job     string         `json:"job"`
 	Version record.Version `json:"version"`
 }
 
-func (s *Shipper) readServed(ctx context.Context) error {
-	return s.disk.served.Each(ctx, func(file string, text []byte) error {
+func (f *following) readServed(ctx context.Context) error {
+	return f.notes.Each(ctx, func(file string, text []byte) error {
 		var last lastServed
 		if err := json.Unmarshal(text, &last); err != nil {
-			s.log.Warn("the note of a version that has served is damaged, and is ignored", "file", file, logkey.Error, err)
+			f.log.Warn("the note of a version that has served is damaged, and is ignored", "file", file, logkey.Error, err)
 		} else {
-			s.jobs.served[last.Job] = last.Version
+			f.served[last.Job] = last.Version
 		}
 		return nil
 	})
 }
 
+// servedIDs returns the contents of the versions on which this host can fall back.
+func (f *following) servedIDs() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return record.IDs(slices.Collect(maps.Values(f.served))...)
+}
+
 // noteServed remembers the deployed version that serves here. If this host refuses the next one, it has that version to fall back
 // on after a restart.
-func (s *Shipper) noteServed(ctx context.Context, name string, j job) {
-	f := &s.jobs
+func (f *following) noteServed(ctx context.Context, name string, j job) {
 	var now record.Version
 	if j.main != nil && j.main.Number != 0 {
 		if !j.main.serves.Load() {
@@ -376,11 +335,11 @@ func (s *Shipper) noteServed(ctx context.Context, name string, j job) {
 	key := []byte(record.Key(name))
 	text, err := json.Marshal(lastServed{name, now})
 	if now.Number == 0 {
-		err = s.disk.served.Delete(ctx, key)
+		err = f.notes.Delete(ctx, key)
 	} else if err == nil {
-		err = s.disk.served.Put(ctx, key, text, 0)
+		err = f.notes.Put(ctx, key, text, 0)
 	}
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
-		s.log.Warn("could not note which version serves", logkey.Job, name, logkey.Error, err)
+		f.log.Warn("could not note which version serves", logkey.Job, name, logkey.Error, err)
 	}
 }

@@ -42,28 +42,37 @@ type Peer struct {
 
 // Peer returns what this host announces.
 func (s *Shipper) Peer() Peer {
-	return Peer{Name: s.o.Name, ID: s.o.ID, Proof: s.proof(s.o.ID), Answers: true}
+	return Peer{Name: s.hosts.name, ID: s.hosts.id, Proof: s.hosts.proof(s.hosts.id), Answers: true}
 }
 
-func (s *Shipper) proof(id string) string {
-	if s.store == nil {
+// reporter tells the other hosts how far this one has come with each job, and reads what they tell.
+type reporter struct {
+	id, name string
+	peers    func(context.Context) ([]Peer, error)
+	store    *store
+	records  *records
+	jobs     *following
+}
+
+func (rp *reporter) proof(id string) string {
+	if rp.store == nil {
 		return ""
 	}
-	sealed, _ := s.store.key.Seal("host "+id, nil) // nil can be encoded
+	sealed, _ := rp.store.key.Seal("host "+id, nil) // nil can be encoded
 	return sealed.MAC
 }
 
 // checkKeys refuses to replace a record that this host cannot authenticate while a host with another key lives. The two hosts
 // would write their records over each other without end.
-func (s *Shipper) checkKeys(ctx context.Context, job string) error {
-	if !slices.ContainsFunc(s.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == job && !t.Repaired }) {
+func (rp *reporter) checkKeys(ctx context.Context, job string) error {
+	if !slices.ContainsFunc(rp.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == job && !t.Repaired }) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	peers, err := s.o.Peers(ctx)
+	peers, err := rp.peers(ctx)
 	for _, p := range peers {
-		if p.Proof != "" && p.Proof != s.proof(p.ID) {
+		if p.Proof != "" && p.Proof != rp.proof(p.ID) {
 			return fail(ErrConflict, "this host cannot use the store's record of %s, and host %s has another [store] key; "+
 				"give all hosts the same key first", job, p.Name)
 		}
@@ -90,10 +99,10 @@ type report struct {
 func reportKey(host, job string) string { return "report." + host + "." + record.Key(job) }
 
 // reportOf returns this host's state.
-func (s *Shipper) reportOf(name string, j job) report {
+func (rp *reporter) reportOf(name string, j job) report {
 	r := report{Revision: j.record.Revision, State: Ready}
 	switch {
-	case j.main != nil && j.main.Number == 0 && (s.Plugins.InUse(name) || s.canaries.InUse(name)):
+	case j.main != nil && j.main.Number == 0 && rp.jobs.inUse(name):
 		r.State = Loading
 	case j.main != nil && j.main.Number != 0:
 		r.State, r.Why = j.main.state()
@@ -120,45 +129,45 @@ func (v *version) state() (state State, why string) {
 }
 
 // tell stores a report if it is news, and if a deploy or a canary may be waiting for it. It reports whether it has stored it.
-func (s *Shipper) tell(ctx context.Context, name string, j job, r report) (told bool, err error) {
+func (rp *reporter) tell(ctx context.Context, name string, j job, r report) (told bool, err error) {
 	seenLive := j.told.Revision != 0 // the host has seen the record change, so the clocks do not matter
 	old := time.Since(j.record.Changed) > reportLife && (!seenLive || j.told.Revision == r.Revision)
 	due := j.record.Running() != nil && (r != j.told || time.Since(j.toldAt) > reportAgain)
 	if !j.deployed || (!due && (r == j.told || old)) {
 		return false, nil
 	}
-	key := reportKey(s.o.ID, name)
-	text, err := s.store.key.Marshal(key, r)
+	key := reportKey(rp.id, name)
+	text, err := rp.store.key.Marshal(key, r)
 	if err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	err = s.store.board.Put(ctx, []byte(key), text, reportLife)
+	err = rp.store.board.Put(ctx, []byte(key), text, reportLife)
 	return err == nil, err
 }
 
-// hostStates returns the state of each living host, with this one first. It is empty if a deployed job has no canary, and
+// states returns the state of each living host, with this one first. It is empty if a deployed job has no canary, and
 // its last change is not recent.
-func (s *Shipper) hostStates(ctx context.Context, r record.Record, deployed bool) ([]HostState, error) {
+func (rp *reporter) states(ctx context.Context, r record.Record, deployed bool) ([]HostState, error) {
 	if deployed && r.Running() == nil && time.Since(r.Changed) > reportsShown {
 		return nil, nil
 	}
-	s.follow()
+	rp.jobs.follow()
 	own := report{State: Ready}
-	if j, ok := s.jobs.look(r.Job); ok {
-		own = s.reportOf(r.Job, j)
+	if j, ok := rp.jobs.look(r.Job); ok {
+		own = rp.reportOf(r.Job, j)
 	}
-	all := []HostState{{Worker: s.o.Name, State: own.State, Why: own.Why}}
+	all := []HostState{{Worker: rp.name, State: own.State, Why: own.Why}}
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	peers, err := s.o.Peers(ctx)
+	peers, err := rp.peers(ctx)
 	if err != nil {
 		return all, err
 	}
 	slices.SortFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
 	for _, p := range peers {
-		theirs, err := s.reportFrom(ctx, p, r, deployed)
+		theirs, err := rp.reportFrom(ctx, p, r, deployed)
 		if err != nil {
 			return all, err
 		}
@@ -167,9 +176,9 @@ func (s *Shipper) hostStates(ctx context.Context, r record.Record, deployed bool
 	return all, nil
 }
 
-func (s *Shipper) reportFrom(ctx context.Context, p Peer, r record.Record, deployed bool) (report, error) {
+func (rp *reporter) reportFrom(ctx context.Context, p Peer, r record.Record, deployed bool) (report, error) {
 	switch {
-	case s.store == nil:
+	case rp.store == nil:
 		return report{State: LeftOut, Why: "a deploy reaches other hosts only with handlers = true under [store]"}, nil
 	case !deployed:
 		return report{State: LeftOut, Why: "it serves the file in its own plug-in directory"}, nil
@@ -177,26 +186,26 @@ func (s *Shipper) reportFrom(ctx context.Context, p Peer, r record.Record, deplo
 		return report{State: LeftOut, Why: "it runs an older guesthand, which takes handlers only from its plug-in directory"}, nil
 	case p.Proof == "":
 		return report{State: LeftOut, Why: "it lacks handlers = true under [store]"}, nil
-	case p.Proof != s.proof(p.ID):
+	case p.Proof != rp.proof(p.ID):
 		return report{State: Refused, Why: "it has another [store] key"}, nil
 	case !p.Answers && time.Since(r.Changed) > reportsShown:
 		return report{State: LeftOut, Why: "it runs an older guesthand, which no longer reports on this canary"}, nil
 	}
 	key := reportKey(p.ID, r.Job)
-	text, err := s.store.board.Get(ctx, []byte(key))
+	text, err := rp.store.board.Get(ctx, []byte(key))
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return report{}, err
 	}
 	var theirs report
-	if err != nil || s.store.key.Unmarshal(key, text, &theirs) != nil || theirs.Revision != r.Revision {
+	if err != nil || rp.store.key.Unmarshal(key, text, &theirs) != nil || theirs.Revision != r.Revision {
 		return report{State: Loading}, nil
 	}
 	return theirs, nil
 }
 
 // lacking returns a living host that has not loaded the running canary of a record, or nil.
-func (s *Shipper) lacking(ctx context.Context, r record.Record, deployed bool) (*HostState, error) {
-	hosts, err := s.hostStates(ctx, r, deployed)
+func (rp *reporter) lacking(ctx context.Context, r record.Record, deployed bool) (*HostState, error) {
+	hosts, err := rp.states(ctx, r, deployed)
 	if err != nil && deployed {
 		return nil, err
 	}
@@ -209,10 +218,10 @@ func (s *Shipper) lacking(ctx context.Context, r record.Record, deployed bool) (
 }
 
 // checkAnswers refuses a canary with secrets while a host lives that would not give them to it, and would lose them at the takeover.
-func (s *Shipper) checkAnswers(ctx context.Context) error {
+func (rp *reporter) checkAnswers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	peers, err := s.o.Peers(ctx)
+	peers, err := rp.peers(ctx)
 	for _, p := range peers {
 		if p.Proof != "" && !p.Answers {
 			return fail(ErrRefused, "host %s runs an older guesthand, which cannot give a secret to a canary alone; "+
@@ -220,4 +229,22 @@ func (s *Shipper) checkAnswers(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// userOf returns a host that is reached by deploys, and has not finished with a removed job. It returns "" if there is none.
+func (rp *reporter) userOf(ctx context.Context, job string) (string, error) {
+	if rp.jobs.inUse(job) {
+		return rp.name, nil
+	}
+	r, deployed := rp.records.of(job)
+	if !deployed {
+		return "", nil
+	}
+	hosts, err := rp.states(ctx, r, deployed)
+	for _, h := range hosts {
+		if h.State == Loading || r.Serving != 0 {
+			return h.Worker, nil
+		}
+	}
+	return "", err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -12,7 +13,18 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Each host judges a canary by the counts of all hosts. The first one whose change of the record succeeds has decided.
+// judge ends canaries. Each host judges a canary by the counts of all hosts. The first one whose change of the record succeeds
+// has decided.
+type judge struct {
+	log     *slog.Logger
+	store   *store
+	claims  *claims
+	records *records
+	counts  *counting
+	files   *pluginFiles
+	jobs    *following
+	hosts   *reporter
+}
 
 // verdict ends a canary.
 type verdict struct {
@@ -22,26 +34,26 @@ type verdict struct {
 	by     catalog.Author
 }
 
-// judge stores this host's counts of a running canary, and ends the canary if it is time.
-func (s *Shipper) judge(ctx context.Context, j job) error {
-	sum, err := s.storeMessages(ctx, j)
+// review stores this host's counts of a running canary, and ends the canary if it is time.
+func (jd *judge) review(ctx context.Context, j job) error {
+	sum, err := jd.counts.storeMessages(ctx, j)
 	if err != nil {
 		return err
 	}
 	v := verdict{state: record.Rejected, counts: sum, by: catalog.Hosts}
 	mainWorks := j.main == nil || j.main.serves.Load()
 	switch state := j.record.Canary.Judge(sum); {
-	case !j.deployed && s.store != nil:
+	case !j.deployed && jd.store != nil:
 		v.reason = "the host now takes deploys from the store"
-	case !j.deployed && !s.hasHandler(j.record.Job):
+	case !j.deployed && !jd.records.hasHandler(j.record.Job):
 		v.reason = "the job's file is gone, or cannot be loaded"
 	case j.canary.refused() && mainWorks:
 		_, why := j.canary.state()
-		v.reason = refusedBy(s.o.Name, why)
+		v.reason = refusedBy(jd.hosts.name, why)
 	case state == record.Rejected:
 		v.reason = fmt.Sprintf("%s failed on it", messages(sum.Failed))
 	case state == record.Accepted:
-		switch host, err := s.lacking(ctx, j.record, j.deployed); {
+		switch host, err := jd.hosts.lacking(ctx, j.record, j.deployed); {
 		case err != nil || (host != nil && host.State == Loading):
 			return err
 		case host != nil:
@@ -53,7 +65,7 @@ func (s *Shipper) judge(ctx context.Context, j job) error {
 	default:
 		return nil
 	}
-	if err := s.decide(ctx, j.record, j.deployed, v); !errors.Is(err, ErrConflict) { // else another host or a command was faster
+	if err := jd.decide(ctx, j.record, j.deployed, v); !errors.Is(err, ErrConflict) { // else another host or a command was faster
 		return err
 	}
 	return nil
@@ -64,12 +76,12 @@ func refusedBy(host, why string) string {
 }
 
 // endHangs interrupts the runs of a running canary that hang.
-func (s *Shipper) endHangs(ctx context.Context, j job) {
+func (jd *judge) endHangs(ctx context.Context, j job) {
 	c := j.canary
 	if time.Since(c.slowAt) > sharedChores {
 		serving, _ := j.record.Version(j.record.Serving)
-		used, err := s.usageOf(ctx, j.record.Job)
-		if err == nil || c.slow == 0 { // judge reports a store that fails
+		used, err := jd.counts.usageOf(ctx, j.record.Job)
+		if err == nil || c.slow == 0 { // review reports a store that fails
 			c.slow = used[serving.Digest].Slow()
 		}
 		c.slowAt = time.Now()
@@ -84,8 +96,28 @@ func messages(n int) string {
 	return fmt.Sprintf("%d messages", n)
 }
 
+func (jd *judge) acceptByHand(ctx context.Context, r record.Record, deployed bool, token string) (Change, error) {
+	switch host, err := jd.hosts.lacking(ctx, r, deployed); {
+	case err != nil:
+		return Change{}, fmt.Errorf("find out whether all hosts have loaded the canary: %w", err)
+	case host != nil:
+		return Change{}, fail(ErrConflict, "the canary of %s goes on, because host %s has not loaded it; see: guesthand versions %[1]s",
+			r.Job, host.Worker)
+	}
+	return jd.decideByHand(ctx, r, deployed, record.Accepted, token)
+}
+
+func (jd *judge) decideByHand(ctx context.Context, r record.Record, deployed bool, state record.State, token string) (Change, error) {
+	v := verdict{state: state, reason: "decided by " + token, counts: jd.counts.known(ctx, r, deployed), by: catalog.Operator}
+	if err := jd.decide(ctx, r, deployed, v); err != nil {
+		return Change{}, err
+	}
+	r.EndCanary(state, v.reason, v.counts, time.Now())
+	return changeOf(r), nil
+}
+
 // decide ends the canary that runs in r. The error is ErrConflict if it has ended meanwhile.
-func (s *Shipper) decide(ctx context.Context, r record.Record, deployed bool, v verdict) (err error) {
+func (jd *judge) decide(ctx context.Context, r record.Record, deployed bool, v verdict) (err error) {
 	end := func(now *record.Record) error {
 		if c := now.Running(); c == nil || c.ID != r.Canary.ID {
 			return fail(ErrConflict, "the canary of %s has ended meanwhile", r.Job)
@@ -95,46 +127,46 @@ func (s *Shipper) decide(ctx context.Context, r record.Record, deployed bool, v 
 	}
 	switch {
 	case deployed:
-		err = s.store.catalog.Change(ctx, r.Job, v.by, end)
+		err = jd.store.catalog.Change(ctx, r.Job, v.by, end)
 	case v.state == record.Rejected:
-		err = s.history.change(ctx, r.Job, end)
+		err = jd.records.history.change(ctx, r.Job, end)
 	default:
-		return s.acceptFile(ctx, r, v)
+		return jd.acceptFile(ctx, r, v)
 	}
 	if err == nil {
-		s.logVerdict(r, v)
+		jd.logVerdict(r, v)
 	}
-	s.follow()
+	jd.jobs.follow()
 	return err
 }
 
 // acceptFile makes a canary the job's file, which ends the canary. If that fails, it rejects the canary.
-func (s *Shipper) acceptFile(ctx context.Context, r record.Record, v verdict) error {
+func (jd *judge) acceptFile(ctx context.Context, r record.Record, v verdict) error {
 	if v.by != catalog.Operator { // an operator's command has its claim
-		release, err := s.claim(r.Job)
+		release, err := jd.claims.claim(r.Job)
 		if err != nil {
 			return err
 		}
 		defer release()
 	}
-	if now := s.history.get(r.Job); now.Revision != r.Revision {
+	if now := jd.records.history.get(r.Job); now.Revision != r.Revision {
 		return fail(ErrConflict, "the canary of %s has ended meanwhile", r.Job)
 	}
 	version, _ := r.Version(r.Canary.Version)
-	err := s.restoreFiles(ctx, r.Job, version, origin{reason: v.reason, counts: v.counts})
+	err := jd.files.restore(ctx, r.Job, version, origin{reason: v.reason, counts: v.counts})
 	if err == nil {
-		s.logVerdict(r, v)
+		jd.logVerdict(r, v)
 	}
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	v.state = record.Rejected
 	v.reason = "it could not take over: " + err.Error()
-	return errors.Join(err, s.decide(ctx, r, false, v))
+	return errors.Join(err, jd.decide(ctx, r, false, v))
 }
 
-func (s *Shipper) logVerdict(r record.Record, v verdict) {
-	log := s.log.With(logkey.Job, r.Job, "version", r.Canary.Version, logkey.Reason, v.reason)
+func (jd *judge) logVerdict(r record.Record, v verdict) {
+	log := jd.log.With(logkey.Job, r.Job, "version", r.Canary.Version, logkey.Reason, v.reason)
 	if v.state == record.Accepted {
 		log.Info("canary accepted")
 	} else {

@@ -3,11 +3,9 @@ package shipping
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
-	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -25,7 +23,7 @@ func Deployed(ctx context.Context, c *config.Config) (map[string]*plugindir.Assi
 	if !c.Store.Handlers {
 		return nil, nil
 	}
-	s := &Shipper{disk: disk{pieces: filebucket.New(filepath.Join(Dir(c), piecesDir))}}
+	kept := contentsOnDisk(c)
 	all := map[string]*plugindir.Assignment{}
 	add := func(r record.Record) {
 		if r.UsesFile {
@@ -34,10 +32,10 @@ func Deployed(ctx context.Context, c *config.Config) (map[string]*plugindir.Assi
 		all[r.Job] = &plugindir.Assignment{}
 		if v, ok := r.Version(r.Serving); ok {
 			all[r.Job].Resolve = resolverOf(r.Job, r.Owner)
-			all[r.Job].Read = func(ctx context.Context) (module, sidecar []byte, err error) { return s.read(ctx, v) }
+			all[r.Job].Read = func(ctx context.Context) (module, sidecar []byte, err error) { return kept.read(ctx, v) }
 		}
 	}
-	_, err := catalog.Open(ctx, catalog.Options{Key: seal.Key(c.Store.Key), Own: filebucket.New(filepath.Join(Dir(c), deployedDir)),
+	_, err := catalog.Open(ctx, catalog.Options{Key: seal.Key(c.Store.Key), Own: bucketIn(c, deployedDir),
 		Changed: add, Logger: slog.New(slog.DiscardHandler)})
 	return all, err
 }

@@ -56,15 +56,25 @@ func (o *Owners) count(plan, customer string) (n int) {
 	return n
 }
 
+// ownership decides who owns a job after a deploy, and keeps the job within its plan.
+type ownership struct {
+	config   func() *config.Config
+	owners   *Owners
+	store    *store
+	contents *contents
+	files    *pluginFiles
+	joining  sync.Mutex // see reserve
+}
+
 // joins reports whether a deploy adds a handler to a plan that has max_handlers.
-func (s *Shipper) joins(r record.Record, o record.Owner) bool {
+func (ow *ownership) joins(r record.Record, o record.Owner) bool {
 	member := r.Serving != 0 && r.Owner.Plan == o.Plan
-	return !member && s.config().Plans[o.Plan].MaxHandlers > 0
+	return !member && ow.config().Plans[o.Plan].MaxHandlers > 0
 }
 
 // checkCount refuses a handler that would join a plan beyond max_handlers.
-func (s *Shipper) checkCount(r record.Record, o record.Owner) error {
-	if most := s.config().Plans[o.Plan].MaxHandlers; s.joins(r, o) && s.Owners.count(o.Plan, o.Customer) >= most {
+func (ow *ownership) checkCount(r record.Record, o record.Owner) error {
+	if most := ow.config().Plans[o.Plan].MaxHandlers; ow.joins(r, o) && ow.owners.count(o.Plan, o.Customer) >= most {
 		return fail(ErrRefused, "max_handlers: plan %s allows the customer %s no further handler, because it has %d; remove one first",
 			o.Plan, o.Customer, most)
 	}
@@ -73,20 +83,20 @@ func (s *Shipper) checkCount(r record.Record, o record.Owner) error {
 
 // reserve is checkCount, after which this host adds no other handler to such a plan until release is called. Another host can still
 // do so before it has read this change.
-func (s *Shipper) reserve(r record.Record, o record.Owner) (release func(), err error) {
-	if !s.joins(r, o) {
+func (ow *ownership) reserve(r record.Record, o record.Owner) (release func(), err error) {
+	if !ow.joins(r, o) {
 		return func() {}, nil
 	}
-	s.joining.Lock()
-	if err := s.checkCount(r, o); err != nil {
-		s.joining.Unlock()
+	ow.joining.Lock()
+	if err := ow.checkCount(r, o); err != nil {
+		ow.joining.Unlock()
 		return nil, err
 	}
-	return s.joining.Unlock, nil
+	return ow.joining.Unlock, nil
 }
 
 // ownerAfter returns the owner that a job has after a deploy, with the secrets that it has now.
-func (s *Shipper) ownerAfter(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+func (ow *ownership) ownerAfter(u Upload, r record.Record, scope Scope) (record.Owner, error) {
 	owned := r.Owner.Exists() && r.Serving != 0
 	switch {
 	case u.Plan != "" && len(scope.Plans) > 0 && !slices.Contains(scope.Plans, u.Plan):
@@ -94,7 +104,7 @@ func (s *Shipper) ownerAfter(u Upload, r record.Record, scope Scope) (record.Own
 	case owned:
 		return keepOwner(u, r, scope)
 	case u.Plan != "":
-		return s.newOwner(u, r, scope)
+		return ow.newOwner(u, r, scope)
 	case len(scope.Plans) > 0:
 		return record.Owner{}, fail(ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
 			scope.Token, scope.planNames(), scope.Plans[0])
@@ -128,12 +138,12 @@ func keepOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
 const maxPlanJob = 128
 
 // newOwner is ownerAfter for the first deploy of a job within a plan.
-func (s *Shipper) newOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
-	c := s.config()
+func (ow *ownership) newOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+	c := ow.config()
 	_, configured := c.Handlers[u.Job]
-	taken := r.Serving != 0 || configured || s.hasFile(u.Job)
+	taken := r.Serving != 0 || configured || ow.files.has(u.Job)
 	switch {
-	case s.store == nil:
+	case ow.store == nil:
 		return record.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
 			"add handlers = true and a key under [store], and [plans.%s]", u.Plan)
 	case len(u.Job) > maxPlanJob:
@@ -174,14 +184,14 @@ func awaits(c *config.Config, job string) bool {
 }
 
 // sidecarInPlan returns the sidecar of a new version, and refuses one that asks for more than the owner's plan allows.
-func (s *Shipper) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o record.Owner) (sidecar []byte, err error) {
+func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o record.Owner) (sidecar []byte, err error) {
 	sidecar = u.Sidecar
 	if serving, ok := r.Version(r.Serving); ok && sidecar == nil {
-		if sidecar, err = s.content(ctx, serving.Sidecar); err != nil {
+		if sidecar, err = ow.contents.get(ctx, serving.Sidecar); err != nil {
 			return nil, err
 		}
 	}
-	_, excess, err := s.config().ResolveInPlan(o.Plan, u.Job, sidecar)
+	_, excess, err := ow.config().ResolveInPlan(o.Plan, u.Job, sidecar)
 	if len(excess) > 0 {
 		err = &config.Error{Issues: excess}
 	}

@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
@@ -14,32 +18,46 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
+// publisher stores the changes of commands, and keeps the modules in the store complete and free of unneeded pieces.
+type publisher struct {
+	log      *slog.Logger
+	store    *store
+	history  *history
+	contents *contents
+
+	collectDue  atomic.Bool
+	collections pacer // only tidy uses it
+
+	mu   sync.Mutex
+	lost map[string]bool // jobs whose modules the store may have lost
+}
+
 // apply edits the record r, unless another change was faster. With [store] handlers, the result goes to the store, even if r
 // describes files. So a job's first deploy takes the earlier versions of this host along.
-func (s *Shipper) apply(ctx context.Context, r record.Record, deployed bool, edit func(*record.Record)) (Change, error) {
+func (p *publisher) apply(ctx context.Context, r record.Record, deployed bool, edit func(*record.Record)) (Change, error) {
 	next := r.Clone()
-	if s.store == nil {
+	if p.store == nil {
 		edit(&next)
-		return changeOf(next), s.history.change(ctx, r.Job, replaceWith(r.Revision, next))
+		return changeOf(next), p.history.change(ctx, r.Job, replaceWith(r.Revision, next))
 	}
 	before := r
 	if !deployed {
 		var known bool
-		before, known = s.store.catalog.Get(r.Job)
+		before, known = p.store.catalog.Get(r.Job)
 		if known && !before.UsesFile {
 			return Change{}, errFaster(r.Job)
 		}
 		next = adopt(before, r)
 	}
 	edit(&next)
-	err := s.publish(ctx, before, &next)
-	if errors.Is(err, drivers.ErrQuota) && s.collect(ctx) == nil { // that may have made room
-		err = s.publish(ctx, before, &next)
+	err := p.publish(ctx, before, &next)
+	if errors.Is(err, drivers.ErrQuota) && p.collect(ctx) == nil { // that may have made room
+		err = p.publish(ctx, before, &next)
 	}
-	s.chores.collectLater()
+	p.collectLater()
 	if errors.Is(err, drivers.ErrQuota) || errors.Is(err, drivers.ErrFull) {
-		if err := s.collect(ctx); err != nil { // messages may need that room at once
-			s.log.Debug("could not delete the pieces of a refused version yet", logkey.Job, r.Job, logkey.Error, err)
+		if err := p.collect(ctx); err != nil { // messages may need that room at once
+			p.log.Debug("could not delete the pieces of a refused version yet", logkey.Job, r.Job, logkey.Error, err)
 		}
 		err = fail(drivers.ErrQuota, "the store has no room for this version of %s (%v); remove jobs that are not needed, raise "+
 			"handlers_max under [store], or give the broker more room, of which modules get an eighth", r.Job, err)
@@ -77,7 +95,7 @@ func replaceWith(revision int64, next record.Record) func(*record.Record) error 
 
 // publish replaces the record before in the store. It first copies the modules there that next needs. It removes earlier versions
 // from next that are damaged, grant access, or have no room.
-func (s *Shipper) publish(ctx context.Context, before record.Record, next *record.Record) error {
+func (p *publisher) publish(ctx context.Context, before record.Record, next *record.Record) error {
 	var required, optional, dropped []record.Version
 	for _, v := range slices.Backward(next.Versions) {
 		if c := next.Running(); v.Number == next.Serving || (c != nil && v.Number == c.Version) {
@@ -91,52 +109,65 @@ func (s *Shipper) publish(ctx context.Context, before record.Record, next *recor
 			dropped = append(dropped, v)
 		}
 	}
-	return s.store.modules.Change(ctx, record.IDs(slices.Concat(required, optional, dropped)...), func(ctx context.Context) error {
+	return p.store.modules.Change(ctx, record.IDs(slices.Concat(required, optional, dropped)...), func(ctx context.Context) error {
 		for _, v := range required {
-			if err := s.upload(ctx, next.Job, v); err != nil {
+			if err := p.upload(ctx, next.Job, v); err != nil {
 				return err
 			}
 		}
 		for _, v := range optional {
-			switch err := s.upload(ctx, next.Job, v); {
+			switch err := p.upload(ctx, next.Job, v); {
 			case errors.Is(err, drivers.ErrQuota), errors.Is(err, pieces.ErrMissing), errors.Is(err, ErrRefused):
-				s.log.Warn("an earlier version stays on this host, and cannot be rolled back to", logkey.Job, next.Job,
+				p.log.Warn("an earlier version stays on this host, and cannot be rolled back to", logkey.Job, next.Job,
 					logkey.Digest, v.Digest, logkey.Error, err)
 				next.Versions = slices.DeleteFunc(next.Versions, v.Same)
 			case err != nil:
 				return err
 			}
 		}
-		return s.store.catalog.Change(ctx, next.Job, catalog.Operator, s.replaceIfRoom(before.Revision, *next))
+		return p.store.catalog.Change(ctx, next.Job, catalog.Operator, p.replaceIfRoom(before.Revision, *next))
 	})
 }
 
 // upload copies a version to the store.
-func (s *Shipper) upload(ctx context.Context, job string, v record.Version) error {
-	module, sidecar, err := s.read(ctx, v)
+func (p *publisher) upload(ctx context.Context, job string, v record.Version) error {
+	module, sidecar, err := p.contents.read(ctx, v)
 	if err != nil {
 		return err
 	}
-	if v.Owner == "" && s.checkHarmless(job, sidecar) != nil { // the error could quote a secret
+	if v.Owner == "" && checkHarmless(job, sidecar) != nil { // the error could quote a secret
 		return fail(ErrRefused, "the sidecar of version %d grants access, which a version in the store cannot do", v.Number)
 	}
-	if err := pieces.Cut(module).Put(ctx, s.source().Shared); err != nil || v.Sidecar == "" {
+	if err := pieces.Cut(module).Put(ctx, p.contents.source.Shared); err != nil || v.Sidecar == "" {
 		return err
 	}
-	return pieces.Cut(sidecar).Put(ctx, s.source().Shared)
+	return pieces.Cut(sidecar).Put(ctx, p.contents.source.Shared)
+}
+
+func (p *publisher) restoreLater(r record.Record) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lost[r.Job] = true
+}
+
+func (p *publisher) takeRestores() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer clear(p.lost)
+	return slices.Sorted(maps.Keys(p.lost))
 }
 
 // restore copies the versions of a record to a store that had lost the record. Other hosts may have the versions that this one lacks.
-func (s *Shipper) restore(ctx context.Context, job string) error {
-	r, _ := s.store.catalog.Get(job)
-	defer s.chores.collectLater() // or the list of loose ends would grow with each job and each try
-	return s.store.modules.Change(ctx, record.IDs(r.Versions...), func(ctx context.Context) error {
+func (p *publisher) restore(ctx context.Context, job string) error {
+	r, _ := p.store.catalog.Get(job)
+	defer p.collectLater() // or the list of loose ends would grow with each job and each try
+	return p.store.modules.Change(ctx, record.IDs(r.Versions...), func(ctx context.Context) error {
 		serving, _ := r.Version(r.Serving)
 		for _, v := range slices.Backward(append(r.Versions, serving)) {
 			if v.Number == 0 {
 				continue
 			}
-			if err := s.upload(ctx, job, v); err != nil && !errors.Is(err, pieces.ErrMissing) {
+			if err := p.upload(ctx, job, v); err != nil && !errors.Is(err, pieces.ErrMissing) {
 				return fmt.Errorf("write job %s back to the store: %w", job, err)
 			}
 		}
@@ -146,44 +177,57 @@ func (s *Shipper) restore(ctx context.Context, job string) error {
 
 // findLostModules asks for a restore of each job whose serving module the store lacks. The host that wrote the record back may have
 // died before it copied the module, or may never have had it.
-func (s *Shipper) findLostModules(ctx context.Context) {
-	if s.store == nil {
+func (p *publisher) findLostModules(ctx context.Context) {
+	if p.store == nil {
 		return
 	}
-	for _, r := range s.store.catalog.All() {
+	for _, r := range p.store.catalog.All() {
 		v, ok := r.Version(r.Serving)
 		if !ok {
 			continue
 		}
 		request, cancel := context.WithTimeout(ctx, requestBudget)
-		_, err := s.source().Shared.Get(request, []byte(v.Module))
+		_, err := p.contents.source.Shared.Get(request, []byte(v.Module))
 		cancel()
 		if errors.Is(err, drivers.ErrNotFound) {
-			s.chores.restoreLater(r)
+			p.restoreLater(r)
 		} else if err != nil { // the poll reports a store that does not answer
 			return
 		}
 	}
 }
 
-// neededInStore implements modules.Store.Needed.
-func (s *Shipper) neededInStore(ctx context.Context) (ids []string, err error) {
-	if err := s.store.catalog.Poll(ctx, false); err != nil {
-		return nil, err
-	}
-	for _, t := range s.store.catalog.Troubles() {
-		if !t.Repaired { // this host cannot know what the records need that it cannot read
-			return nil, fmt.Errorf("%w: %s", modules.ErrBusy, t.Text)
-		}
-	}
-	for _, r := range s.store.catalog.All() {
-		ids = append(ids, record.IDs(r.Versions...)...)
-	}
-	return ids, nil
+func (p *publisher) collectLater() { p.collectDue.Store(true) }
+
+func (p *publisher) collect(ctx context.Context) error {
+	p.contents.inUse.RLock()
+	defer p.contents.inUse.RUnlock()
+	return p.store.modules.Collect(ctx)
 }
 
-func (s *Shipper) collect(ctx context.Context) error {
-	s.disk.inUse.RLock()
-	defer s.disk.inUse.RUnlock()
-	return s.store.modules.Collect(ctx)
+// tidy restores the jobs that the store has lost, and collects unneeded pieces if that is due.
+func (p *publisher) tidy(ctx context.Context) (err error) {
+	if p.store == nil {
+		return nil
+	}
+	for _, job := range p.takeRestores() {
+		if err == nil {
+			err = p.restore(ctx, job)
+		}
+		if err != nil {
+			p.restoreLater(record.Record{Job: job})
+		}
+	}
+	if p.collections.resting() || !p.collectDue.Swap(false) {
+		return err
+	}
+	p.collections.rest(len(idsOf(p.store.catalog.All())))
+	collectErr := p.collect(ctx)
+	if collectErr != nil {
+		p.collectLater()
+	}
+	if errors.Is(collectErr, modules.ErrBusy) {
+		return err
+	}
+	return errors.Join(err, collectErr)
 }

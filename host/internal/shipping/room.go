@@ -61,8 +61,8 @@ func quotedSize(text string) int {
 }
 
 // roomWith returns the room of all records in a value if that has r, and the part of r's customer.
-func (s *Shipper) roomWith(r record.Record) (all, own int) {
-	for _, other := range append(s.store.catalog.Neighbours(r.Job), r) {
+func (p *publisher) roomWith(r record.Record) (all, own int) {
+	for _, other := range append(p.store.catalog.Neighbours(r.Job), r) {
 		room := roomOf(other)
 		all += room
 		if other.Owner.Customer == r.Owner.Customer {
@@ -73,24 +73,24 @@ func (s *Shipper) roomWith(r record.Record) (all, own int) {
 }
 
 // versionsToKeep returns how many versions a record keeps after a deploy.
-func (s *Shipper) versionsToKeep(r record.Record) int {
+func (p *publisher) versionsToKeep(r record.Record) int {
 	if !r.Owner.Exists() {
 		return record.Kept
 	}
-	if all, _ := s.roomWith(r); all > tightRoom {
+	if all, _ := p.roomWith(r); all > tightRoom {
 		return keptIfTight
 	}
 	return record.Kept
 }
 
 // replaceIfRoom is replaceWith, but it does not let the record of a plan's handler grow into the room of others.
-func (s *Shipper) replaceIfRoom(revision int64, next record.Record) func(*record.Record) error {
+func (p *publisher) replaceIfRoom(revision int64, next record.Record) func(*record.Record) error {
 	return func(now *record.Record) error {
 		before := roomOf(*now)
 		if err := replaceWith(revision, next)(now); err != nil || !next.Owner.Exists() || roomOf(next) <= before {
 			return err
 		}
-		switch all, own := s.roomWith(next); {
+		switch all, own := p.roomWith(next); {
 		case all > plansRoom:
 			return fail(ErrRefused, "the part of the store that keeps the record of %s is full; use another name for the job, "+
 				"use smaller secrets, or remove handlers that are not needed", next.Job)

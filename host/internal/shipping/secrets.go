@@ -66,15 +66,16 @@ func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange)
 		}
 		next := r.Clone()
 		var err error
-		if next.Owner, err = s.withSecrets(job, r.CanaryOwner(), c); err != nil { // the canary has the most secrets
+		if next.Owner, err = s.ownership.withSecrets(job, r.CanaryOwner(), c); err != nil { // the canary has the most secrets
 			return Change{}, err
 		}
 		keepApart(&next, r.Owner, c)
-		if err := s.try(ctx, job, next.Owner, func(ctx context.Context) (_, _ []byte, _ error) { return s.read(ctx, serving) }); err != nil {
+		read := func(ctx context.Context) (_, _ []byte, _ error) { return s.contents.read(ctx, serving) }
+		if err := s.try(ctx, job, next.Owner, read); err != nil {
 			return Change{}, err
 		}
 		done := Change{Job: job, Version: serving.Number, Digest: serving.Digest}
-		return done, s.store.catalog.Change(ctx, job, catalog.Operator, s.replaceIfRoom(r.Revision, next))
+		return done, s.store.catalog.Change(ctx, job, catalog.Operator, s.publisher.replaceIfRoom(r.Revision, next))
 	})
 }
 
@@ -94,11 +95,11 @@ func keepApart(next *record.Record, before record.Owner, c SecretChange) {
 }
 
 // hasSecrets reports whether an owner has these secrets already.
-func (s *Shipper) hasSecrets(job string, o record.Owner, secrets config.Secrets) bool {
+func (ow *ownership) hasSecrets(job string, o record.Owner, secrets config.Secrets) bool {
 	if len(secrets) == 0 {
 		return true
 	}
-	known, err := decrypt(s.store.key, job, o)
+	known, err := decrypt(ow.store.key, job, o)
 	for name, value := range secrets {
 		if err != nil || known[name] != value {
 			return false
@@ -108,8 +109,8 @@ func (s *Shipper) hasSecrets(job string, o record.Owner, secrets config.Secrets)
 }
 
 // withSecrets returns an owner after a change of its secrets.
-func (s *Shipper) withSecrets(job string, o record.Owner, c SecretChange) (record.Owner, error) {
-	vault, err := s.store.key.Vault(job, o.ID)
+func (ow *ownership) withSecrets(job string, o record.Owner, c SecretChange) (record.Owner, error) {
+	vault, err := ow.store.key.Vault(job, o.ID)
 	if err != nil {
 		return o, err
 	}

@@ -9,12 +9,30 @@
 //	a command        replaces the files (files.go)        changes the record (publish.go)
 //	the modules      on this host's disk                  in the store (package modules), and on the disk as they are needed
 //
-// deploy.go and change.go have the commands. judge.go ends canaries, and hosts.go tells how far each host has come.
-// A job in the store can belong to a plan and a customer (plans.go), and then has secrets (secrets.go).
+// A Shipper opens its parts, and has the commands (deploy.go, change.go, secrets.go) and the views (view.go). Each part uses only
+// parts that stand above it in this list:
+//
+//	claims       command.go   gives each job to one command at a time
+//	uploads      deploy.go    keeps a module in a file until its deploy ends
+//	store        store.go     what hosts share: the catalog of records, the modules, and the key
+//	history      history.go   the records of the jobs that files serve
+//	contents     contents.go  reads and keeps modules and sidecars, and sweeps the disk
+//	records      records.go   finds the record of a job, in the store or in the history
+//	publisher    publish.go   stores a changed record with its modules, if the store has room (room.go)
+//	counting     counts.go    stores what versions have done, and tells which of them must stay
+//	following    follow.go    assigns the versions and canaries that the records name
+//	pluginFiles  files.go     changes the files in the plug-in directory, and keeps their versions
+//	reporter     hosts.go     tells the other hosts how far this one has come, and reads their reports
+//	ownership    plans.go     gives a job in the store its plan, its customer and its secrets (secrets.go)
+//	judge        judge.go     ends canaries
+//	watcher      watch.go     the loop that follows, reports and judges
+//	chores       tidy.go      the loop that stores counts, restores lost modules and deletes unneeded pieces
+//
+// News goes the other way through callbacks. A changed record marks its job in following, and a record that the store had lost
+// makes the publisher restore its modules.
 package shipping
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,22 +41,16 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
-	"github.com/guesthand/guesthand/host/internal/shipping/modules"
-	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
-	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
-	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -77,77 +89,62 @@ type Shipper struct {
 	// Owners is for the stages and the API.
 	Owners Owners
 
-	o      Options
-	config func() *config.Config
-	log    *slog.Logger
+	config      func() *config.Config
+	log         *slog.Logger
+	clearValues func(ctx context.Context, job, bucket string) error
 	// canaries has the versions of running canaries, and trials has versions for as long as it takes to start them once.
 	canaries, trials *plugindir.Directory
 
-	disk    disk
-	history history
-	store   *store // nil without [store] handlers
-	jobs    following
-	chores  chores
-	joining sync.Mutex // see reserve
-
-	// life ends with Close. Commands run under it, so that a command's death does not leave its change half done.
-	life     context.Context
-	end      context.CancelFunc
-	mu       sync.Mutex // guards claimed, and the start of commands
-	claimed  map[string]bool
-	commands sync.WaitGroup
-}
-
-// disk is what a host keeps in its data directory.
-type disk struct {
-	uploads string
-	pieces  *filebucket.Bucket
-	// inUse is held for reading from the first write of a piece until a record has its version, and for writing by the sweep.
-	inUse    sync.RWMutex
-	lastKept atomic.Pointer[keptPieces]
-	counts   counter
-	served   *filebucket.Bucket // the deployed version of each job that last served here
-}
-
-// store is what hosts share.
-type store struct {
-	key     seal.Key
-	board   cas.ReadBucket
-	catalog *catalog.Catalog
-	modules modules.Store
-	counts  counter
-	audit   audit
+	claims    claims
+	uploads   uploads
+	store     *store // nil without [store] handlers
+	history   history
+	contents  *contents
+	records   records
+	publisher publisher
+	counts    counting
+	jobs      following
+	files     pluginFiles
+	hosts     reporter
+	ownership ownership
+	judge     judge
+	watcher   watcher
+	chores    chores
 }
 
 // Dir returns where a host keeps versions.
 func Dir(c *config.Config) string { return filepath.Join(c.Data, "versions") }
 
+func bucketIn(c *config.Config, folder string) *filebucket.Bucket {
+	return filebucket.New(filepath.Join(Dir(c), folder))
+}
+
 // Open reads the records on the disk, and opens the plug-in directory. It does not use the store.
 func Open(ctx context.Context, o Options) (_ *Shipper, err error) {
-	s := &Shipper{o: o, config: o.Plugins.Config, log: o.Plugins.Logger, claimed: map[string]bool{}}
-	s.life, s.end = context.WithCancel(context.WithoutCancel(ctx))
-	s.jobs.init()
-	s.jobs.notePlans(s.config().Plans)
-	s.chores.init()
+	s := &Shipper{config: o.Plugins.Config, log: o.Plugins.Logger, clearValues: o.ClearValues, claims: claims{claimed: map[string]bool{}}}
+	s.claims.life, s.claims.end = context.WithCancel(context.WithoutCancel(ctx))
 	defer func() {
 		if err != nil {
 			s.Close()
 		}
 	}()
-	if err := s.openDirectories(); err != nil {
+	if err := s.openDirectories(o.Plugins); err != nil {
 		return nil, err
 	}
-	if err := s.openDisk(ctx); err != nil {
+	c := s.config()
+	s.connect(c, o)
+	s.jobs.notePlans(c.Plans)
+	s.contents.sweepLater()
+	if err := s.readDisk(ctx, c); err != nil {
 		return nil, fmt.Errorf("versions of handlers: %w", err)
 	}
-	s.follow()
+	s.jobs.follow()
 	return s, nil
 }
 
-func (s *Shipper) openDirectories() (err error) {
-	o := s.o.Plugins
-	o.OnServe = s.fileServes
-	o.Fetch = s.earlier
+func (s *Shipper) openDirectories(o plugindir.Options) (err error) {
+	o.OnServe = s.files.keepServing
+	o.Fetch = s.records.earlier
 	if s.Plugins, err = plugindir.Open(o); err != nil {
 		return err
 	}
@@ -162,38 +159,51 @@ func (s *Shipper) openDirectories() (err error) {
 	return err
 }
 
-func (s *Shipper) openDisk(ctx context.Context) error {
-	c := s.config()
-	in := func(name string) *filebucket.Bucket { return filebucket.New(filepath.Join(Dir(c), name)) }
-	s.disk.uploads = filepath.Join(Dir(c), "uploads")
-	s.disk.pieces = in(piecesDir)
-	s.disk.counts = counter{bucket: in("counts")}
-	s.disk.served = in("served")
-	if err := os.RemoveAll(s.disk.uploads); err != nil { // a crash may have left some
-		return err
+// connect gives each part what it needs. It does no I/O.
+func (s *Shipper) connect(c *config.Config, o Options) {
+	s.uploads = uploads{dir: filepath.Join(Dir(c), "uploads"), log: s.log}
+	s.contents = contentsOnDisk(c)
+	var sharedCounts *counter
+	if c.Store.Handlers {
+		s.store = newStore(c, o, s.contents.own)
+		s.contents.source = s.store.modules.Pieces
+		sharedCounts = &counter{bucket: s.store.board, key: s.store.key}
 	}
-	if err := s.history.open(ctx, in("files"), s.jobs.mark, s.log); err != nil || !c.Store.Handlers {
-		return err
-	}
-	if err := s.readServed(ctx); err != nil {
-		return err
-	}
-	st := &store{key: seal.Key(c.Store.Key), board: s.o.Bucket(drivers.BucketOptions{Name: catalog.BucketName})}
-	shared := s.o.Bucket(drivers.BucketOptions{Name: modules.BucketName, MaxBytes: cmp.Or(c.Store.HandlersMax, defaultRoom),
-		Expendable: true, LeaveRoom: true})
-	st.modules = modules.Store{Pieces: pieces.Source{Own: s.disk.pieces, Shared: shared}, Board: st.board, Key: st.key,
-		Needed: s.neededInStore}
-	st.counts = counter{bucket: st.board, key: st.key}
-	var err error
-	st.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: st.board, Key: st.key, Own: in(deployedDir), Logger: s.log,
-		Changed: s.recordChanged, Restored: s.chores.restoreLater})
-	s.store = st
-	return err
+	s.records = records{config: s.config, plugins: s.Plugins, store: s.store, history: &s.history, contents: s.contents}
+	s.publisher = publisher{log: s.log, store: s.store, history: &s.history, contents: s.contents, lost: map[string]bool{}}
+	s.counts = counting{config: s.config, log: s.log, usage: &s.Usage, records: &s.records,
+		own: counter{bucket: bucketIn(c, "counts")}, shared: sharedCounts}
+	s.jobs = following{log: s.log, plugins: s.Plugins, canaries: s.canaries, table: &s.Canaries, contents: s.contents, records: &s.records,
+		notes: bucketIn(c, "served"), wake: make(chan struct{}, 1), marked: map[string]bool{}, all: map[string]*job{},
+		watched: map[string]bool{}, served: map[string]record.Version{}, editions: map[string]int{}}
+	s.files = pluginFiles{dir: o.Plugins.Dir, config: s.config, log: s.log, plugins: s.Plugins, contents: s.contents, records: &s.records,
+		counts: &s.counts}
+	s.hosts = reporter{id: o.ID, name: o.Name, peers: o.Peers, store: s.store, records: &s.records, jobs: &s.jobs}
+	s.ownership = ownership{config: s.config, owners: &s.Owners, store: s.store, contents: s.contents, files: &s.files}
+	s.judge = judge{log: s.log, store: s.store, claims: &s.claims, records: &s.records, counts: &s.counts, files: &s.files, jobs: &s.jobs,
+		hosts: &s.hosts}
+	s.watcher = watcher{log: s.log, jobs: &s.jobs, hosts: &s.hosts, judge: &s.judge}
+	s.chores = chores{log: s.log, store: s.store, history: &s.history, contents: s.contents, counts: &s.counts, jobs: &s.jobs,
+		publisher: &s.publisher}
 }
 
-func (s *Shipper) recordChanged(r record.Record) {
-	s.Owners.note(r)
-	s.jobs.mark(r.Job)
+func (s *Shipper) readDisk(ctx context.Context, c *config.Config) (err error) {
+	if err := os.RemoveAll(s.uploads.dir); err != nil { // a crash may have left some
+		return err
+	}
+	if err := s.history.open(ctx, bucketIn(c, "files"), s.jobs.mark, s.log); err != nil || s.store == nil {
+		return err
+	}
+	if err := s.jobs.readServed(ctx); err != nil {
+		return err
+	}
+	changed := func(r record.Record) {
+		s.Owners.note(r)
+		s.jobs.mark(r.Job)
+	}
+	s.store.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: s.store.board, Key: s.store.key, Own: bucketIn(c, deployedDir),
+		Logger: s.log, Changed: changed, Restored: s.publisher.restoreLater})
+	return err
 }
 
 // HasDeployed reports whether the host knows jobs from the store.
@@ -204,7 +214,7 @@ func (s *Shipper) Sync(ctx context.Context) error {
 	if s.store == nil {
 		return nil
 	}
-	defer s.follow()
+	defer s.jobs.follow()
 	return s.store.catalog.Poll(ctx, true)
 }
 
@@ -215,39 +225,23 @@ func (s *Shipper) Run(ctx context.Context) error {
 	for i, d := range []*plugindir.Directory{s.Plugins, s.canaries, s.trials} {
 		running.Go(func() { errs[i] = d.Run(ctx) })
 	}
-	running.Go(func() { s.watch(ctx) })
-	running.Go(func() { s.tidy(ctx) })
+	running.Go(func() { s.watcher.run(ctx) })
+	running.Go(func() { s.chores.run(ctx) })
 	if s.store != nil {
-		running.Go(func() { s.poll(ctx) })
+		running.Go(func() { s.store.poll(ctx) })
 	}
 	running.Wait()
-	s.storeLastCounts(context.WithoutCancel(ctx))
+	s.chores.storeLastCounts(context.WithoutCancel(ctx))
 	return errors.Join(errs...)
-}
-
-// poll reads the changes of other hosts.
-func (s *Shipper) poll(ctx context.Context) {
-	failed := false
-	for wait := tick; clock.Sleep(ctx, wait); {
-		err := s.store.catalog.Poll(ctx, false)
-		wait = tick
-		if err != nil {
-			wait = troubleTick
-		}
-		if err != nil && !failed && ctx.Err() == nil {
-			s.log.Warn("cannot read the deployed handlers, so the host serves what it has; trying again", logkey.Error, err)
-		}
-		failed = err != nil
-	}
 }
 
 // Reconfigure is plugindir.Directory.Reconfigure for the versions that serve, and for canaries.
 func (s *Shipper) Reconfigure(ctx context.Context) []error {
 	s.jobs.notePlans(s.config().Plans)
-	s.follow()
-	defer s.follow() // which withdraws the versions that cannot work within their changed plans
+	s.jobs.follow()
+	defer s.jobs.follow() // which withdraws the versions that cannot work within their changed plans
 	errs := s.Plugins.Reconfigure(ctx)
-	for _, err := range s.jobs.withdrawals() { // watch may have withdrawn a version meanwhile, and Plugins then forgets its error
+	for _, err := range s.jobs.withdrawals() { // the watcher may have withdrawn a version meanwhile, and Plugins then forgets its error
 		if !slices.ContainsFunc(errs, func(reported error) bool { return reported.Error() == err.Error() }) {
 			errs = append(errs, err)
 		}
@@ -260,84 +254,10 @@ func (s *Shipper) Reconfigure(ctx context.Context) []error {
 
 // Close ends all commands, and closes all modules. Run must have returned.
 func (s *Shipper) Close() {
-	s.mu.Lock()
-	s.end()
-	s.mu.Unlock()
-	s.commands.Wait()
+	s.claims.close()
 	for _, d := range []*plugindir.Directory{s.trials, s.canaries, s.Plugins} {
 		if d != nil {
 			d.Close()
 		}
 	}
-}
-
-// recordOf returns the record that describes a job, and whether that is the one in the store.
-func (s *Shipper) recordOf(job string) (r record.Record, deployed bool) {
-	if s.store != nil {
-		if r, ok := s.store.catalog.Get(job); ok && !r.UsesFile {
-			return r, true
-		}
-	}
-	r = s.history.get(job)
-	if !s.hasHandler(job) { // its file is gone or broken
-		r.Serving = 0
-	}
-	return r, false
-}
-
-// hasHandler reports whether a version of the job serves here, or is being loaded.
-func (s *Shipper) hasHandler(job string) bool {
-	p, state := s.Plugins.Acquire(job)
-	if p != nil {
-		p.Release()
-	}
-	return state == plugindir.Ready || state == plugindir.Loading
-}
-
-// source returns where the pieces of versions are.
-func (s *Shipper) source() pieces.Source {
-	if s.store == nil {
-		return pieces.Source{Own: s.disk.pieces}
-	}
-	return s.store.modules.Pieces
-}
-
-// content returns the content with an id, or nil for "".
-func (s *Shipper) content(ctx context.Context, id string) ([]byte, error) {
-	if id == "" {
-		return nil, nil
-	}
-	s.disk.inUse.RLock()
-	defer s.disk.inUse.RUnlock()
-	return s.source().Get(ctx, id)
-}
-
-// read returns the module and the sidecar of a version.
-func (s *Shipper) read(ctx context.Context, v record.Version) (module, sidecar []byte, err error) {
-	if module, err = s.content(ctx, v.Module); err == nil {
-		sidecar, err = s.content(ctx, v.Sidecar)
-	}
-	if errors.Is(err, pieces.ErrMissing) {
-		return nil, nil, fmt.Errorf("read version %d: %w; deploy its module again", v.Number, err)
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("read version %d: %w", v.Number, err)
-	}
-	return module, sidecar, nil
-}
-
-// earlier implements plugindir.Options.Fetch.
-func (s *Shipper) earlier(ctx context.Context, job, digest string) ([]byte, error) {
-	versions := s.history.get(job).Versions
-	// Under a pin, only modules count that this host has accepted. Otherwise a host without the pin could choose this host's code.
-	if s.store != nil && s.config().Handlers[job].SHA256 == "" {
-		deployed, _ := s.store.catalog.Get(job) // it also has versions after the job has returned to its file
-		versions = append(versions, deployed.Versions...)
-	}
-	for _, v := range versions {
-		if v.Digest == digest {
-			return s.content(ctx, v.Module)
-		}
-	}
-	return nil, plugindir.ErrNoVersion
 }

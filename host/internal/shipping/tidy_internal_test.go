@@ -32,7 +32,7 @@ func TestJobsTakeTurnsInStoringTheirCounts(t *testing.T) {
 		for job := range strings.SplitSeq("abcdez", "") {
 			s.Usage.GiveBack(job, usage.Modules{"digest": {Runs: 1}})
 		}
-		stagetest.OK(t, "storing the counts", s.storeSomeUsage(t.Context(), 2))
+		stagetest.OK(t, "storing the counts", s.counts.storeSomeUsage(t.Context(), 2))
 		stagetest.Equal(t, "the jobs that are left", strings.Join(slices.Sorted(slices.Values(s.Usage.Jobs())), ""), want)
 	}
 }
@@ -44,7 +44,7 @@ func TestSweepLeavesWhatVersionsNeed(t *testing.T) {
 		return wasmsection.Append(interpreter, "script", []byte(script))
 	}
 	isKept := func(v record.Version) bool {
-		_, _, err := s.read(t.Context(), v)
+		_, _, err := s.contents.read(t.Context(), v)
 		return err == nil
 	}
 	serving := func(job string) record.Version {
@@ -53,14 +53,14 @@ func TestSweepLeavesWhatVersionsNeed(t *testing.T) {
 		return v
 	}
 	sweep := func() {
-		s.chores.sweepLater()
-		stagetest.OK(t, "the sweep", s.sweep(t.Context()))
-		s.chores.sweeps = pacer{}
+		s.contents.sweepLater()
+		stagetest.OK(t, "the sweep", s.contents.sweep(t.Context(), s.chores.neededOnDisk))
+		s.contents.sweeps = pacer{}
 	}
-	stray := stagetest.Must(s.keep(t.Context(), "stray", module("stray"), nil, origin{}))(t)
+	stray := stagetest.Must(s.contents.keep(t.Context(), "stray", module("stray"), nil, origin{}))(t)
 	sweep()
-	s.fileServes("a", "a", module("a"), nil, nil) // the sweep has just deleted the interpreter
-	s.fileServes("b", "b", module("b"), []byte("timeout = 1"), nil)
+	s.files.keepServing("a", "a", module("a"), nil, nil) // the sweep has just deleted the interpreter
+	s.files.keepServing("b", "b", module("b"), []byte("timeout = 1"), nil)
 	sweep()
 	stagetest.Equal(t, "which versions can be read", []bool{isKept(stray), isKept(serving("a")), isKept(serving("b"))}, []bool{false, true, true})
 }

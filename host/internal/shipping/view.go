@@ -68,18 +68,18 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 		readErr = s.store.catalog.Read(ctx, job)
 	}
 	s.Plugins.AwaitReports() // a file serves before the history has it
-	r, deployed := s.recordOf(job)
+	r, deployed := s.records.of(job)
 	if r.Revision == 0 {
 		return Versions{}, cmp.Or(readErr, errNoVersions(job))
 	}
 	if err := scopeIn(ctx).admit(r); err != nil {
 		return Versions{}, err
 	}
-	used, usageErr := s.usageOf(ctx, job)
+	used, usageErr := s.counts.usageOf(ctx, job)
 	if c := r.Running(); c != nil {
-		c.Counts = s.knownCounts(ctx, r, deployed)
+		c.Counts = s.counts.known(ctx, r, deployed)
 	}
-	hosts, hostsErr := s.hostStates(ctx, r, deployed)
+	hosts, hostsErr := s.hosts.states(ctx, r, deployed)
 	all := Versions{Job: job, Shared: deployed, Serving: r.Serving, Previous: r.Previous(), Versions: []Version{}, Canary: r.Canary,
 		Hosts: append([]HostState{}, hosts...)}
 	if r.Serving != 0 {

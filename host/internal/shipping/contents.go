@@ -1,0 +1,138 @@
+package shipping
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
+	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+)
+
+// contents has the modules and sidecars of versions, as pieces on this host's disk and in the store.
+type contents struct {
+	own    *filebucket.Bucket
+	source pieces.Source // has no Shared without [store] handlers
+
+	// inUse is held for reading from the first write of a piece until a record has its version, and for writing by the sweep.
+	inUse    sync.RWMutex
+	lastKept atomic.Pointer[keptPieces]
+	sweepDue atomic.Bool
+	sweeps   pacer // only sweep uses it
+}
+
+// contentsOnDisk returns the contents in a host's data directory.
+func contentsOnDisk(c *config.Config) *contents {
+	own := bucketIn(c, piecesDir)
+	return &contents{own: own, source: pieces.Source{Own: own}}
+}
+
+// get returns the content with an id, or nil for "".
+func (c *contents) get(ctx context.Context, id string) ([]byte, error) {
+	if id == "" {
+		return nil, nil
+	}
+	c.inUse.RLock()
+	defer c.inUse.RUnlock()
+	return c.source.Get(ctx, id)
+}
+
+// read returns the module and the sidecar of a version.
+func (c *contents) read(ctx context.Context, v record.Version) (module, sidecar []byte, err error) {
+	if module, err = c.get(ctx, v.Module); err == nil {
+		sidecar, err = c.get(ctx, v.Sidecar)
+	}
+	if errors.Is(err, pieces.ErrMissing) {
+		return nil, nil, fmt.Errorf("read version %d: %w; deploy its module again", v.Number, err)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("read version %d: %w", v.Number, err)
+	}
+	return module, sidecar, nil
+}
+
+func sidecarID(sidecar []byte) string {
+	if len(sidecar) == 0 {
+		return ""
+	}
+	return pieces.Cut(sidecar).ID
+}
+
+// keptPieces are the pieces of the module that was kept last. When thousands of files arrive, the next one has most of them too. A
+// deploy still reads all its pieces, because it must repair damaged ones.
+type keptPieces struct {
+	keys []string
+	at   time.Time
+}
+
+// keptIntact is how long these pieces count as intact, unless the sweep runs.
+const keptIntact = time.Second
+
+// keep writes a version to the disk, and describes it even if that fails. The caller holds inUse.
+func (c *contents) keep(ctx context.Context, digest string, module, sidecar []byte, from origin) (record.Version, error) {
+	content := pieces.Cut(module)
+	v := record.Version{Digest: digest, Size: len(module), Module: content.ID, Sidecar: sidecarID(sidecar), Added: time.Now().UTC(),
+		Token: from.token, Label: from.label}
+	var intact []string
+	if last := c.lastKept.Load(); last != nil && from.token == "" && time.Since(last.at) < keptIntact {
+		intact = last.keys
+	}
+	err := content.PutBeside(ctx, c.own, intact)
+	if err == nil {
+		c.lastKept.Store(&keptPieces{content.Keys(), time.Now()})
+	}
+	if err == nil && v.Sidecar != "" {
+		err = pieces.Cut(sidecar).Put(ctx, c.own)
+	}
+	return v, err
+}
+
+func (c *contents) sweepLater() { c.sweepDue.Store(true) }
+
+// sweep deletes the pieces on this host's disk that no version has. needed returns the ids of the contents that must stay.
+func (c *contents) sweep(ctx context.Context, needed func() []string) error {
+	if c.sweeps.resting() || !c.sweepDue.Swap(false) {
+		return nil
+	}
+	// Loads wait while the lock is held, so the lists of the versions that exist already are read before.
+	own := pieces.Source{Own: c.own}
+	keys, err := c.own.Keys()
+	if err != nil {
+		return err
+	}
+	early := slices.DeleteFunc(needed(), func(id string) bool {
+		_, onDisk := slices.BinarySearch(keys, id)
+		return !onDisk
+	})
+	c.sweeps.rest(len(early))
+	used, err := own.Keys(ctx, early)
+	if err != nil {
+		return err
+	}
+	if !c.inUse.TryLock() { // a writer that waited would hold up all loads
+		c.sweepLater()
+		return nil
+	}
+	defer c.inUse.Unlock()
+	c.lastKept.Store(nil)
+	late, err := own.Keys(ctx, slices.DeleteFunc(needed(), func(id string) bool { return used[id] }))
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		if used[key] || late[key] {
+			continue
+		}
+		if deleteErr := c.own.Delete(ctx, []byte(key)); !errors.Is(deleteErr, drivers.ErrNotFound) { // a write has renamed its file
+			err = errors.Join(err, deleteErr)
+		}
+	}
+	return err
+}
