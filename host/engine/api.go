@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
@@ -77,8 +78,6 @@ type Input struct {
 	// Mark distinguishes the message from other messages with the same id and payload, so that the ids which a run derives
 	// from its message are its own. It may be "".
 	Mark string
-	// QueueARN is the drivers.Info.ARN of the queue.
-	QueueARN string
 	// Bucket serves the kv_* functions. If it is nil, they are not granted.
 	Bucket drivers.Bucket
 	// OnHTTP, if set, is called after each request, with the status of the answer or the error. Several
@@ -97,6 +96,8 @@ type Input struct {
 	Replay *Record
 	// Journal, if set, makes the run durable. The module must have a Config.Origin that is the same on all hosts.
 	Journal Journal
+
+	inputTag
 }
 
 // Result describes how a run ended. The caller owns its byte slices.
@@ -123,8 +124,6 @@ type Result struct {
 	// ToldToStop reports that the guest asked for its remaining time, learned that the host is stopping, and
 	// made no request and sent no message after that.
 	ToldToStop bool
-	// Wrote reports that the run may have changed something outside, as with a request, a statement or a stored value.
-	Wrote bool
 	// Starved reports that the run was interrupted because the host had no more memory, could not use the journal or the
 	// handler's resource, or could not start a worker instance. An immediate retry would probably end in the same way.
 	Starved bool
@@ -143,7 +142,15 @@ type Result struct {
 	Asleep bool
 	// Awaits is the name of the signal that ends that sleep early, or "".
 	Awaits string
+
+	resultTag
 }
+
+// These tags have the fields that only the host uses; see runtag.Of. The aliases keep the embedded fields unexported.
+type (
+	inputTag  = runtag.Tag[runtag.Input]
+	resultTag = runtag.Tag[runtag.Result]
+)
 
 // RefusedError says why a module cannot be loaded, and what to change.
 type RefusedError struct {

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/draws"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // attributes answers the guest's questions about its message and its handler. abi/ABI.md lists the attributes. This file
@@ -132,7 +133,8 @@ func (a *attributes) text(name []byte) (value string, ok, known bool) {
 	case "queue":
 		return c.Queue, true, true
 	case "queue.arn":
-		return c.QueueARN, c.QueueARN != "", true
+		arn := runtag.Of(c).QueueARN
+		return arn, arn != "", true
 	case "headers":
 		return strings.Join(c.Headers.Names(), "\n"), true, true
 	case abi.HeaderTraceparent:

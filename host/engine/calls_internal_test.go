@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/tcp"
 	"github.com/guesthand/guesthand/host/internal/capability/web"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // timedSession answers a call with its target, after the call's TTL. It holds the call's body meanwhile, and fails if the
@@ -129,6 +130,14 @@ func TestStepsOfACall(t *testing.T) {
 			"timed quick <nil>, timed slow <nil>, timed quick too large: raise the limit, timed quick <nil>")
 		want(t, "the number of sessions", len(cs.sessions), 1)
 	})
+}
+
+func TestResultSaysWhetherTheRunWrote(t *testing.T) {
+	for op, wrote := range map[*capability.Op]bool{opQuickRead: false, {Name: "write", Effect: capability.Writes}: true} {
+		r := beginRun(t, Config{}, Input{})
+		got := resultAfter(r, func() { newTimedSession().call(r, op, OutsideCall{}) })
+		want(t, "Wrote after the call "+op.Name, runtag.Of(&got).Wrote, wrote)
+	}
 }
 
 func TestCallsDuringAStart(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // recording stands between the guest and everything that could differ between two runs of a message: clocks, random
@@ -34,7 +35,7 @@ func (rec *recording) beginTape() {
 	c := rec.c
 	m := c.run.m
 	given := tape.Record{ID: c.ID, Job: c.job(), Queue: c.Queue, Digest: m.program.digest, Tally: c.Tally, MaxAttempts: c.MaxAttempts,
-		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State, Mark: c.Mark, QueueARN: c.QueueARN}
+		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State, Mark: c.Mark, QueueARN: runtag.Of(c).QueueARN}
 	switch {
 	case c.Sample:
 	case m.cfg.Origin == nil:

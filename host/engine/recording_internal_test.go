@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // stepsJournal keeps its steps in memory, and has no signals.
@@ -136,6 +137,15 @@ func TestWhatARecordGets(t *testing.T) {
 	rec.setting([]byte("A"))
 	rec.setting(make([]byte, capability.MaxHead+1))
 	want(t, "the settings that a start has read", len(rec.image().Settings), 1)
+}
+
+func TestReplayGetsTheRecordedARN(t *testing.T) {
+	var record Record
+	in := Input{Record: &record}
+	runtag.Of(&in).QueueARN = "arn:q"
+	beginRun(t, Config{Origin: NewOrigin()}, in)
+	r := beginRun(t, Config{Origin: &record.Start}, record.Input())
+	want(t, "the attribute queue.arn of the replay", r.answer(r.host(attributeRead, "queue.arn", answerAt, 10)), "arn:q")
 }
 
 func TestRunAsItsTapeSeesIt(t *testing.T) {

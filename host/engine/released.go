@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability/tcp"
 	"github.com/guesthand/guesthand/host/internal/capability/web"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // This file keeps released API working: names whose types have moved to other packages, and the fields of Config and Input
@@ -78,7 +79,8 @@ func (r *Record) Size() int { return (*tape.Record)(r).Size() }
 // Input returns the message of the record, to be replayed.
 func (r *Record) Input() Input {
 	return Input{ID: r.ID, Job: r.Job, Queue: r.Queue, Tally: r.Tally, MaxAttempts: r.MaxAttempts, EnqueuedAt: r.EnqueuedAt,
-		Headers: r.Headers, Payload: r.Payload, State: r.State, Mark: r.Mark, QueueARN: r.QueueARN, Replay: r}
+		Headers: r.Headers, Payload: r.Payload, State: r.State, Mark: r.Mark, Replay: r,
+		inputTag: runtag.New(runtag.Input{QueueARN: r.QueueARN})}
 }
 
 // NewOrigin returns an Origin with new random numbers and the current time.

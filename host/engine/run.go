@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -119,7 +120,7 @@ func completeResult(c *Call, r *Result) {
 	r.State = run.output.state
 	r.StateWritten = run.output.stateSet
 	r.Sends = run.output.sends
-	r.Wrote = run.calls.wrote
+	r.resultTag = runtag.New(runtag.Result{Wrote: run.calls.wrote})
 	r.ToldToStop = run.output.toldToStop
 	run.recording.finish(r)
 	r.Starved = run.ending.starved(&r.End)

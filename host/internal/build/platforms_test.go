@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build/golang"
 	"github.com/guesthand/guesthand/host/internal/build/javascript"
 	"github.com/guesthand/guesthand/host/internal/build/python"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -270,7 +271,8 @@ func TestLambdaOnAScheduleAndOnARealQueue(t *testing.T) {
 		m := w.Start(file, "")
 		expect := func(payload, schedule, want string) {
 			in := message(payload)
-			if in.QueueARN = arn; schedule != "" {
+			runtag.Of(&in).QueueARN = arn
+			if schedule != "" {
 				in.Headers.Set("Schedule-Name", schedule)
 			}
 			w.Expect(m, in, "success "+strings.ReplaceAll(want, "ARN", arn))

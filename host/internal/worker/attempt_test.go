@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/worker"
@@ -76,6 +77,14 @@ func TestRunGetsTheMessage(t *testing.T) {
 	stagetest.Equal(t, "the input", in, engine.Input{ID: "7", Job: "job", Queue: "q", Tally: d.Carry.Tally, MaxAttempts: 2, KeepLog: 4 << 10,
 		EnqueuedAt: d.EnqueuedAt, Headers: d.Headers, Payload: d.Payload, State: d.Carry.State})
 	stagetest.Equal(t, "the reply", r.broker.replies, []string{"7 success: A=b\n"})
+}
+
+func TestRunGetsTheQueuesARN(t *testing.T) {
+	arns := make(chan string, 1)
+	r := start(t, setup{info: &drivers.Info{Lease: time.Hour, ARN: "arn:q"},
+		stages: stage.List{{AfterRun: func(a *stage.Attempt) { arns <- runtag.Of(&a.Input).QueueARN }}}})
+	r.handle(drivers.Delivery{ID: "7", Job: "job", Payload: []byte("headers")})
+	stagetest.Equal(t, "the ARN", take(t, "the ARN", arns), "arn:q")
 }
 
 func TestFailures(t *testing.T) {

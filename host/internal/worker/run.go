@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/policy"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -26,8 +27,9 @@ func (a *attempt) fillInput() {
 	a.Input = engine.Input{
 		ID: a.ID, Job: a.Job, Queue: a.q.Name, Tally: a.Carry.Tally, MaxAttempts: budget, EnqueuedAt: a.EnqueuedAt,
 		Headers: a.Headers, Payload: a.Payload, State: a.Carry.State, Logger: w.Logger,
-		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a, KeepLog: keepLog, QueueARN: a.Queue.Info.ARN,
+		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a, KeepLog: keepLog,
 	}
+	runtag.Of(&a.Input).QueueARN = a.Queue.Info.ARN
 }
 
 // Run implements stage.Steps. Outside the run, the attempt keeps the version that serves, whose settings have admitted it.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/admit"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -32,7 +33,7 @@ func (c *Canary) claims(a *stage.Attempt, h history) bool {
 // mayTry reports whether the canary gets a message that the serving version has just given up. A run that has written
 // nothing has probably not known the message, and repeating it does no harm.
 func (c *Canary) mayTry(a *stage.Attempt, h history) bool {
-	unknown := a.Decision().Verdict == drivers.Dead && !a.Result.Wrote && !a.Committed
+	unknown := a.Decision().Verdict == drivers.Dead && !runtag.Of(&a.Result).Wrote && !a.Committed
 	return unknown && !h.offered && !h.hasLeft(c) && c.Digest != a.Plugin.Digest() && c.state(c.Rules) == open
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
@@ -121,7 +122,8 @@ func TestItTriesWhatTheServingVersionCannotKnow(t *testing.T) {
 	stagetest.Equal(t, "the counts", tr.take(), record.Counts{Succeeded: 1, FailedBoth: 1})
 
 	wrote := func(a *stage.Attempt) {
-		stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent), Wrote: true})
+		stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent)})
+		runtag.Of(&a.Result).Wrote = true
 	}
 	(&journey{trial: tr}).expect("a failure after a write", steps{old: wrote}, "old: dead 1")
 }

@@ -1,0 +1,27 @@
+// Package runtag has the fields of engine.Input and engine.Result that only the host uses. Package engine is public, and may get
+// no new exported name.
+package runtag
+
+// Input is the host's part of an engine.Input.
+type Input struct {
+	// QueueARN is the drivers.Info.ARN of the queue.
+	QueueARN string
+}
+
+// Result is the host's part of an engine.Result.
+type Result struct {
+	// Wrote reports that the run may have changed something outside, as with a request, a statement or a stored value.
+	Wrote bool
+}
+
+// Tag gives the fields of T to the struct that embeds it. Tag has no exported field or method, so embedding it under an
+// unexported alias adds no name to a public type.
+type Tag[T any] struct{ fields T }
+
+// New returns a Tag with the given fields.
+func New[T any](fields T) Tag[T] { return Tag[T]{fields} }
+
+func (t *Tag[T]) open() *T { return &t.fields }
+
+// Of returns the fields in the Tag of a struct, for reading and writing.
+func Of[T any](tagged interface{ open() *T }) *T { return tagged.open() }
