@@ -153,6 +153,7 @@ check-tree:
 	go test -count=1 -vet=off -timeout 45m ./.make/rules
 
 check-api:
+	go test -C .make/apidiff.d -vet=off .
 	@.make/apidiff
 
 check-scripts:

@@ -4,13 +4,17 @@
 //	apidiff OLD NEW PATTERN
 //
 // It differs from golang.org/x/exp/cmd/apidiff in that types may move: from one internal package to another, or out of
-// a public one if they leave an alias.
+// a public one if they leave an alias. It also compares the internal types behind aliases.
+//
+// It fails if a frozen package has a new name. A package is frozen if it is kept only for compatibility.
 package main
 
 import (
 	"fmt"
 	"go/types"
+	"io"
 	"log"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -24,27 +28,65 @@ func main() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: apidiff OLD NEW PATTERN")
 	}
-	before, hiddenBefore := load(os.Args[1], os.Args[3])
-	after, hiddenAfter := load(os.Args[2], os.Args[3])
-	follow(hiddenBefore, hiddenAfter)
-	for _, old := range before.Packages {
-		for _, now := range after.Packages {
-			if old.Path() == now.Path() {
-				moveBack(old, now)
-			}
-		}
-	}
-	for _, c := range apidiff.ModuleChanges(before, after).Changes {
-		if c.Compatible {
-			fmt.Println("+", c.Message)
-		} else {
-			fmt.Println("-", c.Message)
-		}
+	if err := compare(os.Stdout, load(os.Args[1], os.Args[3]), load(os.Args[2], os.Args[3])); err != nil {
+		log.Fatal("apidiff: ", err)
 	}
 }
 
-// load returns the packages that another module can import, and the types of the internal ones by their full names.
-func load(dir, pattern string) (*apidiff.Module, map[string]*types.TypeName) {
+// tree is one version of the module.
+type tree struct {
+	module string
+	public map[string]*types.Package  // the packages that another module can import, by their paths
+	frozen map[string]bool            // by the same paths
+	hidden map[string]*types.TypeName // the types of the internal packages, by their full names
+}
+
+// compare prints the changes. It returns an error if a frozen package has new names.
+func compare(out io.Writer, before, after *tree) error {
+	follow(before.hidden, after.hidden)
+	paths := slices.Sorted(maps.Keys(before.public))
+	for _, path := range paths {
+		if now := after.public[path]; now != nil {
+			moveBack(before.public[path], now)
+			adopt(before.public[path], now)
+		}
+	}
+	paths = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(paths, maps.Keys(after.public)))))
+	var refused []string
+	for _, path := range paths { // one at a time, because the text of a change may name only an internal package
+		for _, c := range apidiff.ModuleChanges(before.only(path), after.only(path)).Changes {
+			sign := "-"
+			if c.Compatible {
+				sign = "+"
+			}
+			if _, err := fmt.Fprintln(out, sign, c.Message); err != nil {
+				return err
+			}
+			if after.frozen[path] && isRefused(c.Message) {
+				refused = append(refused, c.Message)
+			}
+		}
+	}
+	if len(refused) > 0 {
+		return fmt.Errorf("frozen packages have new names:\n%s\n%s", strings.Join(refused, "\n"), frozenAdvice)
+	}
+	return nil
+}
+
+// only returns a module with one package of the tree. The module is empty if the tree lacks that package.
+func (t *tree) only(path string) *apidiff.Module {
+	m := &apidiff.Module{Path: t.module}
+	if p := t.public[path]; p != nil {
+		m.Packages = append(m.Packages, p)
+	}
+	return m
+}
+
+func isInternal(p *types.Package) bool {
+	return p != nil && strings.Contains(p.Path()+"/", "/internal/")
+}
+
+func load(dir, pattern string) *tree {
 	config := &packages.Config{Dir: dir, BuildFlags: []string{"-buildvcs=false"},
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedTypes | packages.NeedImports | packages.NeedModule}
 	all, err := packages.Load(config, pattern)
@@ -54,21 +96,21 @@ func load(dir, pattern string) (*apidiff.Module, map[string]*types.TypeName) {
 	if packages.PrintErrors(all) > 0 || len(all) == 0 {
 		log.Fatalf("%s: %s cannot be loaded", dir, pattern)
 	}
-	m := &apidiff.Module{Path: all[0].Module.Path}
-	hidden := map[string]*types.TypeName{}
+	loaded := &tree{all[0].Module.Path, map[string]*types.Package{}, map[string]bool{}, map[string]*types.TypeName{}}
 	for _, p := range all {
 		scope := p.Types.Scope()
-		if strings.Contains(p.PkgPath+"/", "/internal/") {
+		if isInternal(p.Types) {
 			for _, name := range scope.Names() {
 				if t, ok := scope.Lookup(name).(*types.TypeName); ok {
-					hidden[p.PkgPath+"."+name] = t
+					loaded.hidden[p.PkgPath+"."+name] = t
 				}
 			}
 		} else if p.Name != "main" && len(p.GoFiles) > 0 { // a folder with tests alone cannot be imported
-			m.Packages = append(m.Packages, p.Types)
+			loaded.public[p.PkgPath] = p.Types
+			loaded.frozen[p.PkgPath] = isFrozen(p.GoFiles)
 		}
 	}
-	return m, hidden
+	return loaded
 }
 
 // follow declares each internal type that has moved in its old package again, because apidiff knows such a type only by
@@ -135,6 +177,28 @@ func moveBack(old, now *types.Package) {
 			}
 		}
 	}
+}
+
+// adopt declares an internal type in the public package that has an alias for it in both trees. Otherwise apidiff would
+// compare only the type's name, and not its fields and methods.
+func adopt(old, now *types.Package) {
+	for _, name := range old.Scope().Names() {
+		if was, is := aliased(old, name), aliased(now, name); was != nil && is != nil {
+			declare(was.Obj(), old, name, was)
+			declare(is.Obj(), now, name, is)
+		}
+	}
+}
+
+// aliased returns the internal type for which a package exports an alias with the given name, or nil. It leaves out
+// the instances of generic types, because they share one declaration.
+func aliased(p *types.Package, name string) *types.Named {
+	if alias, ok := p.Scope().Lookup(name).(*types.TypeName); ok && alias.Exported() {
+		if t, ok := types.Unalias(alias.Type()).(*types.Named); ok && isInternal(t.Obj().Pkg()) && t.TypeArgs() == nil {
+			return t
+		}
+	}
+	return nil
 }
 
 func declare(t *types.TypeName, in *types.Package, name string, as types.Type) {
