@@ -1,11 +1,19 @@
 package meter
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
 	"github.com/guesthand/guesthand/host/metrics"
+	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 func TestStartsLeaveScarceSeriesToJobsThatRun(t *testing.T) {
@@ -15,5 +23,22 @@ func TestStartsLeaveScarceSeriesToJobsThatRun(t *testing.T) {
 		if got := m.Metrics.Names("checked"); got != want {
 			t.Errorf("among %d handlers, a job that has only started has series of its own: %v, want %v", handlers, got, want)
 		}
+	}
+}
+
+func TestRunsAddToTheMetric(t *testing.T) {
+	site := stagetest.New(t, "", "")
+	m := &Meter{Book: NewBook(Options{}), Metrics: metrics.New("v1")}
+	run := Stage(m).Run(func(a *stage.Attempt, _ *plugindir.Plugin) {
+		stagetest.Ran(a, engine.Result{CPU: 750 * time.Millisecond})
+	})
+	for range 2 {
+		a := site.Attempt(drivers.Delivery{})
+		run(a, a.Plugin)
+	}
+	page := httptest.NewRecorder()
+	m.Metrics.Handler().ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	if want := `cpu_seconds_total{handler="job",job="job"} 1.5` + "\n"; !strings.Contains(page.Body.String(), want) {
+		t.Errorf("after two runs of 750 ms, the metrics lack %q", want)
 	}
 }

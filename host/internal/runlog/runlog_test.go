@@ -127,3 +127,21 @@ func TestFollower(t *testing.T) {
 	now = now.Add(time.Minute)
 	step("it stays silent", "", true)
 }
+
+// A Follower forgets old runs, so it would show their lines again if it asked for them.
+func TestFollowerAsksOnlyForRecentRuns(t *testing.T) {
+	now := time.Now()
+	var asked runlog.Query
+	follower := runlog.Follower{Source: func(_ context.Context, q runlog.Query) (runlog.Page, error) {
+		asked = q
+		return runlog.Page{Now: now}, nil
+	}}
+	var want time.Time // the first question is about all runs
+	for question := range 3 {
+		if _, err := follower.Next(t.Context()); err != nil || !asked.Active.Equal(want) {
+			t.Errorf("question %d: Next() asked for the runs since %v, with the error %v; want since %v", question, asked.Active, err, want)
+		}
+		want = now.Add(-2 * time.Second) // the answers overlap
+		now = now.Add(time.Minute)
+	}
+}
