@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/cas"
+	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
 )
 
 // Shelf is a place where records are kept.
@@ -36,36 +35,24 @@ func (d Dir) path(p part) string {
 }
 
 // list returns the names in a directory, which need not exist.
-func list(dir string) (names []string, err error) {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	for _, e := range entries {
-		if e.Name()[0] != '.' { // such as a file that is being written
-			names = append(names, e.Name())
-		}
-	}
-	return names, err
+func list(dir string) ([]string, error) {
+	names, err := filebucket.New(dir).Keys()
+	return slices.DeleteFunc(names, func(name string) bool { return name[0] == '.' }), err // such as a file that is being written
 }
 
 func (d Dir) records(_ context.Context, day time.Time) ([]string, error) {
 	return list(filepath.Join(string(d), day.Format(time.DateOnly)))
 }
 
-func (d Dir) get(_ context.Context, p part) ([]byte, error) {
-	data, err := os.ReadFile(d.path(p))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, drivers.ErrNotFound
-	}
-	return data, err
+// folder returns the files of the record to which a part belongs.
+func (d Dir) folder(p part) *filebucket.Bucket { return filebucket.New(filepath.Dir(d.path(p))) }
+
+func (d Dir) get(ctx context.Context, p part) ([]byte, error) {
+	return d.folder(p).Get(ctx, []byte(p.name))
 }
 
-func (d Dir) put(_ context.Context, p part, data []byte) error {
-	if err := synced.MkdirAll(filepath.Dir(d.path(p))); err != nil {
-		return err
-	}
-	return synced.WriteFile(d.path(p), data, 0o600)
+func (d Dir) put(ctx context.Context, p part, data []byte) error {
+	return d.folder(p).Put(ctx, []byte(p.name), data, 0)
 }
 
 // parts returns the parts that have been written, for the days from since on.
