@@ -114,7 +114,8 @@ func (k *Kind) Describe(err error) (text, kind string) {
 	return err.Error(), kind
 }
 
-// Restore is the opposite of Describe. Earlier releases stored an error that is its own Why without a kind.
+// Restore returns the error for a text and a kind that Describe has returned. Earlier releases stored no kind for an error
+// whose text equals its Why, so Restore finds such an error by its text.
 func (k *Kind) Restore(text, kind string) error {
 	if text == "" {
 		return nil

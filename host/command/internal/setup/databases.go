@@ -55,8 +55,8 @@ type migratedInbox struct {
 	Applied  bool   `json:"applied"`
 }
 
-// migrateDatabases makes the inboxes of the configuration's databases. One such as a replica may refuse that, unless the
-// user has named it or a handler needs its inbox.
+// migrateDatabases makes the inboxes of the configuration's databases. A database may refuse, as a read-only replica does.
+// Its refusal is an error only if the user has named the database, or if a handler needs its inbox.
 func migrateDatabases(ctx context.Context, g *cli.Globals, out, notes io.Writer, c *config.Config, named bool) error {
 	r, err := host.OpenResources(c, slog.New(slog.DiscardHandler))
 	if err != nil {

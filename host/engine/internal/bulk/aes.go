@@ -61,7 +61,8 @@ func aesCTR(w *Worker, a []arg, body []byte) ([]byte, error) {
 	return w.count(block, a[1].bytes, a[2].n, a[3].n, body)
 }
 
-// count converts the part of a message that begins at offset, in CTR mode. Only the counter's last bits change.
+// count encrypts or decrypts data in CTR mode. data is the part of a message that begins at the byte offset, and first is the
+// counter block of the message's beginning. bits says how many low bits of that block count up; they wrap around without a carry.
 func (w *Worker) count(block cipher.Block, first []byte, bits, offset int, data []byte) ([]byte, error) {
 	if bits < 1 || bits > 128 || (offset+len(data)-1)/aes.BlockSize>>bits > 0 {
 		return nil, errors.New("the counter must have 1 to 128 bits, and enough of them for the data")
