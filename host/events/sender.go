@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -137,9 +138,7 @@ func (s *sender) send(queue string, ms []drivers.Message) {
 		if ms = left; len(ms) == 0 {
 			return
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			s.drop(len(ms), last.Error())
 			return
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -171,7 +172,7 @@ func (f *Fleet) fetch(ctx context.Context, question, host string) (json.RawMessa
 		if head, err = f.o.Bucket.Get(ctx, answerKey(question, host, 0)); err == nil {
 			break
 		}
-		if sleep(ctx, wait); ctx.Err() != nil {
+		if clock.Sleep(ctx, wait); ctx.Err() != nil {
 			return nil, err
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -150,14 +151,7 @@ func (f *Fleet) repeat(ctx context.Context, trouble string, step func(context.Co
 			}
 		}
 		failed = err != nil
-		sleep(ctx, wait)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
+		clock.Sleep(ctx, wait)
 	}
 }
 
@@ -312,7 +306,7 @@ func (f *Fleet) Share(ctx context.Context, edit func(state json.RawMessage) (jso
 // change rewrites the board. edit may be called several times, because other hosts can change the board at the same time.
 func (f *Fleet) change(ctx context.Context, edit func(context.Context, *board) error) error {
 	backoff := func(int) error {
-		sleep(ctx, rand.N(busyTick/4))
+		clock.Sleep(ctx, rand.N(busyTick/4))
 		return ctx.Err()
 	}
 	return cas.Retry(backoff, func() error { return f.rewrite(ctx, edit) })

@@ -21,6 +21,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -250,9 +251,7 @@ func (j *Journal) create(ctx context.Context, part []byte) error {
 		if err == nil || drivers.Refused(err) || errors.Is(err, drivers.ErrQuota) {
 			return err
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			return err
 		}
 	}

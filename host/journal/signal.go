@@ -13,15 +13,18 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// A signal is a row with two parts: its payload, and the list of the messages that wait for it. A waiting message is
-// delayed at its broker. The list lets the sender end that delay. Not every broker can do so, and the sender may die,
-// so the message also comes back by itself from time to time. A note then tells the worker whether a run is needed.
+// A signal is stored under two keys: one has its payload, and the other lists the messages that wait for it.
+//
+// A message waits as a delayed message at its broker, and the sender of the signal ends the delays of the listed messages.
+// But some brokers cannot end a delay early, and the sender may die first. So the broker also delivers the message from
+// time to time. The worker then reads the message's note, and runs the handler only if the signal has come or the wait is over.
 const (
 	payloadPart = 0
 	waitersPart = 1
@@ -167,13 +170,11 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 	}
 	window := 10 * time.Millisecond
 	backoff := func(int) error { // only one of the runs that try at the same time succeeds
-		select {
-		case <-time.After(rand.N(window)):
-			window = min(2*window, time.Second)
-			return nil
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, rand.N(window)) {
 			return ctx.Err()
 		}
+		window = min(2*window, time.Second)
+		return nil
 	}
 	return cas.Retry(backoff, func() error { return j.store.addWaiter(ctx, r.key(waitersPart), j.m, n.Until) })
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -137,10 +138,7 @@ func (k *kept) run(ctx context.Context) {
 		if failing = err != nil; last {
 			return
 		}
-		select {
-		case <-time.After(max(saveEvery, saveShare*time.Since(began))):
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, max(saveEvery, saveShare*time.Since(began)))
 	}
 }
 

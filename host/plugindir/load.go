@@ -72,9 +72,7 @@ func (d *Directory) awaitStill(ctx context.Context, j *job, s stamp) error {
 	d.mu.Lock()
 	left := d.o.Still - time.Since(j.since)
 	d.mu.Unlock()
-	select {
-	case <-time.After(left):
-	case <-ctx.Done():
+	if !clock.Sleep(ctx, left) {
 		return ctx.Err()
 	}
 	if !stampOf(d.o.Dir, j.name).same(s) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // ErrConflict means that the value which the caller has read is out of date. Nothing was written.
@@ -65,10 +66,7 @@ func Immediately(int) error { return nil }
 // Jitter returns the Backoff that waits for a random time, up to 5 ms for each conflict and at most 100 ms. It ends with ctx.
 func Jitter(ctx context.Context) Backoff {
 	return func(conflicts int) error {
-		select {
-		case <-time.After(rand.N(time.Duration(min(conflicts, 20)) * 5 * time.Millisecond)):
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, rand.N(time.Duration(min(conflicts, 20))*5*time.Millisecond))
 		return ctx.Err()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
@@ -111,9 +112,7 @@ const (
 // has begun.
 func (bs *Batches) awaitBegin(ctx context.Context, b *batch) (bool, error) {
 	for wait := time.Until(b.Begins); ; wait = downloadTick {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			return false, nil
 		}
 		if bs.begin(b) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 const (
@@ -157,9 +158,7 @@ func (s *Store) first(ctx context.Context, queue string, m drivers.Message, id s
 		if l != nil && (id != "" || time.Since(l.Sent) < shortestKeyTime) || time.Now().After(patience) {
 			return l
 		}
-		select {
-		case <-time.After(pageEvery):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, pageEvery) {
 			return nil
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -69,9 +70,7 @@ func (b *shared) announce(ctx context.Context) {
 		if err := b.flush(); err != nil { // the next write tries again
 			b.log.Debug("could not list new results in the store", logkey.Error, err)
 		}
-		select {
-		case <-time.After(pageEvery):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, pageEvery) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -116,10 +117,10 @@ func (s *Store) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for s.waiters.any() && sleep(ctx, pageEvery) {
+		for s.waiters.any() && clock.Sleep(ctx, pageEvery) {
 			if err := s.follow(ctx); err != nil && ctx.Err() == nil {
 				s.o.Logger.Debug("could not look for new results in the store", logkey.Error, err)
-				sleep(ctx, time.Second)
+				clock.Sleep(ctx, time.Second)
 			}
 		}
 	}
@@ -148,19 +149,9 @@ func (s *Store) follow(ctx context.Context) error {
 			}
 			checked = time.Now()
 		}
-		if !sleep(ctx, pageEvery) {
+		if !clock.Sleep(ctx, pageEvery) {
 			return nil
 		}
 	}
 	return nil
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -100,9 +101,7 @@ func (l Lookup) waitsAgain(ctx context.Context, r *ledger.Row, ticket string) (b
 	if found := slices.ContainsFunc(all.Items, later); found || err != nil {
 		return found, err
 	}
-	select {
-	case <-time.After(transitTime):
-	case <-ctx.Done():
+	if !clock.Sleep(ctx, transitTime) {
 		return false, ctx.Err()
 	}
 	all, err = l.allKnown(ctx, f)

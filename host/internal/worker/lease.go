@@ -153,15 +153,10 @@ func (l *leases) renewEvery() time.Duration { return l.length() / 3 }
 func (l *leases) renewLoop(ctx context.Context) {
 	defer l.heartbeat.Store(0)
 	renewed := time.Now()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for {
 		l.heartbeat.Store(clock.Ticks(time.Now()))
-		timer.Reset(min(time.Until(renewed.Add(l.renewEvery())), lengthCheck))
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, min(time.Until(renewed.Add(l.renewEvery())), lengthCheck)) {
 			return
-		case <-timer.C:
 		}
 		l.duration.Store(int64(l.queue.Info().Lease))
 		now := time.Now()

@@ -23,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/operate"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/runlog"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/saved"
@@ -105,7 +106,7 @@ func (d *devLoop) run(ctx context.Context, once bool) error {
 		}
 		fmt.Fprintln(os.Stderr, "waiting for changes")
 		for now := before; slices.Equal(now, before); {
-			if !cli.SleepFor(ctx, devTick) {
+			if !clock.Sleep(ctx, devTick) {
 				return nil
 			}
 			if now, err = d.sources(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/operate"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // Report is what bench --json prints. docs/handlers/speed.md explains the keys.
@@ -192,7 +193,7 @@ func (b *plan) drain(ctx context.Context, h *host.Host, m *meter, start func()) 
 	d.ReceiveMicros = perMessage(m.receiving.Load(), m.received.Load())
 	d.SettleMicros = perMessage(m.settling.Load(), m.settles.Load())
 	// The broker has confirmed the last message, but the host may not have counted it yet.
-	for h.Settled() < int64(b.count) && cli.SleepFor(ctx, time.Millisecond) {
+	for h.Settled() < int64(b.count) && clock.Sleep(ctx, time.Millisecond) {
 	}
 	d.RunMicros, err = meanRun(ctx, h)
 	return d, err

@@ -1,4 +1,4 @@
-// Package clock has the cheap readings of time and the wait that the path of a message uses.
+// Package clock has the cheap readings of time that the path of a message uses, and a sleep that ends with its context.
 package clock
 
 import (

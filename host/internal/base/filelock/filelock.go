@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 const (
@@ -47,9 +49,7 @@ func Acquire(ctx context.Context, path string) (release func(), err error) {
 		case time.Since(alive) > stalledAfter:
 			return nil, ErrStalled
 		}
-		select {
-		case <-time.After(askEvery):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, askEvery) {
 			return nil, ctx.Err()
 		}
 	}

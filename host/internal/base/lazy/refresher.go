@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // Refresher repeats a slow reading on demand.
@@ -31,9 +33,7 @@ func (r *Refresher) Run(ctx context.Context, rest time.Duration, read func(conte
 		case <-ctx.Done():
 			return
 		}
-		select {
-		case <-time.After(rest):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, rest) {
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -167,9 +168,7 @@ func (d *database) Migrate(ctx context.Context) (applied bool, err error) {
 		if refused := (*pgconn.PgError)(nil); !errors.As(err, &refused) || refused.Code != codeLocked {
 			return applied, err
 		}
-		select {
-		case <-time.After(migratePause):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, migratePause) {
 			return false, ctx.Err()
 		}
 	}

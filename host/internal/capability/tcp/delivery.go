@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
@@ -101,9 +102,7 @@ func (c *connection) deliver(ctx context.Context) error {
 		if waits, lost := c.underWay(); !waits {
 			return lost
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}
