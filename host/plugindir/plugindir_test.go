@@ -474,7 +474,7 @@ func BenchmarkAcquire(b *testing.B) {
 	if err := os.WriteFile(filepath.Join(dir, "job.wasm"), version(b, 'A'), 0o644); err != nil {
 		b.Fatal(err)
 	}
-	d, err := plugindir.Open(plugindir.Options{Dir: dir, Engine: e, Config: config.Defaults, Logger: quiet})
+	d, err := plugindir.Open(plugindir.Options{Dir: dir, Engine: e, Config: func() *config.Config { return config.Defaults() }, Logger: quiet})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -76,7 +76,7 @@ func TestReadSidecarThatCame(t *testing.T) {
 }
 
 func readIn(dir, job string, s stamp) (got struct{ module, sidecar []byte }, err error) {
-	d := newDirectory(Options{Dir: dir, Config: config.Defaults})
+	d := newDirectory(Options{Dir: dir, Config: func() *config.Config { return config.Defaults() }})
 	src := &source{stamp: s}
 	got.module, err = d.readFiles(job, src)
 	got.sidecar = src.sidecar
