@@ -59,8 +59,8 @@ func (o *Operations) cancelEntry(ctx context.Context, queue string, t Target) (d
 	return false, rest, fmt.Errorf("message %s does not wait at that entry of queue %s: %w", t.ID, queue, err)
 }
 
-// ticketAt returns the ticket for a mark that is meant for the message at a target's entry. A mark without a ticket ends any
-// message with the id, so ticketAt returns "" only if it finds no other.
+// ticketAt returns the ticket of the message at a target's entry, so that a cancellation ends only that message. A cancellation
+// without a ticket ends every message with the id. So if the ticket is unknown and another message has the id, ticketAt fails.
 func (o *Operations) ticketAt(ctx context.Context, q drivers.Queue, queue string, t Target) (string, error) {
 	if t.Ticket != "" {
 		return t.Ticket, nil

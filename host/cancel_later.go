@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -81,10 +82,7 @@ func nothingIsReady(ctx context.Context, q drivers.Queue) bool {
 // awaitNextSecond makes sure that a message which is sent after the answer looks later than the mark, even if its time has only
 // seconds, as AMQP's timestamp does.
 func awaitNextSecond(ctx context.Context) {
-	select {
-	case <-time.After(time.Until(time.Now().Truncate(time.Second).Add(time.Second))):
-	case <-ctx.Done():
-	}
+	clock.Sleep(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 }
 
 // mayHide reports whether a queue with these counts can have a message that this host neither holds nor found.

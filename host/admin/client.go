@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/perms"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -103,10 +104,8 @@ func (c *Client) repeat(ctx context.Context, method, path string, in, out any, h
 		if !errors.As(err, &away) || !(away.NotSent || harmless) || !c.met.Load() || ctx.Err() != nil || time.Now().Add(wait).After(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			return err
-		case <-time.After(wait):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
@@ -190,9 +191,7 @@ func (s *Server) awaitRun(ctx context.Context, q question) error {
 		if len(own) > 0 && own[0].Final() {
 			return nil
 		}
-		select {
-		case <-time.After(askAgain):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, askAgain) {
 			return ctx.Err()
 		}
 	}
@@ -254,10 +253,7 @@ func (c *Client) Await(ctx context.Context, r host.Ref) (*ledger.Row, error) {
 		case wait > 0:
 			continue
 		}
-		select {
-		case <-time.After(askAgain):
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, askAgain)
 		wait = cmp.Or(wait, maxWait)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/stage"
@@ -117,10 +118,7 @@ func (s *Schedules) noteEnds(ctx context.Context) error {
 		select {
 		case end := <-s.ends:
 			if !s.noteEnd(writing, end) {
-				select {
-				case <-time.After(tick):
-				case <-ctx.Done():
-				}
+				clock.Sleep(ctx, tick)
 			}
 		case <-ctx.Done():
 		}

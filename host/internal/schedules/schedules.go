@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/schedule"
@@ -56,10 +57,7 @@ func (s *Schedules) serveBroker(ctx context.Context, broker string) {
 		all := slices.DeleteFunc(slices.Collect(maps.Values(c.Schedules)),
 			func(one schedule.Schedule) bool { return c.Queues[one.Queue].Broker != broker })
 		next := scheduler.Step(ctx, time.Now(), all)
-		select {
-		case <-time.After(min(time.Until(next), tick)): // a reload may have brought an earlier one
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, min(time.Until(next), tick)) // a reload may have brought an earlier one
 	}
 }
 

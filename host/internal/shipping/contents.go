@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
+	"github.com/guesthand/guesthand/host/internal/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/stored"
-	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
+	"github.com/guesthand/guesthand/host/internal/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/logkey"
 )

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -76,9 +77,7 @@ func TryWithin(ctx context.Context, deadline time.Time, call func(context.Contex
 		if !time.Now().Add(wait).Before(deadline) {
 			return err
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -286,7 +287,7 @@ func followCohort(ctx context.Context, s cohortService, c host.Cohort) (host.Coh
 	defer p.End()
 	for c.Ended.IsZero() && (c.Waiting > 0 || c.State == "open") {
 		p.At(c.Total-c.Waiting, c.Total)
-		if !cli.SleepFor(ctx, batchTick) {
+		if !clock.Sleep(ctx, batchTick) {
 			return c, ctx.Err()
 		}
 		next, err := s.Cohort(ctx, c.ID)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 )
@@ -174,7 +175,7 @@ func (r *rollout) putModule(ctx context.Context, file string) (digest string, er
 		return "", r.explain(ctx, err)
 	}
 	digest = hex.EncodeToString(sum.Sum(nil))
-	for cli.SleepFor(ctx, deployTick) {
+	for clock.Sleep(ctx, deployTick) {
 		all, err := r.client.Handlers(ctx)
 		if err != nil && ctx.Err() == nil {
 			return "", err

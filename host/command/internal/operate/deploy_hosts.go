@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
@@ -153,7 +154,7 @@ func (r *rollout) watch(ctx context.Context, done func() bool) (bool, error) {
 			r.away = err
 			r.note("cannot ask the host, trying again: %v", err)
 		}
-		if !cli.SleepFor(ctx, min(max(deployTick, time.Since(began)/40), slowDeployTick)) {
+		if !clock.Sleep(ctx, min(max(deployTick, time.Since(began)/40), slowDeployTick)) {
 			return false, nil
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/runlog"
 )
 
@@ -139,7 +140,7 @@ func FollowLogs(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servi
 		if err := printLogLines(g, out, page.Items); err != nil {
 			return err
 		}
-		if !cli.SleepFor(ctx, followTick) {
+		if !clock.Sleep(ctx, followTick) {
 			return nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
@@ -78,7 +79,7 @@ func (r *rollout) awaitFile(ctx context.Context) (done string, err error) {
 		default:
 			return "serves " + cli.Short(s.Digest) + " from its file", nil
 		}
-		if !cli.SleepFor(ctx, deployTick) {
+		if !clock.Sleep(ctx, deployTick) {
 			return "", cli.Fail(cli.ExitNotFine, r.seeVersions(), fmt.Errorf("the host had not loaded the file of %s %s", r.job, r.stoppedWhy(ctx)))
 		}
 	}

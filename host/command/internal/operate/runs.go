@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -201,7 +202,7 @@ func Follow(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, 
 			}
 		}
 		seen, f.Limit = now, FollowPage
-		if !cli.SleepFor(ctx, followTick) {
+		if !clock.Sleep(ctx, followTick) {
 			return nil
 		}
 		rows, err = since(ctx, runs, f)

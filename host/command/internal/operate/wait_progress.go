@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -29,7 +30,7 @@ func (w *waiter) showProgress(ctx context.Context, id string) (end func()) {
 	var asking sync.WaitGroup
 	var line progressLine
 	asking.Go(func() {
-		for pause := progressTick; cli.SleepFor(ctx, pause); {
+		for pause := progressTick; clock.Sleep(ctx, pause); {
 			began := time.Now()
 			now, err := w.unfinished(ctx, id)
 			if err == nil && now != nil { // the wait for the end reports a host that does not answer

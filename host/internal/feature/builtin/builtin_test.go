@@ -34,10 +34,9 @@ import (
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
-func TestMain(m *testing.M) {
-	builtin.All = append(builtin.All, tallyFeature)
-	os.Exit(loopbacktest.Confine(m).Run())
-}
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+
+func init() { builtin.All = append(builtin.All, tallyFeature) }
 
 // tallyFeature uses each part of the contract. It counts finished messages, stores the id of the last one, and complains of too many.
 var tallyFeature = feature.Feature{

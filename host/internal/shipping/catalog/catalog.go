@@ -22,7 +22,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/cas"
-	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
+	"github.com/guesthand/guesthand/host/internal/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/logkey"

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
-	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/internal/shipping/shippingtest"

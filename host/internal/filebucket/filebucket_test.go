@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/shipping/filebucket"
+	"github.com/guesthand/guesthand/host/internal/filebucket"
 )
 
 func TestBucket(t *testing.T) {
