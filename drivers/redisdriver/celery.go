@@ -40,32 +40,22 @@ const (
 
 // celeryLists are the lists of one queue of Celery.
 type celeryLists struct {
+	*scope
 	keys      [10]string   // by priority; 0 is the most urgent
 	name      string       // of the queue in Celery, whose workers send their retries there
 	separator string       // kombu's sep
 	lastTask  atomic.Int64 // when the last one was taken, Unix ns
-	control   celery.Control
-
-	visibility    time.Duration // from the queue's settings, or 0
-	appVisibility atomic.Pointer[func() time.Duration]
 }
 
-// newCeleryLists returns nil for a queue in guesthand's own format.
-func newCeleryLists(o drivers.QueueOptions) (*celeryLists, error) {
-	if o.Format != celery.Format {
-		return nil, nil
-	}
-	visibility, err := visibilityOf(o.Names)
-	if err != nil {
-		return nil, err
-	}
-	l := &celeryLists{separator: cmp.Or(o.Names["separator"], "\x06\x16"), visibility: visibility}
+func newCeleryLists(sc *scope) *celeryLists {
+	o := sc.o
+	l := &celeryLists{scope: sc, separator: cmp.Or(o.Names["separator"], "\x06\x16")}
 	l.keys[0] = cmp.Or(o.Names["list"], o.Name)
 	l.name = celeryName(l.keys[0], o.Name)
 	for priority := 1; priority < len(l.keys); priority++ {
 		l.keys[priority] = l.keys[0] + l.separator + strconv.Itoa(priority)
 	}
-	return l, nil
+	return l
 }
 
 // globalPrefix returns kombu's global_keyprefix.
@@ -92,21 +82,21 @@ func (l *celeryLists) pollAfter() time.Duration {
 
 // takeTasks turns tasks from Celery's lists into messages, until this many are ready. If the host's own messages
 // are ready, the tasks get half of the places.
-func (q *queue) takeTasks(ctx context.Context, most int) error {
-	take := q.call(celeryTakeScript, most, reserveBytes)
-	for _, key := range q.celery.keys {
+func (l *celeryLists) takeTasks(ctx context.Context, most int) error {
+	take := l.call(celeryTakeScript, most, reserveBytes)
+	for _, key := range l.keys {
 		take.args = append(take.args, key)
 	}
-	q.d.run(ctx, take)
+	l.d.run(ctx, take)
 	answer, err := take.cmd.StringSlice()
 	if err != nil || len(answer) == 0 {
 		return err
 	}
-	q.celery.lastTask.Store(time.Now().UnixNano())
+	l.lastTask.Store(time.Now().UnixNano())
 	tasks := slices.SortedFunc(slices.Chunk(answer, 2), func(a, b []string) int { return cmp.Compare(number(a[0]), number(b[0])) })
-	adopt, size := q.call(celeryAdoptScript), 0
+	adopt, size := l.call(celeryAdoptScript), 0
 	for _, task := range tasks {
-		m := q.unwrap(task[1])
+		m := l.unwrap(task[1])
 		headers, err := records.EncodeHeaders(m.Headers)
 		if err != nil {
 			return err
@@ -117,14 +107,14 @@ func (q *queue) takeTasks(ctx context.Context, most int) error {
 			break
 		}
 	}
-	q.d.run(ctx, adopt)
+	l.d.run(ctx, adopt)
 	return adopt.cmd.Err()
 }
 
 // unwrap returns a task as a message whose headers have its delay, or the reason why it cannot run.
-func (q *queue) unwrap(task string) drivers.Message {
+func (l *celeryLists) unwrap(task string) drivers.Message {
 	m, err := celery.Unwrap([]byte(task))
-	if tooLarge := q.d.server.fits("payload", len(m.Payload)); tooLarge != nil {
+	if tooLarge := l.d.server.fits("payload", len(m.Payload)); tooLarge != nil {
 		m.Payload, err = []byte(task), tooLarge
 	}
 	if err != nil {
@@ -136,8 +126,8 @@ func (q *queue) unwrap(task string) drivers.Message {
 }
 
 // forCelery reports whether a message goes to Celery's list. It does not if only a host can handle it.
-func (q *queue) forCelery(m drivers.Message) bool {
-	if q.celery == nil || m.Key != "" || m.Subqueue != "" || m.Headers.Level() != drivers.Normal {
+func (l *celeryLists) forCelery(m drivers.Message) bool {
+	if l == nil || m.Key != "" || m.Subqueue != "" || m.Headers.Level() != drivers.Normal {
 		return false
 	}
 	for _, name := range []string{abi.HeaderReplyTo, abi.HeaderCohort, abi.HeaderCohortEnd} {
@@ -150,25 +140,25 @@ func (q *queue) forCelery(m drivers.Message) bool {
 }
 
 // task returns the arguments that celerySendScript needs for a message.
-func (q *queue) task(m drivers.Message) ([]any, error) {
-	envelope, err := celery.Wrap(m, q.celery.name)
+func (l *celeryLists) task(m drivers.Message) ([]any, error) {
+	envelope, err := celery.Wrap(m, l.name)
 	if err != nil {
 		return nil, err
 	}
-	return []any{q.celery.listFor(celery.PriorityOf(m.Headers)), envelope}, q.d.server.fits("task", len(envelope))
+	return []any{l.listFor(celery.PriorityOf(m.Headers)), envelope}, l.d.server.fits("task", len(envelope))
 }
 
 // countTasks returns how many tasks have not become messages yet.
-func (q *queue) countTasks(ctx context.Context) (n int, err error) {
-	if q.celery == nil {
+func (l *celeryLists) countTasks(ctx context.Context) (n int, err error) {
+	if l == nil {
 		return 0, nil
 	}
 	var cmds []redis.Cmder
-	for _, key := range q.celery.keys {
+	for _, key := range l.keys {
 		cmds = append(cmds, redis.NewIntCmd(ctx, "llen", key))
 	}
-	cmds = append(cmds, redis.NewIntCmd(ctx, "hlen", q.prefix+":intake"))
-	q.d.do(ctx, cmds...)
+	cmds = append(cmds, redis.NewIntCmd(ctx, "hlen", l.prefix+":intake"))
+	l.d.do(ctx, cmds...)
 	for _, c := range cmds {
 		n += int(c.(*redis.IntCmd).Val())
 		err = cmp.Or(err, c.Err())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -18,17 +19,24 @@ import (
 
 var celeryRevokeScript = load(drains, "celery_revoke")
 
+// celeryControl knows which tasks of a queue are revoked.
+type celeryControl struct {
+	*scope
+	celery.Control
+	globalPrefix string // kombu's global_keyprefix
+}
+
 var _ drivers.TaskControl = (*queue)(nil)
 
 // Revoked implements drivers.TaskControl.
 func (q *queue) Revoked(d *drivers.Delivery) bool {
-	return q.celery != nil && q.celery.control.Revoked(d)
+	return q.control != nil && q.control.Revoked(d)
 }
 
 // OnRevoke implements drivers.TaskControl.
 func (q *queue) OnRevoke(notify func(drivers.Revocation)) {
-	if q.celery != nil {
-		q.celery.control.OnRevoke(notify)
+	if q.control != nil {
+		q.control.OnRevoke(notify)
 	}
 }
 
@@ -36,32 +44,32 @@ func (q *queue) OnRevoke(notify func(drivers.Revocation)) {
 func (q *queue) CheckSend(*drivers.Message) error { return nil }
 
 // listenToCelery hears control commands until the queue is closed. It returns when the stored revocations are known.
-func (q *queue) listenToCelery(ctx context.Context) error {
-	prefix := globEscape.Replace(q.celery.globalPrefix())
+func (c *celeryControl) listenToCelery(ctx context.Context, working *sync.WaitGroup) error {
+	prefix := globEscape.Replace(c.globalPrefix)
 	// With Sentinels, some versions of kombu do not fill in the database. Without fanout_prefix, they leave it out.
-	sub := q.d.rdb.PSubscribe(ctx, prefix+"/"+strconv.Itoa(q.d.rdb.Options().DB)+".*.pidbox", prefix+"/{db}.*.pidbox",
+	sub := c.d.rdb.PSubscribe(ctx, prefix+"/"+strconv.Itoa(c.d.rdb.Options().DB)+".*.pidbox", prefix+"/{db}.*.pidbox",
 		prefix+"celery.pidbox")
-	if _, err := sub.ReceiveTimeout(ctx, q.d.o.AnswerTimeout); err != nil {
-		q.log.Warn("could not subscribe to Celery's control commands, so revoke() may have no effect; an ACL must allow all channels",
+	if _, err := sub.ReceiveTimeout(ctx, c.d.o.AnswerTimeout); err != nil {
+		c.log.Warn("could not subscribe to Celery's control commands, so revoke() may have no effect; an ACL must allow all channels",
 			slog.Any("error", err))
 	}
-	if err := q.readRevoked(ctx); err != nil {
+	if err := c.readRevoked(ctx); err != nil {
 		_ = sub.Close() // the connection is not needed any more
 		return err
 	}
 	heard := sub.ChannelWithSubscriptions(redis.WithChannelSize(10_000))
-	q.working.Go(func() {
-		<-q.done
+	working.Go(func() {
+		<-c.done
 		_ = sub.Close() // this ends the loop below
 	})
-	q.working.Go(func() {
+	working.Go(func() {
 		for event := range heard {
 			switch e := event.(type) {
 			case *redis.Message:
-				q.hearCommand(e.Payload)
+				c.hearCommand(e.Payload)
 			case *redis.Subscription:
 				if e.Count == 1 { // the first pattern on a new connection
-					q.insist("read the revoked tasks", q.readRevoked)
+					c.insist("read the revoked tasks", c.readRevoked)
 				}
 			}
 		}
@@ -69,50 +77,50 @@ func (q *queue) listenToCelery(ctx context.Context) error {
 	return nil
 }
 
-func (q *queue) hearCommand(envelope string) {
+func (c *celeryControl) hearCommand(envelope string) {
 	body, err := celery.CommandIn([]byte(envelope))
 	if err != nil {
-		q.log.Warn("a control command of Celery cannot be read, and has no effect", slog.Any("error", err))
+		c.log.Warn("a control command of Celery cannot be read, and has no effect", slog.Any("error", err))
 		return
 	}
-	names := q.celery.control.Hear(body, q.log)
+	names := c.Hear(body, c.log)
 	if len(names) == 0 {
 		return
 	}
-	store := &call{script: celeryRevokeScript, keys: []string{q.prefix + ":revoked"}, args: []any{celery.MaxRevoked, time.Now().UnixMilli()}}
+	store := &call{script: celeryRevokeScript, keys: []string{c.prefix + ":revoked"}, args: []any{celery.MaxRevoked, time.Now().UnixMilli()}}
 	for _, name := range names[max(0, len(names)-celery.MaxRevoked):] {
 		store.args = append(store.args, name)
 	}
-	q.insist("store the revoked tasks", func(ctx context.Context) error {
-		q.d.run(ctx, store)
+	c.insist("store the revoked tasks", func(ctx context.Context) error {
+		c.d.run(ctx, store)
 		return store.cmd.Err()
 	})
 }
 
-func (q *queue) readRevoked(ctx context.Context) error {
-	read := redis.NewZSliceCmd(ctx, "zrange", q.prefix+":revoked", 0, -1, "withscores")
-	q.d.do(ctx, read)
+func (c *celeryControl) readRevoked(ctx context.Context) error {
+	read := redis.NewZSliceCmd(ctx, "zrange", c.prefix+":revoked", 0, -1, "withscores")
+	c.d.do(ctx, read)
 	revoked := map[string]time.Time{}
 	for _, z := range read.Val() {
 		revoked[text(z.Member)] = time.UnixMilli(int64(z.Score))
 	}
-	q.celery.control.Remember(revoked)
-	return q.d.wrap("read the revoked tasks of "+q.o.Name, read.Err())
+	c.Remember(revoked)
+	return c.d.wrap("read the revoked tasks of "+c.o.Name, read.Err())
 }
 
 // insist repeats a call until it succeeds, the server refuses it permanently, or the queue is closed.
-func (q *queue) insist(what string, call func(context.Context) error) {
+func (c *celeryControl) insist(what string, call func(context.Context) error) {
 	for try := 0; ; try++ {
 		err := call(context.Background())
 		if err == nil {
 			return
 		}
-		if hopeless(err) || q.isDone() {
-			q.log.Warn("could not "+what, slog.Any("error", err))
+		if hopeless(err) || c.isDone() {
+			c.log.Warn("could not "+what, slog.Any("error", err))
 			return
 		}
 		select {
-		case <-q.done:
+		case <-c.done:
 		case <-time.After(connect.Backoff(try)):
 		}
 	}

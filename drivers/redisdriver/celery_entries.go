@@ -26,19 +26,19 @@ func (e taskEntry) String() string {
 }
 
 // parseTaskEntry reports whether an entry names a task in one of the queue's lists.
-func (q *queue) parseTaskEntry(entry string) (e taskEntry, ok bool) {
+func (l *celeryLists) parseTaskEntry(entry string) (e taskEntry, ok bool) {
 	_, err := fmt.Sscanf(entry, taskEntryFormat, &e.priority, &e.place, &e.length, &e.digest)
-	return e, err == nil && q.celery != nil && int(e.priority) < len(q.celery.keys) && e.place > 0
+	return e, err == nil && l != nil && int(e.priority) < len(l.keys) && e.place > 0
 }
 
 // actOnTask looks up, drops or promotes a task. To change the task, it first turns the task into an ordinary message.
-func (q *queue) actOnTask(ctx context.Context, action finding.Action, e taskEntry, match func(*drivers.Delivery) bool) (
+func (fd *finder) actOnTask(ctx context.Context, action finding.Action, e taskEntry, match func(*drivers.Delivery) bool) (
 	[]*drivers.Delivery, error) {
-	task, err := q.taskAt(ctx, e)
+	task, err := fd.celery.taskAt(ctx, e)
 	if err != nil || task == "" {
 		return nil, err
 	}
-	d := q.describeTask(task)
+	d := fd.celery.describeTask(task)
 	if !match(d) {
 		return nil, nil
 	}
@@ -49,25 +49,25 @@ func (q *queue) actOnTask(ctx context.Context, action finding.Action, e taskEntr
 	if err != nil {
 		return nil, err
 	}
-	pick := q.call(celeryPickScript, q.celery.keys[e.priority], task)
-	q.d.run(ctx, pick)
+	pick := fd.call(celeryPickScript, fd.celery.keys[e.priority], task)
+	fd.d.run(ctx, pick)
 	number, err := pick.cmd.Int64()
 	if err != nil || number == 0 {
 		return nil, err
 	}
-	adopt := q.call(celeryAdoptScript, number, d.ID, d.Job, headers, d.Payload)
-	q.d.run(ctx, adopt)
+	adopt := fd.call(celeryAdoptScript, number, d.ID, d.Job, headers, d.Payload)
+	fd.d.run(ctx, adopt)
 	if err := adopt.cmd.Err(); err != nil {
 		return nil, err
 	}
-	return q.found(ctx, action, []string{strconv.FormatInt(number, 10)}, nil)
+	return fd.found(ctx, action, []string{strconv.FormatInt(number, 10)}, nil)
 }
 
 // taskAt returns the task with an entry, or "" if the task has left its list.
-func (q *queue) taskAt(ctx context.Context, e taskEntry) (string, error) {
+func (l *celeryLists) taskAt(ctx context.Context, e taskEntry) (string, error) {
 	for place, length := any(e.place-1), any(e.length); ; {
-		c := q.call(listTasksScript, 1, listBytes, 0, q.celery.keys[e.priority], place, length, "", e.digest)
-		q.d.run(ctx, c)
+		c := l.call(listTasksScript, 1, listBytes, 0, l.keys[e.priority], place, length, "", e.digest)
+		l.d.run(ctx, c)
 		answer, err := c.cmd.Slice()
 		if err != nil || len(answer) < 2 {
 			return "", err
@@ -88,8 +88,8 @@ func (q *queue) taskAt(ctx context.Context, e taskEntry) (string, error) {
 }
 
 // describeTask returns a task as a Finder returns a message.
-func (q *queue) describeTask(task string) *drivers.Delivery {
-	m := q.unwrap(task)
+func (l *celeryLists) describeTask(task string) *drivers.Delivery {
+	m := l.unwrap(task)
 	d := &drivers.Delivery{ID: m.ID, Job: m.Job, Headers: m.Headers, Payload: m.Payload}
 	d.Broken, _ = m.Headers.Get(headerUnreadable)
 	d.NotBefore = ifFuture(d.Steer())

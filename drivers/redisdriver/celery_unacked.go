@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -26,6 +27,15 @@ const (
 	restoreSteps = 100
 )
 
+// restorer returns overdue tasks to the lists of one queue.
+type restorer struct {
+	*scope
+	celery        *celeryLists
+	signal        func()        // wakes a waiting Receive
+	setting       time.Duration // the queue's visibility_timeout, or 0
+	appVisibility atomic.Pointer[func() time.Duration]
+}
+
 // visibilityOf returns the queue's setting visibility_timeout, or 0.
 func visibilityOf(names map[string]string) (time.Duration, error) {
 	setting := names["visibility_timeout"]
@@ -40,11 +50,11 @@ func visibilityOf(names map[string]string) (time.Duration, error) {
 }
 
 // visibility returns how long a worker may keep a task: the queue's setting, else the application's, else kombu's default.
-func (q *queue) visibility() time.Duration {
-	if q.celery.visibility > 0 {
-		return q.celery.visibility
+func (r *restorer) visibility() time.Duration {
+	if r.setting > 0 {
+		return r.setting
 	}
-	if ask := q.celery.appVisibility.Load(); ask != nil {
+	if ask := r.appVisibility.Load(); ask != nil {
 		if timeout := (*ask)(); timeout > 0 {
 			return timeout
 		}
@@ -54,33 +64,33 @@ func (q *queue) visibility() time.Duration {
 
 // UseVisibilityTimeout sets the function that returns the application's visibility_timeout, or 0 if that is unknown.
 func (q *queue) UseVisibilityTimeout(ask func() time.Duration) {
-	if q.celery != nil {
-		q.celery.appVisibility.Store(&ask)
+	if q.restorer != nil {
+		q.restorer.appVisibility.Store(&ask)
 	}
 }
 
 // restoreUnacked restores overdue tasks until the queue is closed.
-func (q *queue) restoreUnacked() {
+func (r *restorer) restoreUnacked() {
 	var skipped int
 	var warned bool
 	for {
 		select {
-		case <-q.done:
+		case <-r.done:
 			return
-		case <-time.After(5 * q.d.o.ReapEvery):
+		case <-time.After(5 * r.d.o.ReapEvery):
 		}
 		for range restoreSteps {
-			read, restored, err := q.restoreSome(context.Background(), skipped)
+			read, restored, err := r.restoreSome(context.Background(), skipped)
 			if hopeless(err) && !warned {
 				warned = true
-				q.log.Warn("could not restore the tasks of Celery's dead workers", slog.Any("error", err))
+				r.log.Warn("could not restore the tasks of Celery's dead workers", slog.Any("error", err))
 			}
 			if restored > 0 {
-				q.log.Info("restored tasks that Celery's workers have not acknowledged in time", slog.Int("count", restored))
-				q.signal()
+				r.log.Info("restored tasks that Celery's workers have not acknowledged in time", slog.Int("count", restored))
+				r.signal()
 			}
 			skipped += read - restored // mostly the tasks of other queues
-			if read < restoreStep || q.isDone() {
+			if read < restoreStep || r.isDone() {
 				skipped = 0
 				break
 			}
@@ -89,11 +99,11 @@ func (q *queue) restoreUnacked() {
 }
 
 // restoreSome reads overdue entries after the first skipped ones, and restores those of this queue.
-func (q *queue) restoreSome(ctx context.Context, skipped int) (read, restored int, err error) {
-	hash := q.celery.globalPrefix() + "unacked"
-	latest := float64(time.Now().Add(-q.visibility()).UnixMilli()) / 1000
+func (r *restorer) restoreSome(ctx context.Context, skipped int) (read, restored int, err error) {
+	hash := r.celery.globalPrefix() + "unacked"
+	latest := float64(time.Now().Add(-r.visibility()).UnixMilli()) / 1000
 	overdue := redis.NewStringSliceCmd(ctx, "zrangebyscore", hash+"_index", 0, latest, "limit", skipped, restoreStep)
-	q.d.do(ctx, overdue)
+	r.d.do(ctx, overdue)
 	tags := overdue.Val()
 	if len(tags) == 0 {
 		return 0, 0, overdue.Err()
@@ -103,7 +113,7 @@ func (q *queue) restoreSome(ctx context.Context, skipped int) (read, restored in
 		args = append(args, tag)
 	}
 	entries := redis.NewSliceCmd(ctx, args...)
-	q.d.do(ctx, entries)
+	r.d.do(ctx, entries)
 	if err := entries.Err(); err != nil {
 		return 0, 0, err
 	}
@@ -113,30 +123,30 @@ func (q *queue) restoreSome(ctx context.Context, skipped int) (read, restored in
 		if err != nil { // it was acknowledged meanwhile, or names no queue
 			continue
 		}
-		ours, err := q.routesHere(ctx, task)
+		ours, err := r.routesHere(ctx, task)
 		if err != nil {
 			return 0, 0, err
 		}
 		if ours {
-			restore.args = append(restore.args, tags[i], q.celery.listFor(task.Priority), task.Envelope)
+			restore.args = append(restore.args, tags[i], r.celery.listFor(task.Priority), task.Envelope)
 		}
 	}
-	q.d.run(ctx, restore)
+	r.d.run(ctx, restore)
 	restored, err = restore.cmd.Int()
 	return len(tags), restored, err
 }
 
 // routesHere reports whether kombu would return a task to this queue and to no other.
-func (q *queue) routesHere(ctx context.Context, task celery.Unacked) (bool, error) {
+func (r *restorer) routesHere(ctx context.Context, task celery.Unacked) (bool, error) {
 	if task.Exchange == "" {
-		return task.RoutingKey == q.celery.name, nil
+		return task.RoutingKey == r.celery.name, nil
 	}
-	bindings := redis.NewStringSliceCmd(ctx, "smembers", q.celery.globalPrefix()+"_kombu.binding."+task.Exchange)
-	q.d.do(ctx, bindings)
+	bindings := redis.NewStringSliceCmd(ctx, "smembers", r.celery.globalPrefix()+"_kombu.binding."+task.Exchange)
+	r.d.do(ctx, bindings)
 	here := false
 	for _, binding := range bindings.Val() { // routing key, pattern and queue
-		rest, matches := strings.CutPrefix(binding, task.RoutingKey+q.celery.separator)
-		if matches && !strings.HasSuffix(rest, q.celery.separator+q.celery.name) {
+		rest, matches := strings.CutPrefix(binding, task.RoutingKey+r.celery.separator)
+		if matches && !strings.HasSuffix(rest, r.celery.separator+r.celery.name) {
 			return false, nil
 		}
 		here = here || matches

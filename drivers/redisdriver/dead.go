@@ -12,22 +12,44 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/deadlog"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
 // deadPage is how many dead letters one request reads.
 const deadPage = 64
 
+// deadLetters reads, replays and drops the dead letters of a queue, and keeps them within their limits.
+type deadLetters struct {
+	*scope
+	deadLog deadlog.Log
+}
+
+// boundDead drops some of the dead letters that are over the limits, and returns how many.
+func (dl *deadLetters) boundDead(ctx context.Context) (dropped int64, err error) {
+	if dl.o.DeadMax <= 0 && dl.o.DeadKeep <= 0 {
+		return 0, nil
+	}
+	c := dl.call(boundScript, dl.o.DeadMax, dl.o.DeadKeep.Milliseconds())
+	dl.d.run(ctx, c)
+	counts, err := c.answers(2, 0)
+	if err != nil {
+		return 0, err
+	}
+	dl.reportDropped(c)
+	return counts[0] + counts[1], nil
+}
+
 // reportDropped logs how many dead letters a script deleted, which are the first two numbers of its
 // answer.
-func (q *queue) reportDropped(c *call) {
+func (dl *deadLetters) reportDropped(c *call) {
 	if v, ok := c.cmd.Val().([]any); ok && len(v) >= 2 {
-		q.deadLog.Report(q.log, q.o.DeadMax, number(v[0]), number(v[1]), false)
+		dl.deadLog.Report(dl.log, dl.o.DeadMax, number(v[0]), number(v[1]), false)
 	}
 }
 
 // ListDead implements drivers.DeadLetters.
-func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
+func (dl *deadLetters) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	from := "-inf"
 	if after != "" {
 		n, err := records.EntryNumber(records.LongEntry(after))
@@ -37,18 +59,18 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 		from = "(" + strconv.FormatInt(n, 10)
 	}
 	var found []drivers.DeadLetter
-	err := q.eachDead(ctx, from, limit, func(l drivers.DeadLetter) { found = append(found, l) })
+	err := dl.eachDead(ctx, from, limit, func(l drivers.DeadLetter) { found = append(found, l) })
 	return found, err
 }
 
 // eachDead reads at most limit dead letters in order, page by page.
-func (q *queue) eachDead(ctx context.Context, from string, limit int, f func(l drivers.DeadLetter)) error {
+func (dl *deadLetters) eachDead(ctx context.Context, from string, limit int, f func(l drivers.DeadLetter)) error {
 	for limit > 0 {
-		entries, err := q.deadEntries(ctx, from, min(limit, deadPage))
+		entries, err := dl.deadEntries(ctx, from, min(limit, deadPage))
 		if err != nil || len(entries) == 0 {
 			return err
 		}
-		letters, err := q.readDead(ctx, entries)
+		letters, err := dl.readDead(ctx, entries)
 		if err != nil {
 			return err
 		}
@@ -62,30 +84,30 @@ func (q *queue) eachDead(ctx context.Context, from string, limit int, f func(l d
 }
 
 // deadEntries returns the numbers of dead letters, as Redis stores them.
-func (q *queue) deadEntries(ctx context.Context, from string, limit int) ([]string, error) {
-	if q.isDone() {
+func (dl *deadLetters) deadEntries(ctx context.Context, from string, limit int) ([]string, error) {
+	if dl.isDone() {
 		return nil, drivers.ErrClosed
 	}
-	c := redis.NewStringSliceCmd(ctx, "zrangebyscore", q.prefix+":dead", from, "+inf", "limit", 0, limit)
-	q.d.do(ctx, c)
-	return c.Val(), q.d.wrap("dead letters of "+q.o.Name, c.Err())
+	c := redis.NewStringSliceCmd(ctx, "zrangebyscore", dl.prefix+":dead", from, "+inf", "limit", 0, limit)
+	dl.d.do(ctx, c)
+	return c.Val(), dl.d.wrap("dead letters of "+dl.o.Name, c.Err())
 }
 
 // readDead reads the dead letters with these numbers. It skips letters that are gone.
-func (q *queue) readDead(ctx context.Context, entries []string) ([]drivers.DeadLetter, error) {
+func (dl *deadLetters) readDead(ctx context.Context, entries []string) ([]drivers.DeadLetter, error) {
 	cmds := make([]redis.Cmder, len(entries))
 	for i, e := range entries {
-		cmds[i] = redis.NewMapStringStringCmd(ctx, "hgetall", q.prefix+":d:"+e)
+		cmds[i] = redis.NewMapStringStringCmd(ctx, "hgetall", dl.prefix+":d:"+e)
 	}
-	q.d.do(ctx, cmds...)
+	dl.d.do(ctx, cmds...)
 	var out []drivers.DeadLetter
 	for i, c := range cmds {
 		f, err := c.(*redis.MapStringStringCmd).Result()
 		if err != nil {
-			return nil, q.d.wrap("dead letter "+entries[i], err)
+			return nil, dl.d.wrap("dead letter "+entries[i], err)
 		}
 		if len(f) > 0 {
-			out = append(out, q.deadLetter(records.Entry(number(entries[i])), f))
+			out = append(out, dl.deadLetter(records.Entry(number(entries[i])), f))
 		}
 	}
 	return out, nil
@@ -93,17 +115,17 @@ func (q *queue) readDead(ctx context.Context, entries []string) ([]drivers.DeadL
 
 // deadLetter decodes a dead letter's hash. If headers or carry cannot be decoded, they are left
 // out; the payload and the reason are still there.
-func (q *queue) deadLetter(entry string, f map[string]string) drivers.DeadLetter {
+func (dl *deadLetters) deadLetter(entry string, f map[string]string) drivers.DeadLetter {
 	d := &drivers.Delivery{Job: f["job"], ID: f["id"]}
 	var err error
 	if d.Headers, err = records.DecodeHeaders(f["headers"]); err != nil {
-		q.log.Debug("could not decode the headers of a dead letter, showing it without them",
+		dl.log.Debug("could not decode the headers of a dead letter, showing it without them",
 			slog.String("entry", entry), slog.Any("error", err))
 	}
 	records.Steer(d, f["key"])
 	carry, err := decodeCarry(f["carry"])
 	if err != nil {
-		q.log.Debug("could not decode the counts of a dead letter, showing it without them",
+		dl.log.Debug("could not decode the counts of a dead letter, showing it without them",
 			slog.String("entry", entry), slog.Any("error", err))
 	}
 	carry.Stalls = int(number(f["stalls"]))
@@ -126,30 +148,30 @@ func (q *queue) deadLetter(entry string, f map[string]string) drivers.DeadLetter
 }
 
 // GetDead implements drivers.DeadLetters.
-func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
-	if q.isDone() {
+func (dl *deadLetters) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
+	if dl.isDone() {
 		return nil, drivers.ErrClosed
 	}
-	if l, err := q.oneDead(ctx, entryOrID); !errors.Is(err, drivers.ErrNotFound) {
+	if l, err := dl.oneDead(ctx, entryOrID); !errors.Is(err, drivers.ErrNotFound) {
 		return []drivers.DeadLetter{l}, err
 	}
-	ids, err := q.deadWithID(ctx, entryOrID)
+	ids, err := dl.deadWithID(ctx, entryOrID)
 	if err != nil {
 		return nil, err
 	}
 	if len(ids) == 0 {
 		return nil, fmt.Errorf("dead letter %q: %w", entryOrID, drivers.ErrNotFound)
 	}
-	return q.readDead(ctx, ids)
+	return dl.readDead(ctx, ids)
 }
 
 // oneDead reads the dead letter of one entry.
-func (q *queue) oneDead(ctx context.Context, entry string) (drivers.DeadLetter, error) {
+func (dl *deadLetters) oneDead(ctx context.Context, entry string) (drivers.DeadLetter, error) {
 	n, err := records.EntryNumber(entry)
 	if err != nil {
 		return drivers.DeadLetter{}, err
 	}
-	letters, err := q.readDead(ctx, []string{strconv.FormatInt(n, 10)})
+	letters, err := dl.readDead(ctx, []string{strconv.FormatInt(n, 10)})
 	if err == nil && len(letters) == 0 {
 		err = fmt.Errorf("dead letter %q: %w", entry, drivers.ErrNotFound)
 	}
@@ -161,23 +183,23 @@ func (q *queue) oneDead(ctx context.Context, entry string) (drivers.DeadLetter, 
 
 // deadWithID returns the numbers of dead letters with this id. It reads all of them, without
 // payloads.
-func (q *queue) deadWithID(ctx context.Context, id string) ([]string, error) {
+func (dl *deadLetters) deadWithID(ctx context.Context, id string) ([]string, error) {
 	var found []string
 	from := "-inf"
 	for {
-		entries, err := q.deadEntries(ctx, from, 10*deadPage)
+		entries, err := dl.deadEntries(ctx, from, 10*deadPage)
 		if err != nil || len(entries) == 0 {
 			return found, err
 		}
 		cmds := make([]redis.Cmder, len(entries))
 		for i, e := range entries {
-			cmds[i] = redis.NewSliceCmd(ctx, "hmget", q.prefix+":d:"+e, "id", "headers", "key")
+			cmds[i] = redis.NewSliceCmd(ctx, "hmget", dl.prefix+":d:"+e, "id", "headers", "key")
 		}
-		q.d.do(ctx, cmds...)
+		dl.d.do(ctx, cmds...)
 		for i, c := range cmds {
 			f, err := c.(*redis.SliceCmd).Result()
 			if err != nil {
-				return nil, q.d.wrap("dead letter "+entries[i], err)
+				return nil, dl.d.wrap("dead letter "+entries[i], err)
 			}
 			d := &drivers.Delivery{ID: text(f[0])}
 			d.Headers, _ = records.DecodeHeaders(text(f[1])) // broken headers have no id
@@ -191,15 +213,15 @@ func (q *queue) deadWithID(ctx context.Context, id string) ([]string, error) {
 }
 
 // ReplayDead implements drivers.DeadLetters.
-func (q *queue) ReplayDead(ctx context.Context, entry string) error {
-	entry, err := records.EntryToRemove(ctx, q, entry)
+func (dl *deadLetters) ReplayDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, dl, entry)
 	if err != nil {
 		return err
 	}
-	if q.isDone() {
+	if dl.isDone() {
 		return drivers.ErrClosed
 	}
-	l, err := q.oneDead(ctx, entry)
+	l, err := dl.oneDead(ctx, entry)
 	if err != nil {
 		return err
 	}
@@ -217,32 +239,32 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if err != nil {
 		return fmt.Errorf("replay %q: %w", entry, err)
 	}
-	return q.onDead(ctx, "replay", entry, replayScript, headers, carry, l.Job, l.ID)
+	return dl.onDead(ctx, "replay", entry, replayScript, headers, carry, l.Job, l.ID)
 }
 
 // DropDead implements drivers.DeadLetters.
-func (q *queue) DropDead(ctx context.Context, entry string) error {
-	entry, err := records.EntryToRemove(ctx, q, entry)
+func (dl *deadLetters) DropDead(ctx context.Context, entry string) error {
+	entry, err := records.EntryToRemove(ctx, dl, entry)
 	if err != nil {
 		return err
 	}
-	if q.isDone() {
+	if dl.isDone() {
 		return drivers.ErrClosed
 	}
-	return q.onDead(ctx, "drop", entry, dropScript)
+	return dl.onDead(ctx, "drop", entry, dropScript)
 }
 
 // onDead runs a script that removes one dead letter. The letter's number is its first argument.
-func (q *queue) onDead(ctx context.Context, what, entry string, s *script, args ...any) error {
+func (dl *deadLetters) onDead(ctx context.Context, what, entry string, s *script, args ...any) error {
 	letter, err := records.EntryNumber(entry)
 	if err != nil {
 		return err
 	}
-	c := q.call(s, append([]any{letter}, args...)...)
-	q.d.run(ctx, c)
+	c := dl.call(s, append([]any{letter}, args...)...)
+	dl.d.run(ctx, c)
 	n, err := c.cmd.Int64()
 	if err == nil && n != done {
 		err = drivers.ErrNotFound
 	}
-	return q.d.wrap(fmt.Sprintf("%s dead letter %q", what, entry), err)
+	return dl.d.wrap(fmt.Sprintf("%s dead letter %q", what, entry), err)
 }

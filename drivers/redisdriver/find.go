@@ -14,47 +14,54 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
+// finder looks up, drops and promotes the waiting messages of a queue.
+type finder struct {
+	*scope
+	celery   *celeryLists // nil unless the queue has that format
+	delivery func(fields []any, lease string, begun time.Time) *drivers.Delivery
+}
+
 var _ drivers.Finder = (*queue)(nil)
 
 // FindWaiting implements drivers.Finder.
 func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, finding.Look, id, nil)
+	return q.finder.find(ctx, finding.Look, id, nil)
 }
 
 // DropWaiting implements drivers.Finder.
 func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, finding.Drop, id, nil)
+	return q.finder.find(ctx, finding.Drop, id, nil)
 }
 
 // PromoteWaiting implements drivers.Finder.
 func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, finding.Promote, id, nil)
+	return q.finder.find(ctx, finding.Promote, id, nil)
 }
 
 // Narrow implements drivers.Narrower.
 func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
 	return finding.Func(func(ctx context.Context, action finding.Action, id string) ([]*drivers.Delivery, error) {
-		return q.find(ctx, action, id, match)
+		return q.finder.find(ctx, action, id, match)
 	})
 }
 
 // find reads the keys of the whole server in small steps, so that it does not block other clients. match may be nil.
-func (q *queue) find(ctx context.Context, action finding.Action, id string,
+func (fd *finder) find(ctx context.Context, action finding.Action, id string,
 	match func(*drivers.Delivery) bool) (ds []*drivers.Delivery, err error) {
 	var cursor uint64
 	for {
-		if q.isDone() {
+		if fd.isDone() {
 			return ds, drivers.ErrClosed
 		}
 		if err := ctx.Err(); err != nil {
 			return ds, err
 		}
-		keys, next, err := q.step(ctx, cursor)
+		keys, next, err := fd.step(ctx, cursor)
 		if err == nil {
-			ds, err = q.actOn(ctx, action, id, keys, match, ds)
+			ds, err = fd.actOn(ctx, action, id, keys, match, ds)
 		}
 		if err != nil {
-			return ds, q.d.wrap(string(action)+" "+id, err)
+			return ds, fd.d.wrap(string(action)+" "+id, err)
 		}
 		cursor = next
 		if cursor == 0 {
@@ -68,28 +75,28 @@ func (q *queue) find(ctx context.Context, action finding.Action, id string,
 }
 
 // actOn looks up, drops or promotes the messages among keys that have an id and that match accepts. It appends them to ds.
-func (q *queue) actOn(ctx context.Context, action finding.Action, id string, keys []string, match func(*drivers.Delivery) bool,
+func (fd *finder) actOn(ctx context.Context, action finding.Action, id string, keys []string, match func(*drivers.Delivery) bool,
 	ds []*drivers.Delivery) ([]*drivers.Delivery, error) {
-	keys, err := q.withID(ctx, id, keys)
+	keys, err := fd.withID(ctx, id, keys)
 	if err == nil && match != nil {
-		keys, err = q.matching(ctx, keys, match)
+		keys, err = fd.matching(ctx, keys, match)
 	}
 	if err != nil {
 		return ds, err
 	}
-	return q.found(ctx, action, keys, ds)
+	return fd.found(ctx, action, keys, ds)
 }
 
 // withID returns the keys of waiting messages that have this id.
-func (q *queue) withID(ctx context.Context, id string, keys []string) (found []string, err error) {
+func (fd *finder) withID(ctx context.Context, id string, keys []string) (found []string, err error) {
 	for len(keys) > 0 {
 		n := min(len(keys), batch)
-		c := q.call(findScript, id)
+		c := fd.call(findScript, id)
 		for _, k := range keys[:n] {
 			c.args = append(c.args, k)
 		}
 		keys = keys[n:]
-		q.d.run(ctx, c)
+		fd.d.run(ctx, c)
 		answer, err := c.cmd.Slice()
 		if err != nil {
 			return nil, err
@@ -99,7 +106,7 @@ func (q *queue) withID(ctx context.Context, id string, keys []string) (found []s
 			if !ok || len(f) != 1 && len(f) != 3 {
 				return nil, errAnswer
 			}
-			if len(f) == 1 || q.idFrom(text(f[0]), text(f[1]), text(f[2])) == id {
+			if len(f) == 1 || fd.idFrom(text(f[0]), text(f[1]), text(f[2])) == id {
 				found = append(found, text(f[0]))
 			}
 		}
@@ -108,9 +115,9 @@ func (q *queue) withID(ctx context.Context, id string, keys []string) (found []s
 }
 
 // matching returns the keys of the waiting messages that match accepts.
-func (q *queue) matching(ctx context.Context, keys []string, match func(*drivers.Delivery) bool) (kept []string, err error) {
+func (fd *finder) matching(ctx context.Context, keys []string, match func(*drivers.Delivery) bool) (kept []string, err error) {
 	for _, key := range keys {
-		ds, err := q.found(ctx, finding.Look, []string{key}, nil)
+		ds, err := fd.found(ctx, finding.Look, []string{key}, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -122,7 +129,7 @@ func (q *queue) matching(ctx context.Context, keys []string, match func(*drivers
 }
 
 // idFrom returns the id that a message is delivered with. own is the id in its hash, or "".
-func (q *queue) idFrom(key, headers, own string) string {
+func (fd *finder) idFrom(key, headers, own string) string {
 	d := &drivers.Delivery{ID: own}
 	d.Headers, _ = records.DecodeHeaders(headers) // broken headers have no id
 	records.Steer(d, key)
@@ -130,19 +137,19 @@ func (q *queue) idFrom(key, headers, own string) string {
 }
 
 // found looks up, drops or promotes the messages that still wait, and appends them to ds.
-func (q *queue) found(ctx context.Context, action finding.Action, keys []string, ds []*drivers.Delivery) (
+func (fd *finder) found(ctx context.Context, action finding.Action, keys []string, ds []*drivers.Delivery) (
 	[]*drivers.Delivery, error) {
 	for _, key := range keys {
 		headers := ""
 		if action == finding.Promote {
 			var err error
-			if headers, err = q.readyHeaders(ctx, key); err != nil {
+			if headers, err = fd.readyHeaders(ctx, key); err != nil {
 				return ds, err
 			}
 		}
-		c := q.call(foundScript, key, string(action), headers)
+		c := fd.call(foundScript, key, string(action), headers)
 		begun := time.Now()
-		q.d.run(ctx, c)
+		fd.d.run(ctx, c)
 		answer, err := c.cmd.Slice()
 		if err != nil {
 			return ds, err
@@ -154,7 +161,7 @@ func (q *queue) found(ctx context.Context, action finding.Action, keys []string,
 		if !ok || len(f) < 7 || len(answer) < 2 {
 			return ds, errAnswer
 		}
-		d := q.delivery(f, "", begun)
+		d := fd.delivery(f, "", begun)
 		d.Redelivered, d.Token = number(f[1]) > 0, nil
 		if due := number(answer[1]); due > 0 {
 			d.NotBefore = time.UnixMilli(due)
@@ -165,9 +172,9 @@ func (q *queue) found(ctx context.Context, action finding.Action, keys []string,
 }
 
 // readyHeaders returns a message's headers without Guesthand-Not-Before, or "" if it has none.
-func (q *queue) readyHeaders(ctx context.Context, key string) (string, error) {
-	get := redis.NewStringCmd(ctx, "hget", q.prefix+":m:"+key, "headers")
-	q.d.do(ctx, get)
+func (fd *finder) readyHeaders(ctx context.Context, key string) (string, error) {
+	get := redis.NewStringCmd(ctx, "hget", fd.prefix+":m:"+key, "headers")
+	fd.d.do(ctx, get)
 	text, err := get.Result()
 	if err != nil && !errors.Is(err, redis.Nil) {
 		return "", err

@@ -28,6 +28,14 @@ const (
 	listBytes = 1 << 20
 )
 
+// lister reads the waiting messages of a queue, page by page.
+type lister struct {
+	*scope
+	celery    *celeryLists // nil unless the queue has that format
+	delivery  func(fields []any, lease string, begun time.Time) *drivers.Delivery
+	subqueues func(context.Context) ([]string, error)
+}
+
 // place is a key, or a range of one, in which messages wait.
 type place struct {
 	name   string // a list reads its places in the order of their names
@@ -46,28 +54,28 @@ type position struct {
 }
 
 // inSet returns the place of a sorted set's messages with scores after before, and up to last.
-func (q *queue) inSet(name, key, before, last string) place {
-	return place{name: name, script: listSetScript, args: []any{q.prefix + key, before, last}, start: []any{"", ""}, numbers: 1}
+func (ls *lister) inSet(name, key, before, last string) place {
+	return place{name: name, script: listSetScript, args: []any{ls.prefix + key, before, last}, start: []any{"", ""}, numbers: 1}
 }
 
 // places returns the places of the delayed or of the ready messages, in order. lua/levels.lua explains the scores.
-func (q *queue) places(ctx context.Context, delayed bool) ([]place, error) {
+func (ls *lister) places(ctx context.Context, delayed bool) ([]place, error) {
 	if delayed {
-		return []place{q.inSet("delayed", ":delayed", "now", "+inf")}, nil
+		return []place{ls.inSet("delayed", ":delayed", "now", "+inf")}, nil
 	}
 	const lastHigh = "(-2e15"
 	all := []place{
-		q.inSet("1", ":delayed", "", lastHigh),
+		ls.inSet("1", ":delayed", "", lastHigh),
 		{name: "2", script: listReadyScript, start: []any{0, 0, "", "", "", ""}, numbers: 2},
-		q.inSet("3", ":delayed", lastHigh, "now"),
+		ls.inSet("3", ":delayed", lastHigh, "now"),
 	}
-	subqueues, err := q.ListSubqueues(ctx)
+	subqueues, err := ls.subqueues(ctx)
 	for _, name := range subqueues {
-		all = append(all, q.inSet("4"+name, ":sub:"+name, "", "+inf"))
+		all = append(all, ls.inSet("4"+name, ":sub:"+name, "", "+inf"))
 	}
-	if q.celery != nil {
+	if ls.celery != nil {
 		all = append(all, place{name: "5", script: listIntakeScript, start: []any{0}, numbers: 1})
-		for priority, key := range q.celery.keys {
+		for priority, key := range ls.celery.keys {
 			all = append(all, place{name: "6" + strconv.Itoa(priority), script: listTasksScript, args: []any{key},
 				start: []any{0, 0, "", ""}, numbers: 2, priority: uint8(priority)})
 		}
@@ -78,20 +86,24 @@ func (q *queue) places(ctx context.Context, delayed bool) ([]place, error) {
 
 // ListWaiting implements drivers.Lister.
 func (q *queue) ListWaiting(ctx context.Context, o drivers.ListOptions) (drivers.Page, error) {
-	if q.isDone() {
+	return q.lister.list(ctx, o)
+}
+
+func (ls *lister) list(ctx context.Context, o drivers.ListOptions) (drivers.Page, error) {
+	if ls.isDone() {
 		return drivers.Page{}, drivers.ErrClosed
 	}
 	page, err := listing.Begin[position](o)
 	if err != nil {
 		return drivers.Page{}, err
 	}
-	places, err := q.places(ctx, o.Delayed)
+	places, err := ls.places(ctx, o.Delayed)
 	if err != nil {
 		return drivers.Page{}, err
 	}
 	for _, p := range places {
 		for page.At.Place <= p.name && page.Room() > 0 {
-			if err := q.listStep(ctx, page, p, o.Delayed); err != nil {
+			if err := ls.listStep(ctx, page, p, o.Delayed); err != nil {
 				return drivers.Page{}, err
 			}
 		}
@@ -117,19 +129,19 @@ func (p place) cursorArgs(at position) (args []any, err error) {
 }
 
 // listStep adds the next messages of a place to a page.
-func (q *queue) listStep(ctx context.Context, page *listing.Page[position], p place, delayed bool) error {
+func (ls *lister) listStep(ctx context.Context, page *listing.Page[position], p place, delayed bool) error {
 	cursor, err := p.cursorArgs(page.At)
 	if err != nil {
 		return err
 	}
-	c := q.call(p.script, slices.Concat([]any{min(page.Room(), listStep), listBytes, drivers.MaxListedPayload}, p.args, cursor)...)
-	q.d.run(ctx, c)
+	c := ls.call(p.script, slices.Concat([]any{min(page.Room(), listStep), listBytes, drivers.MaxListedPayload}, p.args, cursor)...)
+	ls.d.run(ctx, c)
 	answer, err := c.cmd.Slice()
 	if err == nil && len(answer) == 0 {
 		err = errAnswer
 	}
 	if err != nil {
-		return q.d.wrap("list "+q.o.Name, err)
+		return ls.d.wrap("list "+ls.o.Name, err)
 	}
 	rows := answer[1:]
 	end := position{Place: p.name + " "} // between this place and the next
@@ -139,13 +151,13 @@ func (q *queue) listStep(ctx context.Context, page *listing.Page[position], p pl
 	for i := 0; i < len(rows) && page.Room() > 0; i++ {
 		row, ok := rows[i].([]any)
 		if !ok || len(row) != 2+len(p.start) {
-			return q.d.wrap("list "+q.o.Name, errAnswer)
+			return ls.d.wrap("list "+ls.o.Name, errAnswer)
 		}
 		at := positionIn(p, row[2:])
 		if i == len(rows)-1 && number(answer[0]) == 0 {
 			at = end
 		}
-		if m := q.listed(p, row, delayed); m != nil {
+		if m := ls.listed(p, row, delayed); m != nil {
 			page.Add(at, *m)
 		} else {
 			page.Skip(at, int(number(row[1])))
@@ -166,17 +178,17 @@ func positionIn(p place, values []any) position {
 }
 
 // listed decodes a row that lua/listed.lua describes. It returns nil if the row has no message.
-func (q *queue) listed(p place, row []any, delayed bool) *drivers.Listed {
+func (ls *lister) listed(p place, row []any, delayed bool) *drivers.Listed {
 	var m drivers.Listed
 	switch read := row[0].(type) {
 	case []any:
-		m.Delivery = *q.delivery(read, "", time.Now())
+		m.Delivery = *ls.delivery(read, "", time.Now())
 		m.Redelivered = number(read[1]) > 0
 		m.NotBefore = ifFuture(m.Token.(*token).notBefore)
 		m.Entry = text(read[0])
 		m.Size = int(number(row[1]))
 	case string:
-		m.Delivery = *q.describeTask(read)
+		m.Delivery = *ls.celery.describeTask(read)
 		m.Entry = text(row[2]) // a task in the intake keeps its number as a message
 		if p.script == listTasksScript {
 			m.Entry = taskEntry{p.priority, uint64(number(row[2])), uint64(number(row[3])), text(row[4])}.String()
@@ -202,10 +214,10 @@ func ifFuture(t time.Time) time.Time {
 // At implements drivers.Lister.
 func (q *queue) At(entry string, match func(*drivers.Delivery) bool) drivers.Finder {
 	return finding.Func(func(ctx context.Context, action finding.Action, id string) (ds []*drivers.Delivery, err error) {
-		if task, ok := q.parseTaskEntry(entry); ok {
-			ds, err = q.actOnTask(ctx, action, task, func(d *drivers.Delivery) bool { return d.ID == id && match(d) })
+		if task, ok := q.celery.parseTaskEntry(entry); ok {
+			ds, err = q.finder.actOnTask(ctx, action, task, func(d *drivers.Delivery) bool { return d.ID == id && match(d) })
 		} else {
-			ds, err = q.actOn(ctx, action, id, []string{entry}, match, nil)
+			ds, err = q.finder.actOn(ctx, action, id, []string{entry}, match, nil)
 		}
 		if err == nil && len(ds) == 0 {
 			return nil, drivers.ErrNotFound

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/drivers/internal/deadlog"
+	"github.com/guesthand/guesthand/drivers/internal/celery"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
 
@@ -20,15 +20,18 @@ const batch = 512
 
 // queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier.
 type queue struct {
-	d       *Driver
-	o       drivers.QueueOptions
-	prefix  string
-	owner   string // names this opened queue in leases
-	log     *slog.Logger
-	info    drivers.Info
-	wake    chan struct{}
-	deadLog deadlog.Log
-	celery  *celeryLists // nil unless the queue has that format
+	*scope
+	owner string // names this opened queue in leases
+	info  drivers.Info
+	wake  chan struct{}
+
+	dead   deadLetters
+	finder finder
+	lister lister
+	// These three are nil unless the queue has Celery's format.
+	celery   *celeryLists
+	control  *celeryControl
+	restorer *restorer
 
 	receiving sync.Mutex   // held by Receive
 	requests  requests     // the requests of Receive
@@ -42,7 +45,6 @@ type queue struct {
 	order uint64 // of the last token
 
 	closing   atomic.Bool
-	done      chan struct{}
 	closeOnce sync.Once
 	closeErr  error
 	working   sync.WaitGroup
@@ -59,25 +61,31 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	if err != nil {
 		return nil, err
 	}
+	sc := &scope{d: d, o: o, prefix: prefix, log: d.log.With(slog.String("queue", o.Name)), done: make(chan struct{})}
 	q := &queue{
-		d: d, o: o, prefix: prefix, owner: newOwner(), wake: make(chan struct{}, 1), done: make(chan struct{}),
-		log: d.log.With(slog.String("queue", o.Name)), held: map[*token]struct{}{},
+		scope: sc, owner: newOwner(), wake: make(chan struct{}, 1), held: map[*token]struct{}{}, dead: deadLetters{scope: sc},
 		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.server.bulk, Findings: d.server.findings(d.o.Copies)},
 	}
-	if q.celery, err = newCeleryLists(o); err != nil {
-		return nil, err
+	if o.Format == celery.Format {
+		visibility, err := visibilityOf(o.Names)
+		if err != nil {
+			return nil, err
+		}
+		q.celery = newCeleryLists(sc)
+		q.control = &celeryControl{scope: sc, globalPrefix: q.celery.globalPrefix()}
+		q.restorer = &restorer{scope: sc, celery: q.celery, signal: q.signal, setting: visibility}
+		q.info.Caps.FindReady = false // its lists are not searched
 	}
-	if q.celery != nil { // its lists are not searched
-		q.info.Caps.FindReady = false
-	}
+	q.finder = finder{scope: sc, celery: q.celery, delivery: q.delivery}
+	q.lister = lister{scope: sc, celery: q.celery, delivery: q.delivery, subqueues: q.ListSubqueues}
 	if err := q.setup(ctx); err != nil {
 		return nil, err
 	}
 	if q.celery != nil && !o.SendOnly {
-		if err := q.listenToCelery(ctx); err != nil {
+		if err := q.control.listenToCelery(ctx, &q.working); err != nil {
 			return nil, err
 		}
-		q.working.Go(q.restoreUnacked)
+		q.working.Go(q.restorer.restoreUnacked)
 	}
 	if !o.SendOnly {
 		d.waker.add(ctx, q)
@@ -93,11 +101,6 @@ func (q *queue) Info() drivers.Info {
 	return info
 }
 
-// call returns a call of a script with the queue's prefix as its first argument.
-func (q *queue) call(s *script, args ...any) *call {
-	return &call{script: s, keys: []string{q.prefix + ":ready"}, args: append([]any{q.prefix}, args...)}
-}
-
 func (q *queue) signal() {
 	select {
 	case q.wake <- struct{}{}:
@@ -105,14 +108,23 @@ func (q *queue) signal() {
 	}
 }
 
-func (q *queue) isDone() bool {
-	select {
-	case <-q.done:
-		return true
-	default:
-		return false
-	}
+// ListDead implements drivers.DeadLetters.
+func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
+	return q.dead.ListDead(ctx, after, limit)
 }
+
+// GetDead implements drivers.DeadLetters.
+func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
+	return q.dead.GetDead(ctx, entryOrID)
+}
+
+// ReplayDead implements drivers.DeadLetters.
+func (q *queue) ReplayDead(ctx context.Context, entry string) error {
+	return q.dead.ReplayDead(ctx, entry)
+}
+
+// DropDead implements drivers.DeadLetters.
+func (q *queue) DropDead(ctx context.Context, entry string) error { return q.dead.DropDead(ctx, entry) }
 
 // The states of a token. A settled one has the state settledAs plus the verdict.
 const (
@@ -209,7 +221,7 @@ func (q *queue) close(ctx context.Context) error {
 		q.settling.Lock()
 		err = q.giveBackAll(ctx)
 		q.settling.Unlock()
-		q.deadLog.Report(q.log, q.o.DeadMax, 0, 0, true)
+		q.dead.deadLog.Report(q.log, q.o.DeadMax, 0, 0, true)
 	}
 	q.d.queues.Remove(q)
 	return err

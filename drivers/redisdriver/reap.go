@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -25,7 +24,7 @@ const (
 // maintain applies the limits on dead letters and searches for orphans: messages that are in no
 // list or set. When both are done it rests, because hosted servers charge for each command.
 func (q *queue) maintain() {
-	s := search{suspects: map[string]time.Time{}}
+	s := search{scope: q.scope, owner: q.owner, suspects: map[string]time.Time{}}
 	for wait := q.d.o.ReapEvery; ; {
 		select {
 		case <-q.done:
@@ -34,9 +33,9 @@ func (q *queue) maintain() {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), q.d.o.AnswerTimeout)
 		q.dropLost()
-		dropped, err := q.boundDead(ctx)
+		dropped, err := q.dead.boundDead(ctx)
 		if err == nil {
-			err = q.reap(ctx, &s)
+			err = s.reap(ctx)
 		}
 		cancel()
 		wait = q.d.o.ReapEvery
@@ -52,36 +51,23 @@ func (q *queue) maintain() {
 
 // search is one worker's part in the search for orphans.
 type search struct {
+	*scope
+	owner    string               // names this worker in the lock of the scan
 	cursor   uint64               // after its last step; 0 at the end, or if another worker went on
 	suspects map[string]time.Time // since when each is an orphan
 }
 
-// boundDead drops some of the dead letters that are over the limits, and returns how many.
-func (q *queue) boundDead(ctx context.Context) (dropped int64, err error) {
-	if q.o.DeadMax <= 0 && q.o.DeadKeep <= 0 {
-		return 0, nil
-	}
-	c := q.call(boundScript, q.o.DeadMax, q.o.DeadKeep.Milliseconds())
-	q.d.run(ctx, c)
-	counts, err := c.answers(2, 0)
-	if err != nil {
-		return 0, err
-	}
-	q.reportDropped(c)
-	return counts[0] + counts[1], nil
-}
-
 // reap takes one step of the search. It puts an orphan back only if it is still one after a whole
 // lease, because a producer that does not use MULTI needs a moment between its commands.
-func (q *queue) reap(ctx context.Context, s *search) error {
-	ids, next, err := q.scan(ctx)
+func (s *search) reap(ctx context.Context) error {
+	ids, next, err := s.scan(ctx)
 	if err != nil {
 		return err
 	}
 	s.cursor = next
 	suspects := s.suspects
 	if len(ids) > 0 {
-		found, err := q.orphans(ctx, "look", ids)
+		found, err := s.orphans(ctx, "look", ids)
 		if err != nil {
 			return err
 		}
@@ -93,7 +79,7 @@ func (q *queue) reap(ctx context.Context, s *search) error {
 	}
 	var due []string
 	for id, since := range suspects {
-		if time.Since(since) >= q.o.Lease && len(due) < batch {
+		if time.Since(since) >= s.o.Lease && len(due) < batch {
 			due = append(due, id)
 			delete(suspects, id)
 		}
@@ -101,55 +87,43 @@ func (q *queue) reap(ctx context.Context, s *search) error {
 	if len(due) == 0 {
 		return nil
 	}
-	put, err := q.orphans(ctx, "put", due)
+	put, err := s.orphans(ctx, "put", due)
 	if len(put) > 0 {
-		q.log.Warn("put back orphaned messages: the server has evicted or lost keys of this queue",
+		s.log.Warn("put back orphaned messages: the server has evicted or lost keys of this queue",
 			slog.Int("count", len(put)))
 	}
 	return err
 }
 
-func (q *queue) orphans(ctx context.Context, how string, ids []string) ([]string, error) {
-	c := q.call(reapScript, how, q.o.Lease.Milliseconds())
+func (s *search) orphans(ctx context.Context, how string, ids []string) ([]string, error) {
+	c := s.call(reapScript, how, s.o.Lease.Milliseconds())
 	for _, id := range ids {
 		c.args = append(c.args, id)
 	}
-	q.d.run(ctx, c)
+	s.d.run(ctx, c)
 	return c.cmd.StringSlice()
 }
 
 // scan reads the next part of the server's keys. All workers of the queue share the scan: a lock
 // lets one of them continue where the last one stopped.
-func (q *queue) scan(ctx context.Context) (ids []string, next uint64, err error) {
-	pause := max(1, q.d.o.ReapEvery.Milliseconds()*9/10)
-	err = q.d.mark(ctx, "set", q.prefix+":scan", q.owner, "nx", "px", pause)
+func (s *search) scan(ctx context.Context) (ids []string, next uint64, err error) {
+	pause := max(1, s.d.o.ReapEvery.Milliseconds()*9/10)
+	err = s.d.mark(ctx, "set", s.prefix+":scan", s.owner, "nx", "px", pause)
 	if errors.Is(err, redis.Nil) {
 		return nil, 0, nil
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	at := redis.NewStringCmd(ctx, "get", q.prefix+":scanned")
-	q.d.do(ctx, at)
+	at := redis.NewStringCmd(ctx, "get", s.prefix+":scanned")
+	s.d.do(ctx, at)
 	cursor, err := strconv.ParseUint(at.Val(), 10, 64)
 	if err != nil {
 		cursor = 0
 	}
-	ids, next, err = q.step(ctx, cursor)
+	ids, next, err = s.step(ctx, cursor)
 	if err == nil {
-		err = q.d.mark(ctx, "set", q.prefix+":scanned", next)
-	}
-	return ids, next, err
-}
-
-// step reads some of the server's keys. It returns the ids of this queue's messages among them, and
-// the cursor for the next step, which is 0 at the end.
-func (q *queue) step(ctx context.Context, cursor uint64) (ids []string, next uint64, err error) {
-	scan := redis.NewScanCmd(ctx, nil, "scan", cursor, "match", globEscape.Replace(q.prefix)+":m:*", "count", scanStep)
-	q.d.do(ctx, scan)
-	ids, next, err = scan.Result()
-	for i, k := range ids {
-		ids[i] = strings.TrimPrefix(k, q.prefix+":m:")
+		err = s.d.mark(ctx, "set", s.prefix+":scanned", next)
 	}
 	return ids, next, err
 }

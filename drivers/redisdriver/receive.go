@@ -223,7 +223,7 @@ func (q *queue) ask(ctx context.Context, r *request) {
 	if r.again {
 		again = "1"
 	} else if q.celery != nil {
-		if r.err = q.takeTasks(ctx, r.most); r.err != nil {
+		if r.err = q.celery.takeTasks(ctx, r.most); r.err != nil {
 			return
 		}
 	}

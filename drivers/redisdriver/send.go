@@ -36,7 +36,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 			sent[i].Err = fmt.Errorf("send to %s: %w", q.o.Name, err)
 			continue
 		}
-		continues, forCelery := records.ContinuesWork(m), q.forCelery(m)
+		continues, forCelery := records.ContinuesWork(m), q.celery.forCelery(m)
 		otherKind := continues != continuing || forCelery != toCelery
 		if len(places) == batch || bytes > 0 && bytes+len(m.Payload) > sendBytes || otherKind {
 			flush()
@@ -86,8 +86,8 @@ func (q *queue) message(m drivers.Message, now time.Time) ([]any, error) {
 	if err := q.d.server.fits("payload", len(m.Payload)); err != nil {
 		return nil, err
 	}
-	if q.forCelery(m) {
-		return q.task(m)
+	if q.celery.forCelery(m) {
+		return q.celery.task(m)
 	}
 	delay := int64(0) // not a time, because the server has its own clock
 	if m.NotBefore.After(now) {
@@ -116,7 +116,7 @@ func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
 	if q.isDone() {
 		return drivers.Counts{}, drivers.ErrClosed
 	}
-	tasks, err := q.countTasks(ctx) // first, so that a task that is taken meanwhile is not missed
+	tasks, err := q.celery.countTasks(ctx) // first, so that a task that is taken meanwhile is not missed
 	if err != nil {
 		return drivers.Counts{}, q.d.wrap("counts of "+q.o.Name, err)
 	}

@@ -219,7 +219,7 @@ func ceilMilli(d time.Duration) int64 {
 func (q *queue) settled(g *group, ss []drivers.Settlement, errs []error) {
 	answers, err := g.answers()
 	if err == nil && g.skip > 0 {
-		q.reportDropped(g.call)
+		q.dead.reportDropped(g.call)
 	}
 	var refusal redis.Error
 	ended := make([]*token, 0, len(g.places))
