@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,7 @@ const (
 
 // celeryControl is what a queue knows from Celery's remote control.
 type celeryControl struct {
+	*scope
 	celery.Control
 	began  time.Time
 	worker atomic.Pointer[celeryWorker] // the last one that has said that it reads this queue
@@ -59,26 +61,26 @@ func (q *queue) CheckSend(m *drivers.Message) error {
 }
 
 // listenToCelery hears control commands until the queue is closed.
-func (q *queue) listenToCelery() {
+func (c *celeryControl) listenToCelery(working *sync.WaitGroup) {
 	ctx, cancel := context.WithCancel(context.Background())
-	q.working.Go(func() {
-		<-q.done
+	working.Go(func() {
+		<-c.done
 		cancel()
 	})
 	for warned := false; ctx.Err() == nil; pause(ctx, answerTime) {
-		err := q.hearCommands(ctx)
+		err := c.hearCommands(ctx)
 		var refusal *amqp.Error
 		if errors.As(err, &refusal) && refusal.Server && refusal.Recover && !warned {
 			warned = true
-			q.log.Warn("cannot hear Celery's control commands, so revoke() has no effect and Celery's workers go unnoticed; "+
+			c.log.Warn("cannot hear Celery's control commands, so revoke() has no effect and Celery's workers go unnoticed; "+
 				"the user needs the exchange "+controlExchange+" and queues that the server names", slog.Any("error", err))
 		}
 	}
 }
 
 // hearCommands reads commands and the workers' answers from a queue of its own, until its channel or ctx ends.
-func (q *queue) hearCommands(ctx context.Context) error {
-	s, err := q.d.consuming.get(ctx)
+func (c *celeryControl) hearCommands(ctx context.Context) error {
+	s, err := c.d.consuming.get(ctx)
 	if err != nil {
 		return err
 	}
@@ -112,7 +114,7 @@ func (q *queue) hearCommands(ctx context.Context) error {
 			return nil
 		case <-ask.C:
 			ask.Reset(askEvery)
-			if err := q.askWorkers(ctx, inbox.Name); err != nil {
+			if err := c.askWorkers(ctx, inbox.Name); err != nil {
 				return err
 			}
 		case d, open := <-heard:
@@ -120,10 +122,10 @@ func (q *queue) hearCommands(ctx context.Context) error {
 			case !open:
 				return errDisconnected
 			case d.Exchange != controlExchange:
-				q.noteWorkers(d.Body)
+				c.noteWorkers(d.Body)
 			default:
-				if names := q.control.Hear(d.Body, q.log); len(names) > 0 {
-					q.log.Info("tasks are revoked; on RabbitMQ, a host forgets that when it stops", slog.Int("count", len(names)))
+				if names := c.Hear(d.Body, c.log); len(names) > 0 {
+					c.log.Info("tasks are revoked; on RabbitMQ, a host forgets that when it stops", slog.Int("count", len(names)))
 				}
 			}
 		}
@@ -131,13 +133,13 @@ func (q *queue) hearCommands(ctx context.Context) error {
 }
 
 // askWorkers broadcasts Celery's question active_queues. The answers go to inbox.
-func (q *queue) askWorkers(ctx context.Context, inbox string) error {
+func (c *celeryControl) askWorkers(ctx context.Context, inbox string) error {
 	question, err := json.Marshal(map[string]any{"method": "active_queues", "arguments": map[string]any{}, "ticket": inbox,
 		"reply_to": map[string]string{"exchange": "", "routing_key": inbox}})
 	if err != nil {
 		return err
 	}
-	s, err := q.d.publishing.get(ctx) // a broker that is short of memory blocks each connection that publishes
+	s, err := c.d.publishing.get(ctx) // a broker that is short of memory blocks each connection that publishes
 	if err != nil || s.blocked.Load() != nil {
 		return err
 	}
@@ -153,17 +155,17 @@ func (q *queue) askWorkers(ctx context.Context, inbox string) error {
 }
 
 // noteWorkers reads an answer to askWorkers.
-func (q *queue) noteWorkers(answer []byte) {
+func (c *celeryControl) noteWorkers(answer []byte) {
 	type named struct {
 		Name string `json:"name"`
 	}
 	var queuesOf map[string][]named
 	if err := json.Unmarshal(answer, &queuesOf); err != nil {
-		q.log.Debug("could not read the answer of one of Celery's workers", slog.Any("error", err))
+		c.log.Debug("could not read the answer of one of Celery's workers", slog.Any("error", err))
 	}
 	for name, queues := range queuesOf {
-		if slices.Contains(queues, named{q.n.work}) {
-			q.control.worker.Store(&celeryWorker{name, time.Now()})
+		if slices.Contains(queues, named{c.n.work}) {
+			c.worker.Store(&celeryWorker{name, time.Now()})
 		}
 	}
 }

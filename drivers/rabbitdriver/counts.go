@@ -20,15 +20,15 @@ func (q *queue) Counts(ctx context.Context) (c drivers.Counts, err error) {
 	if err != nil {
 		return c, err
 	}
-	ready, err := q.inspect(ctx, s, q.n.work)
+	ready, err := q.topology.inspect(ctx, s, q.n.work)
 	if err != nil {
 		return c, err
 	}
-	if c.Dead, err = q.inspect(ctx, s, q.n.dead); err != nil {
+	if c.Dead, err = q.topology.inspect(ctx, s, q.n.dead); err != nil {
 		return c, err
 	}
-	c.Dead += int(q.lettersOut.Load())
-	if c.Delayed, err = q.delayed(ctx, s); err != nil {
+	c.Dead += int(q.dead.lettersOut.Load())
+	if c.Delayed, err = q.topology.delayed(ctx, s); err != nil {
 		return c, err
 	}
 	if in := q.intake(); in != nil && !in.isGone() {
@@ -41,23 +41,23 @@ func (q *queue) Counts(ctx context.Context) (c drivers.Counts, err error) {
 }
 
 // delayed counts the messages in all hold queues, several queues at a time.
-func (q *queue) delayed(ctx context.Context, s *session) (total int, err error) {
+func (tp *topology) delayed(ctx context.Context, s *session) (total int, err error) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, 8)
 	for step := range maxStep + 1 {
-		if q.holds.isMissing(step) {
+		if tp.holds.isMissing(step) {
 			continue
 		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			n, ierr := q.inspect(ctx, s, q.n.holdName(step))
+			n, ierr := tp.inspect(ctx, s, tp.n.holdName(step))
 			mu.Lock()
 			defer mu.Unlock()
 			total += n
 			if errors.Is(ierr, errNoQueue) {
-				q.holds.miss(step)
+				tp.holds.miss(step)
 			} else if ierr != nil {
 				err = ierr
 			}

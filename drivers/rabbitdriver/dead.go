@@ -19,14 +19,14 @@ import (
 const headerDeathEntry = "Guesthand-Death-Entry"
 
 // deadLetter returns the dead letter: a copy of the message, with headers about its death.
-func (q *queue) deadLetter(t *token, s *drivers.Settlement) (*publication, error) {
+func (dl *deadLetters) deadLetter(t *token, s *drivers.Settlement) (*publication, error) {
 	m := t.copyOf()
 	for name := range m.Headers {
 		if records.IsDeathHeader(name) {
 			delete(m.Headers, name)
 		}
 	}
-	l := records.Bury(drivers.DeadLetter{ID: t.id, Job: t.job, Queue: q.n.queue, Enqueued: t.enqueued}, s, q.o.Worker)
+	l := records.Bury(drivers.DeadLetter{ID: t.id, Job: t.job, Queue: dl.n.queue, Enqueued: t.enqueued}, s, dl.o.Worker)
 	for name, value := range records.DeathHeaders(l) {
 		set(m.Headers, name, value)
 	}
@@ -45,13 +45,13 @@ func (q *queue) deadLetter(t *token, s *drivers.Settlement) (*publication, error
 			break
 		}
 	}
-	q.shrink(m.Headers, t.id)
-	return &publication{queue: q.n.dead, msg: m}, nil
+	dl.shrink(m.Headers, t.id)
+	return &publication{queue: dl.n.dead, msg: m}, nil
 }
 
 // shrink removes headers, the least important first and the producer's own last, until they fit. It never shortens
 // the payload.
-func (q *queue) shrink(h amqp.Table, id string) {
+func (dl *deadLetters) shrink(h amqp.Table, id string) {
 	for _, name := range []string{abi.HeaderDeathDigest, abi.HeaderDeathWorker, abi.HeaderDeathCause} {
 		if sizeOf(h) <= headerRoom {
 			return
@@ -74,20 +74,20 @@ func (q *queue) shrink(h amqp.Table, id string) {
 		}
 		delete(h, largest)
 		if !said {
-			q.log.Warn("a dead letter was too large, some of its headers were left out", slog.String("id", id))
+			dl.log.Warn("a dead letter was too large, some of its headers were left out", slog.String("id", id))
 			said = true
 		}
 	}
 }
 
 // letter decodes a dead letter. One that others stored has only the fields that its headers fill.
-func (q *queue) letter(m *amqp.Delivery) drivers.DeadLetter {
+func (dl *deadLetters) letter(m *amqp.Delivery) drivers.DeadLetter {
 	h := headerOf(m.Headers)
 	text := func(name string) string { v, _ := h.Get(name); return v }
 	d, err := records.ReadDeath(h, text, m.Timestamp)
-	d.Entry, d.Queue, d.Payload, d.Headers = text(headerDeathEntry), q.n.queue, m.Body, drivers.Header{}
+	d.Entry, d.Queue, d.Payload, d.Headers = text(headerDeathEntry), dl.n.queue, m.Body, drivers.Header{}
 	if err != nil {
-		q.log.Debug("could not read the errors of a dead letter", slog.String("entry", d.Entry), slog.Any("error", err))
+		dl.log.Debug("could not read the errors of a dead letter", slog.String("entry", d.Entry), slog.Any("error", err))
 	}
 	for name, values := range h {
 		if !records.IsDeathHeader(name) && isCopied(name) &&
@@ -129,8 +129,8 @@ const (
 
 // checkBounds warns if old dead letters are dropped because of the queue's limits. It asks the broker only every
 // few seconds, after a death.
-func (q *queue) checkBounds(ctx context.Context) {
-	b := &q.bounds
+func (dl *deadLetters) checkBounds(ctx context.Context) {
+	b := &dl.bounds
 	now := time.Now()
 	b.mu.Lock()
 	due := (b.max > 0 || b.keep > 0) && now.Sub(b.checked) >= boundsEvery && now.Sub(b.warned) >= boundsWarn
@@ -141,23 +141,23 @@ func (q *queue) checkBounds(ctx context.Context) {
 	if !due {
 		return
 	}
-	s, err := q.d.consuming.get(ctx)
+	s, err := dl.d.consuming.get(ctx)
 	if err != nil {
 		return // the next death checks again
 	}
-	n, err := q.inspect(ctx, s, q.n.dead)
+	n, err := dl.topology.inspect(ctx, s, dl.n.dead)
 	if err != nil {
-		q.log.Debug("could not check the limits of the dead letters", slog.Any("error", err))
+		dl.log.Debug("could not check the limits of the dead letters", slog.Any("error", err))
 		return
 	}
 	switch {
 	case b.max > 0 && n >= b.max:
-		q.log.Warn("the dead letters have reached their limit, the oldest are dropped: replay or drop some, "+
+		dl.log.Warn("the dead letters have reached their limit, the oldest are dropped: replay or drop some, "+
 			"or raise dead.max",
-			slog.String("deadqueue", q.n.dead), slog.Int("count", n), slog.Int("max", b.max))
-	case b.keep > 0 && n > 0 && q.oldestAge(ctx) > b.keep*9/10:
-		q.log.Warn("the oldest dead letters will soon be dropped for their age: replay them, or raise dead.keep",
-			slog.String("deadqueue", q.n.dead), slog.Duration("keep", b.keep))
+			slog.String("deadqueue", dl.n.dead), slog.Int("count", n), slog.Int("max", b.max))
+	case b.keep > 0 && n > 0 && dl.oldestAge(ctx) > b.keep*9/10:
+		dl.log.Warn("the oldest dead letters will soon be dropped for their age: replay them, or raise dead.keep",
+			slog.String("deadqueue", dl.n.dead), slog.Duration("keep", b.keep))
 	default:
 		return
 	}
@@ -168,8 +168,8 @@ func (q *queue) checkBounds(ctx context.Context) {
 
 // oldestAge returns how long ago the first letter in the queue died. It returns 0 if that is unknown or was checked
 // lately.
-func (q *queue) oldestAge(ctx context.Context) (age time.Duration) {
-	b := &q.bounds
+func (dl *deadLetters) oldestAge(ctx context.Context) (age time.Duration) {
+	b := &dl.bounds
 	b.mu.Lock()
 	due := time.Since(b.aged) >= ageEvery
 	if due {
@@ -179,15 +179,15 @@ func (q *queue) oldestAge(ctx context.Context) (age time.Duration) {
 	if !due {
 		return 0
 	}
-	q.dead.IfIdle(func() { // do not wait, since a settlement waits for this check
-		r, err := q.newReading(ctx, 1)
+	dl.letters.IfIdle(func() { // do not wait, since a settlement waits for this check
+		r, err := dl.newReading(ctx, 1)
 		var ls []*letter
 		if err == nil {
 			ls, err = r.Next(ctx)
 			r.PutBack(context.WithoutCancel(ctx), ls)
 		}
 		if err != nil {
-			q.log.Debug("could not check the age of the dead letters", slog.Any("error", err))
+			dl.log.Debug("could not check the age of the dead letters", slog.Any("error", err))
 		} else if len(ls) > 0 && !ls[0].d.Died.IsZero() {
 			age = time.Since(ls[0].d.Died)
 		}
@@ -196,10 +196,10 @@ func (q *queue) oldestAge(ctx context.Context) (age time.Duration) {
 }
 
 // afterDeath checks the limits of the dead letters if there is a new one.
-func (q *queue) afterDeath(ctx context.Context, ss []drivers.Settlement, jobs []job) {
+func (dl *deadLetters) afterDeath(ctx context.Context, ss []drivers.Settlement, jobs []job) {
 	for _, j := range jobs {
 		if ss[j.i].Verdict == drivers.Dead {
-			q.checkBounds(ctx)
+			dl.checkBounds(ctx)
 			return
 		}
 	}

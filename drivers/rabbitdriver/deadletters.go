@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -14,7 +15,19 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/records"
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
+
+// deadLetters writes and reads the dead letters of a queue, and watches their limits.
+type deadLetters struct {
+	*scope
+	topology *topology
+	bounds   deadBounds
+
+	letters    *sampling.Letters[*letter]
+	lettersOut atomic.Int64 // how many dead letters a reading has, which the broker does not count
+	readings   atomic.Int64 // how many readings like the last one it takes to see all dead letters
+}
 
 // foreignEntry returns an entry for a letter that another program stored, made from its content.
 func foreignEntry(m *amqp.Delivery) string {
@@ -30,14 +43,14 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 	if limit < 1 {
 		return nil, q.openError()
 	}
-	ls, err := q.dead.List(ctx, after, limit)
-	return ls, q.deadError(err)
+	ls, err := q.dead.letters.List(ctx, after, limit)
+	return ls, q.dead.deadError(err)
 }
 
 // GetDead implements drivers.DeadLetters.
 func (q *queue) GetDead(ctx context.Context, entryOrID string) (ls []drivers.DeadLetter, err error) {
-	err = q.search(func() (err error) {
-		ls, err = q.dead.Get(ctx, entryOrID)
+	err = q.dead.search(func() (err error) {
+		ls, err = q.dead.letters.Get(ctx, entryOrID)
 		return err
 	})
 	return ls, err
@@ -45,17 +58,17 @@ func (q *queue) GetDead(ctx context.Context, entryOrID string) (ls []drivers.Dea
 
 // DropDead implements drivers.DeadLetters.
 func (q *queue) DropDead(ctx context.Context, entry string) error {
-	return q.search(func() error { return q.dead.Remove(ctx, entry, func(*letter) error { return nil }) })
+	return q.dead.search(func() error { return q.dead.letters.Remove(ctx, entry, func(*letter) error { return nil }) })
 }
 
 // ReplayDead implements drivers.DeadLetters.
 func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	replay := func(l *letter) error {
-		p, err := q.replayOf(l)
+		p, err := q.dead.replayOf(l)
 		if err == nil {
 			ctx, cancel := context.WithTimeout(ctx, sendWait)
 			defer cancel()
-			q.publish(ctx, []*publication{p})
+			q.topology.publish(ctx, []*publication{p})
 			err = p.err
 		}
 		if err != nil {
@@ -63,30 +76,30 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 		}
 		return nil
 	}
-	return q.search(func() error { return q.dead.Remove(ctx, entry, replay) })
+	return q.dead.search(func() error { return q.dead.letters.Remove(ctx, entry, replay) })
 }
 
 // search repeats look until it finds its letter or has seen the whole queue. Copies go to the end of the queue, so
 // each reading of a long queue gets the letters after those of the last one.
-func (q *queue) search(look func() error) error {
+func (dl *deadLetters) search(look func() error) error {
 	err := look()
 	// Each reading corrects the number: one that got few letters because of another reader makes it far too high.
-	for done := int64(1); done < q.readings.Load() && errors.Is(err, drivers.ErrNotFound); done++ {
+	for done := int64(1); done < dl.readings.Load() && errors.Is(err, drivers.ErrNotFound); done++ {
 		err = look()
 	}
-	return q.deadError(err)
+	return dl.deadError(err)
 }
 
-func (q *queue) deadError(err error) error {
+func (dl *deadLetters) deadError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("dead letters of %s: %w", q.n.queue, err)
+	return fmt.Errorf("dead letters of %s: %w", dl.n.queue, err)
 }
 
 // replayOf returns the message of a dead letter with a fresh budget.
-func (q *queue) replayOf(l *letter) (*publication, error) {
-	t := &token{q: q, props: l.m, id: l.d.ID, job: l.d.Job, enqueued: time.Now()}
+func (dl *deadLetters) replayOf(l *letter) (*publication, error) {
+	t := &token{props: l.m, id: l.d.ID, job: l.d.Job, enqueued: time.Now()}
 	m := t.copyOf()
 	for name := range m.Headers {
 		if records.IsDeathHeader(name) || strings.EqualFold(name, abi.HeaderEnqueued) ||
@@ -101,7 +114,7 @@ func (q *queue) replayOf(l *letter) (*publication, error) {
 	r.SetCarry(drivers.Carry{Tally: l.d.Tally.Replayed()})
 	text, err := r.text()
 	m.Headers[headerTally] = text
-	return &publication{queue: q.n.work, msg: m}, err
+	return &publication{queue: dl.n.work, msg: m}, err
 }
 
 func (q *queue) openError() error {

@@ -13,7 +13,7 @@ import (
 // arrived delivers a message that came at that time.
 func arrived(t *testing.T, m amqp.Delivery, at time.Time) *drivers.Delivery {
 	t.Helper()
-	q := &queue{o: drivers.QueueOptions{Lease: time.Minute}, log: slog.New(slog.DiscardHandler)}
+	q := &queue{scope: &scope{o: drivers.QueueOptions{Lease: time.Minute}, log: slog.New(slog.DiscardHandler)}}
 	ds, _ := q.deliver(&intake{q: q}, []arrival{{m: m, at: at}})
 	if len(ds) != 1 {
 		t.Fatalf("%d deliveries", len(ds))

@@ -69,7 +69,7 @@ func (q *queue) keepInUse() {
 		cancel()
 	})
 	every := useEvery
-	if q.limited() {
+	if q.topology.limited() {
 		every = q.d.o.takeEvery
 	}
 	u := user{q: q, failures: copyFailures{}}
@@ -96,15 +96,15 @@ func (u *user) round(ctx context.Context, s *session) error {
 		u.closeChannel()
 		u.s = s
 	}
-	err := u.use(ctx, q.n.dead, q.bounds.counted)
+	err := u.use(ctx, q.n.dead, q.dead.bounds.counted)
 	if errors.Is(err, errNoQueue) {
-		err = q.ensure(ctx, s)
+		err = q.topology.ensure(ctx, s)
 	}
 	if !q.isConsumed() {
 		err = errors.Join(err, u.use(ctx, q.n.work, q.info.Caps.ExactCounts))
 	}
 	for step := range maxStep + 1 {
-		if ctx.Err() == nil && !q.holds.isMissing(step) {
+		if ctx.Err() == nil && !q.topology.holds.isMissing(step) {
 			err = errors.Join(err, u.useHold(ctx, step))
 		}
 	}
@@ -124,10 +124,10 @@ func (q *queue) isConsumed() bool {
 
 // use uses a queue once. A consumer must not stay there: it could become the queue's single active one.
 func (u *user) use(ctx context.Context, name string, quorum bool) error {
-	if _, err := u.q.inspect(ctx, u.s, name); err != nil || !quorum {
+	if _, err := u.q.topology.inspect(ctx, u.s, name); err != nil || !quorum {
 		return err
 	}
-	if u.q.limited() {
+	if u.q.topology.limited() {
 		return u.takeOne(ctx, name)
 	}
 	tag, _, err := u.consumeNothing(ctx, name)
@@ -147,14 +147,14 @@ func (u *user) useHold(ctx context.Context, step int) error {
 		}
 	}
 	name := u.q.n.holdName(step)
-	_, err := u.q.inspect(ctx, u.s, name)
+	_, err := u.q.topology.inspect(ctx, u.s, name)
 	switch {
 	case errors.Is(err, errNoQueue):
-		u.q.holds.miss(step)
+		u.q.topology.holds.miss(step)
 		return nil
 	case err != nil:
 		return err
-	case u.q.limited():
+	case u.q.topology.limited():
 		return u.takeOne(ctx, name)
 	}
 	_, consumer, err := u.consumeNothing(ctx, name)
@@ -192,7 +192,7 @@ func (u *user) takeOne(ctx context.Context, name string) (err error) {
 	if name != u.q.n.dead {
 		return u.replaceFirst(ctx, name)
 	}
-	u.q.dead.IfIdle(func() { err = u.replaceFirst(ctx, name) }) // otherwise a reading uses the queue
+	u.q.dead.letters.IfIdle(func() { err = u.replaceFirst(ctx, name) }) // otherwise a reading uses the queue
 	return err
 }
 
@@ -214,7 +214,7 @@ func (u *user) replaceFirst(ctx context.Context, name string) error {
 		if name == u.q.n.work && p.queue == name { // the copy is not a retry, and has no delay that could end early
 			p.msg.Priority, p.msg.Expiration = m.Priority, m.Expiration
 		}
-		u.q.publish(ctx, []*publication{p})
+		u.q.topology.publish(ctx, []*publication{p})
 		err = p.err
 	}
 	u.failures.note(name, err != nil)
@@ -228,8 +228,8 @@ func (u *user) replaceFirst(ctx context.Context, name string) error {
 func (u *user) copyOf(ctx context.Context, name string, m *amqp.Delivery) (*publication, error) {
 	q := u.q
 	if name == q.n.dead {
-		l := letter{d: q.letter(m), m: *m}
-		return &publication{queue: name, msg: l.again(q.bounds.keep)}, nil
+		l := letter{d: q.dead.letter(m), m: *m}
+		return &publication{queue: name, msg: l.again(q.dead.bounds.keep)}, nil
 	}
 	it, err := q.newItem(&intake{name: records.NewID()}, m, time.Now())
 	if err != nil { // its delivery reports that the tally cannot be read

@@ -26,7 +26,7 @@ func userWith(t *testing.T, m amqp.Publishing) *user {
 		t.Fatal(err)
 	}
 	p := &publication{queue: q.n.work, msg: m}
-	if q.publish(t.Context(), []*publication{p}); p.err != nil {
+	if q.topology.publish(t.Context(), []*publication{p}); p.err != nil {
 		t.Fatal(p.err)
 	}
 	u := &user{q: q, s: s, failures: copyFailures{}}

@@ -84,14 +84,14 @@ func TestArguments(t *testing.T) {
 		{"4.3.0", typeClassic, nil, nil, int32(-1)},
 		{"", typeQuorum, nil, nil, nil},
 	} {
-		q := &queue{version: c.version, n: names{kind: c.kind, work: "work"}}
-		if a := q.workArgs(); a[argConsumerWait] != c.wait || a[argDeliveryLimit] != c.limit {
+		tp := &topology{scope: &scope{n: names{kind: c.kind, work: "work"}}, version: c.version}
+		if a := tp.workArgs(); a[argConsumerWait] != c.wait || a[argDeliveryLimit] != c.limit {
 			t.Errorf("%s %s: %v", c.version, c.kind, a)
 		}
-		if a := q.deadArgs(); a[argConsumerWait] != nil || a[argDeliveryLimit] != c.limit { // no consumer
+		if a := tp.deadArgs(); a[argConsumerWait] != nil || a[argDeliveryLimit] != c.limit { // no consumer
 			t.Errorf("%s %s: %v", c.version, c.kind, a)
 		}
-		if a := q.holdArgs(1); a[argConsumerWait] != nil || a[argDeliveryLimit] != c.hold || a[argType] != typeQuorum {
+		if a := tp.holdArgs(1); a[argConsumerWait] != nil || a[argDeliveryLimit] != c.hold || a[argType] != typeQuorum {
 			t.Errorf("%s %s: %v", c.version, c.kind, a)
 		}
 	}

@@ -31,18 +31,18 @@ func (r *reading) PutBack(ctx context.Context, ls []*letter) {
 	ctx, cancel := context.WithTimeout(ctx, 2*sendWait)
 	defer cancel()
 	var err error
-	if r.q.bounds.counted {
+	if r.dl.bounds.counted {
 		err = r.replace(ctx, ls)
 	} else if len(ls) > 0 {
 		err = r.s.call(ctx, func() error { return r.ch.Nack(0, true, true) })
 	}
 	if err != nil {
-		r.q.log.Warn("could not put dead letters back, the broker returns them and counts a delivery",
+		r.dl.log.Warn("could not put dead letters back, the broker returns them and counts a delivery",
 			slog.Any("error", err))
 	}
 	r.s.closeChannel(r.ch) // returns all letters without an answer
 	r.count(-r.counts)
-	r.q.awaitBack(ctx, r.s, len(ls)+max(0, r.ready-len(r.consumers)))
+	r.dl.awaitBack(ctx, r.s, len(ls)+max(0, r.ready-len(r.consumers)))
 }
 
 // replace publishes a copy of each letter, then acknowledges the originals. A letter whose copy failed returns.
@@ -52,11 +52,11 @@ func (r *reading) replace(ctx context.Context, ls []*letter) error {
 	}
 	ps := make([]*publication, len(ls))
 	for i, l := range ls {
-		ps[i] = &publication{queue: r.q.n.dead, msg: l.again(r.q.bounds.keep)}
+		ps[i] = &publication{queue: r.dl.n.dead, msg: l.again(r.dl.bounds.keep)}
 	}
 	copying, cancel := context.WithTimeout(ctx, sendWait) // leaves time for the acknowledgements
 	defer cancel()
-	r.q.publish(copying, ps)
+	r.dl.topology.publish(copying, ps)
 	r.count(-r.counts)
 	copied := map[uint64]bool{}
 	var failed error
@@ -95,7 +95,7 @@ func (r *reading) answerAll(ctx context.Context, ack map[uint64]bool) error {
 
 // answer acknowledges a message or returns it. With multiple, that includes all open messages before it.
 func (r *reading) answer(ctx context.Context, tag uint64, multiple, ack bool) error {
-	if r.unproven >= commandsMax && r.q.bounds.counted {
+	if r.unproven >= commandsMax && r.dl.bounds.counted {
 		if err := r.catchUp(ctx); err != nil {
 			return err
 		}
@@ -115,7 +115,7 @@ func (r *reading) catchUp(ctx context.Context) error {
 	var m amqp.Delivery
 	var got bool
 	err := r.s.call(ctx, func() (err error) {
-		m, got, err = r.ch.Get(r.q.n.dead, false)
+		m, got, err = r.ch.Get(r.dl.n.dead, false)
 		return err
 	})
 	if err != nil {
@@ -125,9 +125,9 @@ func (r *reading) catchUp(ctx context.Context) error {
 	if !got {
 		return nil
 	}
-	l := letter{d: r.q.letter(&m), m: m}
-	p := &publication{queue: r.q.n.dead, msg: l.again(r.q.bounds.keep)}
-	r.q.publish(ctx, []*publication{p})
+	l := letter{d: r.dl.letter(&m), m: m}
+	p := &publication{queue: r.dl.n.dead, msg: l.again(r.dl.bounds.keep)}
+	r.dl.topology.publish(ctx, []*publication{p})
 	return r.answer(ctx, m.DeliveryTag, false, p.err == nil)
 }
 
@@ -148,10 +148,10 @@ func (l *letter) again(keep time.Duration) amqp.Publishing {
 }
 
 // awaitBack waits until the broker shows the letters that were put back, so that the next reading finds them.
-func (q *queue) awaitBack(ctx context.Context, s *session, n int) {
+func (dl *deadLetters) awaitBack(ctx context.Context, s *session, n int) {
 	end := time.Now().Add(settledWait)
 	for time.Now().Before(end) && ctx.Err() == nil {
-		if have, err := q.inspect(ctx, s, q.n.dead); err != nil || have >= min(n, max(1, q.bounds.max)) && n > 0 ||
+		if have, err := dl.topology.inspect(ctx, s, dl.n.dead); err != nil || have >= min(n, max(1, dl.bounds.max)) && n > 0 ||
 			n == 0 {
 			return
 		}

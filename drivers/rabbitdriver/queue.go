@@ -25,23 +25,32 @@ const grace = 100 * time.Millisecond
 // as its last retry comes back, and the broker would count a stall.
 const quiet = 1500 * time.Millisecond
 
+// scope is what all parts of one queue share: the connection, the configuration, and whether the queue is still open.
+type scope struct {
+	d    *Driver
+	o    drivers.QueueOptions
+	n    names
+	log  *slog.Logger
+	done chan struct{} // closed when the queue stops receiving
+}
+
+func (sc *scope) isDone() bool {
+	select {
+	case <-sc.done:
+		return true
+	default:
+		return false
+	}
+}
+
 // queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier. Fields without a note do not change
 // after setup.
 type queue struct {
-	d       *Driver
-	o       drivers.QueueOptions
-	n       names
-	log     *slog.Logger
-	info    drivers.Info
-	version string
-	maxStep int
-	holds   holds
-	bounds  deadBounds
-	control celeryControl
-
-	dead       *sampling.Letters[*letter]
-	lettersOut atomic.Int64 // how many dead letters a reading has, which the broker does not count
-	readings   atomic.Int64 // how many readings like the last one it takes to see all dead letters
+	*scope
+	info     drivers.Info
+	topology *topology
+	dead     *deadLetters
+	control  celeryControl
 
 	// receiving is locked during Receive.
 	receiving  sync.Mutex
@@ -56,7 +65,6 @@ type queue struct {
 	demand  int     // how many messages it still wants
 
 	closing   atomic.Bool
-	done      chan struct{} // closed when the queue stops receiving
 	closeOnce sync.Once
 	closeErr  error
 	working   sync.WaitGroup // for the manager and reclaim
@@ -74,24 +82,26 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	if err != nil {
 		return nil, err
 	}
+	sc := &scope{d: d, o: o, n: n, log: d.log.With(slog.String("queue", o.Name)), done: make(chan struct{})}
 	q := &queue{
-		d: d, o: o, n: n, log: d.log.With(slog.String("queue", o.Name)),
-		arrived: make(chan struct{}, 1), kick: make(chan struct{}, 1), done: make(chan struct{}),
+		scope: sc, topology: &topology{scope: sc}, control: celeryControl{scope: sc},
+		arrived: make(chan struct{}, 1), kick: make(chan struct{}, 1),
 	}
-	q.dead = sampling.New(q.readDead, (*letter).contents)
+	q.dead = &deadLetters{scope: sc, topology: q.topology}
+	q.dead.letters = sampling.New(q.dead.readDead, (*letter).contents)
 	limit := d.o.MaxDelay
 	if limit <= 0 {
 		limit = holdTime(maxStep)
 	}
-	q.maxStep = maxStepFor(limit)
+	q.topology.maxStep = maxStepFor(limit)
 	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease}
-	q.info.Caps.MaxDelay = holdTime(q.maxStep)
+	q.info.Caps.MaxDelay = holdTime(q.topology.maxStep)
 	if err := q.setup(ctx); err != nil {
 		return nil, err
 	}
 	if o.Format == formatCelery && !o.SendOnly {
 		q.control.began = time.Now()
-		q.working.Go(q.listenToCelery)
+		q.working.Go(func() { q.control.listenToCelery(&q.working) })
 	}
 	if !o.SendOnly {
 		q.working.Go(q.manage)
@@ -103,15 +113,6 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 
 // Info implements drivers.Queue.
 func (q *queue) Info() drivers.Info { return q.info }
-
-func (q *queue) isDone() bool {
-	select {
-	case <-q.done:
-		return true
-	default:
-		return false
-	}
-}
 
 // signal wakes a waiting Receive.
 func (q *queue) signal() {
@@ -280,7 +281,7 @@ func (q *queue) reopen(failures *int) time.Duration {
 	}
 	ctx, cancel := context.WithTimeout(q.d.stop, 3*callWait)
 	defer cancel()
-	err := q.ensure(ctx, s)
+	err := q.topology.ensure(ctx, s)
 	if err == nil {
 		var in *intake
 		if in, err = q.openIntake(ctx, s); err == nil {
@@ -300,7 +301,7 @@ func (q *queue) reopen(failures *int) time.Duration {
 
 // Close implements drivers.Queue.
 func (q *queue) Close(ctx context.Context) error {
-	q.closeOnce.Do(func() { q.closeErr = errors.Join(q.close(ctx), q.dead.Close(ctx)) })
+	q.closeOnce.Do(func() { q.closeErr = errors.Join(q.close(ctx), q.dead.letters.Close(ctx)) })
 	return q.closeErr
 }
 
@@ -345,7 +346,7 @@ func (q *queue) abandon() {
 		q.d.queues.Remove(q)
 		q.closing.Store(true)
 		close(q.done)
-		q.dead.Abandon()
+		q.dead.letters.Abandon()
 		q.working.Wait()
 		if in := q.intake(); in != nil {
 			in.ending.Wait()

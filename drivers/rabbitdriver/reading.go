@@ -38,36 +38,36 @@ func (l *letter) tags() []uint64 { return append([]uint64{l.m.DeliveryTag}, l.tw
 
 // reading has dead letters out of their queue, on a channel of its own. It implements sampling.Reading.
 type reading struct {
-	q      *queue
+	dl     *deadLetters
 	s      *session
 	ch     *amqp.Channel // nil if the queue was empty
 	began  time.Time
 	ready  int // how many messages waited in the queue
 	most   int // how many of them Next takes; 0 after it has
-	counts int // the part of q.lettersOut that is this reading's
+	counts int // the part of dl.lettersOut that is this reading's
 
 	consumers map[uint64]string // by delivery tag, of all messages that the consumers got
 	unproven  int               // commands for the queue since the last catchUp
 }
 
 // readDead begins a reading of as many letters as the bounds allow.
-func (q *queue) readDead(ctx context.Context) (sampling.Reading[*letter], error) {
-	q.readings.Store(1)
-	return q.newReading(ctx, sampleMax)
+func (dl *deadLetters) readDead(ctx context.Context) (sampling.Reading[*letter], error) {
+	dl.readings.Store(1)
+	return dl.newReading(ctx, sampleMax)
 }
 
-func (q *queue) newReading(ctx context.Context, most int) (*reading, error) {
+func (dl *deadLetters) newReading(ctx context.Context, most int) (*reading, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
-	s, err := q.d.consuming.get(ctx)
+	s, err := dl.d.consuming.get(ctx)
 	if err != nil {
 		return nil, err
 	}
-	n, err := q.inspect(ctx, s, q.n.dead)
+	n, err := dl.topology.inspect(ctx, s, dl.n.dead)
 	if err != nil {
 		return nil, err
 	}
-	r := &reading{q: q, s: s, began: time.Now(), ready: n, most: min(n, most), consumers: map[uint64]string{}}
+	r := &reading{dl: dl, s: s, began: time.Now(), ready: n, most: min(n, most), consumers: map[uint64]string{}}
 	if n > 0 {
 		r.ch, err = s.channel(ctx)
 	}
@@ -90,12 +90,12 @@ func (r *reading) Next(ctx context.Context) ([]*letter, error) {
 			first.twins = append(first.twins, m.DeliveryTag)
 			continue
 		}
-		ours[entry] = &letter{d: r.q.letter(m), m: *m}
+		ours[entry] = &letter{d: r.dl.letter(m), m: *m}
 		ls = append(ls, ours[entry])
 	}
 	r.count(len(ls))
-	if len(ms) > 0 && r.q.bounds.counted {
-		r.q.readings.Store(int64((r.ready + len(ms) - 1) / len(ms)))
+	if len(ms) > 0 && r.dl.bounds.counted {
+		r.dl.readings.Store(int64((r.ready + len(ms) - 1) / len(ms)))
 	}
 	return ls, err
 }
@@ -103,7 +103,7 @@ func (r *reading) Next(ctx context.Context) ([]*letter, error) {
 // count adds to the number of letters that are out.
 func (r *reading) count(n int) {
 	r.counts += n
-	r.q.lettersOut.Add(int64(n))
+	r.dl.lettersOut.Add(int64(n))
 }
 
 // take takes about n messages. It starts with a few, because the broker sends everything that it is asked for,
@@ -131,7 +131,7 @@ func (r *reading) consume(ctx context.Context, n int) (some []amqp.Delivery, err
 	var messages <-chan amqp.Delivery
 	err = r.s.call(ctx, func() (err error) {
 		if err = r.ch.Qos(n, 0, false); err == nil {
-			messages, err = r.ch.Consume(r.q.n.dead, tag, false, false, false, false, nil)
+			messages, err = r.ch.Consume(r.dl.n.dead, tag, false, false, false, false, nil)
 		}
 		return err
 	})

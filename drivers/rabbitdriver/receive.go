@@ -242,7 +242,7 @@ func (q *queue) replace(ctx context.Context, in *intake, rs []*replacement) erro
 		}
 		ps = append(ps, r.p)
 	}
-	q.publish(ctx, ps)
+	q.topology.publish(ctx, ps)
 	var tags []uint64
 	var failed error
 	for _, r := range rs {
@@ -267,12 +267,12 @@ func (q *queue) copyFor(ctx context.Context, r *replacement) (p *publication, er
 		p.msg.Headers[headerTally] = r.t.props.Headers[headerTally]
 		wait := record{}
 		wait.delay(newerTallyDelay)
-		p.queue, err = q.destination(ctx, &wait)
+		p.queue, err = q.topology.destination(ctx, &wait)
 		return p, err
 	}
 	p = &publication{}
 	if p.msg, err = r.t.carrying(r.rec); err == nil {
-		p.queue, err = q.destination(ctx, &r.rec)
+		p.queue, err = q.topology.destination(ctx, &r.rec)
 	}
 	return p, err
 }

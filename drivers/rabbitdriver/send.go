@@ -38,7 +38,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 		}
 		ps, at = append(ps, p), append(at, i)
 	}
-	q.publish(ctx, ps)
+	q.topology.publish(ctx, ps)
 	for k, p := range ps {
 		if s := &sent[at[k]]; p.err != nil {
 			s.Err = fmt.Errorf("send %s: %w", s.ID, p.err)
@@ -81,7 +81,7 @@ func (q *queue) publicationOf(ctx context.Context, m drivers.Message) (*publicat
 			return nil, err
 		}
 		p.msg.Headers[headerTally] = text
-		if p.queue, err = q.destination(ctx, &r); err != nil {
+		if p.queue, err = q.topology.destination(ctx, &r); err != nil {
 			return nil, err
 		}
 	} else if records.OrderOfID(&drivers.Delivery{ID: m.ID, EnqueuedAt: now}).Series == "" {

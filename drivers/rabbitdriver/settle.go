@@ -107,7 +107,7 @@ func (q *queue) Settle(ctx context.Context, ss []drivers.Settlement) []error {
 		jobs = q.store(ctx, ss, jobs, errs)
 	}
 	q.release(ctx, ss, jobs, errs)
-	q.afterDeath(ctx, ss, jobs)
+	q.dead.afterDeath(ctx, ss, jobs)
 	return errs
 }
 
@@ -144,7 +144,7 @@ func (q *queue) store(ctx context.Context, ss []drivers.Settlement, jobs []job, 
 		}
 		ps = append(ps, j.p)
 	}
-	q.publish(ctx, ps)
+	q.topology.publish(ctx, ps)
 	kept := jobs[:0]
 	for _, j := range jobs {
 		if j.p != nil && j.p.err != nil {
@@ -165,7 +165,7 @@ func (q *queue) store(ctx context.Context, ss []drivers.Settlement, jobs []job, 
 
 func (q *queue) publicationFor(ctx context.Context, t *token, s *drivers.Settlement) (*publication, error) {
 	if s.Verdict == drivers.Dead {
-		return q.deadLetter(t, s)
+		return q.dead.deadLetter(t, s)
 	}
 	rec := record{Delivered: true, Enqueued: t.enqueued.UnixMilli()}
 	rec.SetCarry(s.Carry)

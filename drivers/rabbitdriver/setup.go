@@ -4,311 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"regexp"
-	"strconv"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
-
-const (
-	argType          = "x-queue-type"
-	argTTL           = "x-message-ttl"
-	argMaxLength     = "x-max-length"
-	argOverflow      = "x-overflow"
-	argDeadExchange  = "x-dead-letter-exchange"
-	argDeadKey       = "x-dead-letter-routing-key"
-	argDeadStrategy  = "x-dead-letter-strategy"
-	argDeliveryLimit = "x-delivery-limit"
-	argConsumerWait  = "x-consumer-timeout"
-
-	// consumerWaitSince is the first version in which a quorum queue can have its own consumer timeout. Later
-	// versions refuse the argument on classic queues. consumerWait is the timeout of queues that guesthand makes.
-	// The host ends a handler much earlier; the broker's 30 minutes would end all other runs of the channel, too.
-	consumerWaitSince = "3.12"
-	consumerWait      = 24 * time.Hour
-	// limitSince is the first version in which quorum queues have a delivery limit by default, and defaultLimit is
-	// that limit.
-	limitSince   = "4.0"
-	defaultLimit = 20
-	// The largest bodies by default, before 4.0 and since.
-	maxBody3 = 128 << 20
-	maxBody4 = 16 << 20
-)
-
-var errNoQueue = errors.New("no such queue")
-
-// workArgs returns the arguments for a new work queue.
-func (q *queue) workArgs() amqp.Table {
-	a := q.ownArgs(q.n.kind)
-	if q.n.kind == typeQuorum && q.version != "" && connect.AtLeast(q.version, consumerWaitSince) {
-		a[argConsumerWait] = consumerWait.Milliseconds()
-	}
-	return a
-}
-
-// ownArgs returns the arguments that all new queues of a type have.
-func (q *queue) ownArgs(kind string) amqp.Table {
-	a := amqp.Table{argType: kind}
-	if kind == typeQuorum && q.limited() {
-		a[argDeliveryLimit] = int32(-1) // no limit, since the host decides when to give up
-	}
-	return a
-}
-
-// limited reports whether quorum queues have a delivery limit by default.
-func (q *queue) limited() bool { return q.version != "" && connect.AtLeast(q.version, limitSince) }
-
-func (q *queue) deadArgs() amqp.Table {
-	a := q.ownArgs(q.n.kind)
-	if q.o.DeadKeep > 0 {
-		a[argTTL] = ttl(q.o.DeadKeep)
-	}
-	if q.o.DeadMax > 0 {
-		a[argMaxLength] = int64(q.o.DeadMax)
-		a[argOverflow] = "drop-head"
-	}
-	return a
-}
-
-// maxTTL is the longest time to live that RabbitMQ accepts: ten years.
-const maxTTL = 3650 * 24 * time.Hour
-
-// ttl returns a time in ms, within RabbitMQ's limits.
-func ttl(d time.Duration) int64 { return max(1, min(d, maxTTL).Milliseconds()) }
-
-// holdArgs returns the arguments for a hold queue. Its messages go to the work queue when their time is over. The
-// queue must not expire, because its messages would be lost. It is a quorum queue even if the work queue is a
-// classic one: only quorum queues keep a message until the next queue has stored it
-// (rabbitmq.com/docs/quorum-queues, at-least-once dead lettering).
-func (q *queue) holdArgs(step int) amqp.Table {
-	a := q.ownArgs(typeQuorum)
-	a[argTTL] = ttl(holdTime(step) + spare)
-	a[argDeadExchange] = ""
-	a[argDeadKey] = q.n.work
-	a[argDeadStrategy] = "at-least-once"
-	a[argOverflow] = "reject-publish"
-	return a
-}
-
-// holds remembers which hold queues exist and which do not.
-type holds struct {
-	making  sync.Mutex // locked while a hold queue is made
-	mu      sync.Mutex
-	known   map[int]*session  // by step: the connection over which the queue was found
-	missing map[int]time.Time // by step: when the queue was not found
-}
-
-// missingFor is how long the driver does not ask again for a hold queue that does not exist. Each such request
-// closes a channel, and the broker logs an error.
-const missingFor = time.Minute
-
-func (h *holds) isMissing(step int) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	at, known := h.missing[step]
-	return known && time.Since(at) < missingFor
-}
-
-func (h *holds) miss(step int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.missing == nil {
-		h.missing = map[int]time.Time{}
-	}
-	h.missing[step] = time.Now()
-}
-
-func (h *holds) has(step int, s *session) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.known[step] == s
-}
-
-func (h *holds) add(step int, s *session) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.known == nil {
-		h.known = map[int]*session{}
-	}
-	h.known[step] = s
-	delete(h.missing, step)
-}
-
-// destination returns the queue for a copy: the work queue, or the hold queue for the rest of its delay.
-func (q *queue) destination(ctx context.Context, r *record) (string, error) {
-	left := time.Until(time.UnixMilli(r.NotBefore))
-	if r.NotBefore == 0 || left <= 0 {
-		return q.n.work, nil
-	}
-	return q.holdQueue(ctx, hop(left, time.Duration(r.Whole)*time.Millisecond, q.maxStep))
-}
-
-// holdQueue returns the name of a hold queue, and makes the queue if necessary.
-func (q *queue) holdQueue(ctx context.Context, step int) (string, error) {
-	name := q.n.holdName(step)
-	s, err := q.d.publishing.get(ctx)
-	if err != nil {
-		return "", err
-	}
-	if !q.o.Create || q.holds.has(step, s) {
-		return name, nil
-	}
-	q.holds.making.Lock() // no other caller may use a new queue before newborn is over
-	defer q.holds.making.Unlock()
-	if q.holds.has(step, s) {
-		return name, nil
-	}
-	if _, err = q.inspect(ctx, s, name); err == nil {
-		err = q.checkHoldTarget(ctx, s, step)
-	} else if errors.Is(err, errNoQueue) {
-		err = withChannel(ctx, s, func(ch *amqp.Channel) error { return declare(ch, name, q.holdArgs(step)) })
-		if err == nil {
-			pause(ctx, newborn)
-			err = ctx.Err()
-		}
-	}
-	if err != nil {
-		return "", fmt.Errorf("hold queue %s: %w", name, err)
-	}
-	q.holds.add(step, s)
-	return name, nil
-}
-
-// checkHoldTarget returns an error if an existing hold queue returns its messages to another queue. That happens
-// if the work queue got a new name, or if two queues have the same hold_prefix.
-func (q *queue) checkHoldTarget(ctx context.Context, s *session, step int) error {
-	args, err := q.argsOf(ctx, s, q.n.holdName(step), q.holdArgs(step))
-	if target, known := args[argDeadKey].(string); known && args[argDeadExchange] == "" && target != q.n.work {
-		return fmt.Errorf("it returns its messages to %s, not to %s: set another hold_prefix, or delete it when it is empty",
-			target, q.n.work)
-	}
-	if code(err) == amqp.AccessRefused { // the user may use the queue, but not see its arguments
-		return nil
-	}
-	return err
-}
-
-// publish publishes messages. Unused hold queues and dead queues look superfluous, so people delete them. If one is
-// missing, publish makes it again and repeats the message.
-func (q *queue) publish(ctx context.Context, ps []*publication) {
-	q.d.publisher.publish(ctx, ps)
-	made := map[string]bool{}
-	var again []*publication
-	for _, p := range ps {
-		if !errors.Is(p.err, errUnroutable) {
-			continue
-		}
-		if _, tried := made[p.queue]; !tried {
-			made[p.queue] = q.remake(ctx, p.queue)
-		}
-		if made[p.queue] {
-			again = append(again, p)
-		}
-	}
-	q.d.publisher.publish(ctx, again)
-}
-
-// remake makes a deleted hold queue or dead queue again, and reports whether that worked.
-func (q *queue) remake(ctx context.Context, name string) bool {
-	if name == q.n.dead {
-		s, err := q.d.publishing.get(ctx)
-		return err == nil && q.ensure(ctx, s) == nil
-	}
-	for step := range q.maxStep + 1 {
-		if q.n.holdName(step) == name && q.o.Create {
-			q.holds.add(step, nil)
-			_, err := q.holdQueue(ctx, step)
-			return err == nil
-		}
-	}
-	return false
-}
-
-// withChannel runs requests on a separate channel, because the broker closes the channel after an error.
-func withChannel(ctx context.Context, s *session, f func(*amqp.Channel) error) error {
-	ch, err := s.channel(ctx)
-	if err != nil {
-		return err
-	}
-	closes := ch.NotifyClose(make(chan *amqp.Error, 1))
-	defer func() {
-		s.closeChannel(ch)
-		for range closes { // wait until the library has closed the channel of notices
-		}
-	}()
-	return s.call(ctx, func() error { return f(ch) })
-}
-
-func declare(ch *amqp.Channel, name string, args amqp.Table) error {
-	_, err := ch.QueueDeclare(name, true, false, false, false, args)
-	return err
-}
-
-// code returns AMQP's code of an error, 0 for none.
-func code(err error) int {
-	var e *amqp.Error
-	if errors.As(err, &e) {
-		return e.Code
-	}
-	return 0
-}
-
-// inspect returns how many messages wait in a queue, or errNoQueue.
-func (q *queue) inspect(ctx context.Context, s *session, name string) (int, error) {
-	var n atomic.Int64 // the request may outlast this function
-	err := withChannel(ctx, s, func(ch *amqp.Channel) error {
-		state, err := ch.QueueDeclarePassive(name, true, false, false, false, nil)
-		n.Store(int64(state.Messages))
-		return err
-	})
-	if code(err) == amqp.NotFound {
-		err = fmt.Errorf("queue %s: %w", name, errNoQueue)
-	}
-	return int(n.Load()), err
-}
-
-// newborn is how long a new quorum queue is not used. RabbitMQ stores the names of such queues half a second after
-// they were made (ra_directory of rabbitmq/ra, auto_save). If the broker is killed before that, the queue comes
-// back empty, without messages that were confirmed.
-const newborn = time.Second
-
-// ensure checks that work queue and dead queue exist, and makes missing ones if the driver may.
-func (q *queue) ensure(ctx context.Context, s *session) error {
-	young := false
-	for _, want := range []struct {
-		name string
-		args amqp.Table
-	}{{q.n.work, q.workArgs()}, {q.n.dead, q.deadArgs()}} {
-		_, err := q.inspect(ctx, s, want.name)
-		if err == nil {
-			continue
-		}
-		if !errors.Is(err, errNoQueue) {
-			return err
-		}
-		if !q.o.Create {
-			return fmt.Errorf("%w: create it, or set create = true", err)
-		}
-		err = withChannel(ctx, s, func(ch *amqp.Channel) error { return declare(ch, want.name, want.args) })
-		// another host has made the queue meanwhile, with other arguments
-		if err != nil && code(err) != amqp.PreconditionFailed {
-			return fmt.Errorf("create queue %s: %w", want.name, err)
-		}
-		young = want.args[argType] == typeQuorum
-	}
-	if young {
-		pause(ctx, newborn)
-	}
-	return ctx.Err()
-}
 
 // setup makes missing queues and checks the broker's limits.
 func (q *queue) setup(ctx context.Context) error {
@@ -316,170 +17,132 @@ func (q *queue) setup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	q.version = s.version
-	if err := q.ensure(ctx, s); err != nil {
+	q.topology.version = s.version
+	if err := q.topology.ensure(ctx, s); err != nil {
 		return err
 	}
 	q.info.MaxPayload = maxBody3
-	if q.limited() {
+	if q.topology.limited() {
 		q.info.MaxPayload = maxBody4
 	}
-	work, err := q.argsOf(ctx, s, q.n.work, q.workArgs())
+	work, err := q.topology.argsOf(ctx, s, q.n.work, q.topology.workArgs())
 	if err != nil {
 		return err
 	}
-	dead, err := q.argsOf(ctx, s, q.n.dead, q.deadArgs())
+	dead, err := q.topology.argsOf(ctx, s, q.n.dead, q.topology.deadArgs())
 	if err != nil {
 		return err
 	}
-	q.checkWork(work)
-	q.checkDead(dead)
-	q.addFinding(false, `policies cannot be read over AMQP: one with "expires" deletes delayed messages and dead letters `+
+	q.dead.bounds.max = number(dead[argMaxLength])
+	q.dead.bounds.keep = time.Duration(number(dead[argTTL])) * time.Millisecond
+	q.dead.bounds.counted = dead[argType] == typeQuorum
+	au := audit{scope: q.scope, topology: q.topology, info: &q.info}
+	au.checkWork(work)
+	au.checkDead(dead)
+	au.addFinding(false, `policies cannot be read over AMQP: one with "expires" deletes delayed messages and dead letters `+
 		"if no host runs for that long, so leave guesthand's queues out of it")
-	return q.checkHolds(ctx, s)
+	return au.checkHolds(ctx, s)
 }
 
-// inequivalent matches the broker's error about a queue that is declared with other arguments than it has:
-// "inequivalent arg 'x' for queue 'q' in vhost '/': received V but current is V". The broker cuts a long text short,
-// and ends it with three dots.
-var (
-	inequivalent = regexp.MustCompile(`(?s)inequivalent arg '([^']+)'(?:.* but current is (.*)$)?`)
-	valueOfType  = regexp.MustCompile(`(?s)^(?:the value )?'(.*)'(?: of type '([a-z]+)')?$`)
-)
-
-// maxProbes is the most requests to find out the arguments of one queue.
-const maxProbes = 24
-
-// argsOf finds out a queue's arguments. AMQP cannot read them. But if a queue is declared with other arguments than
-// it has, the broker names one that differs, with its value. argsOf repeats that until all agree. If it cannot
-// understand the error, it returns what it knows by then.
-func (q *queue) argsOf(ctx context.Context, s *session, name string, ours amqp.Table) (amqp.Table, error) {
-	args := maps.Clone(ours)
-	delete(args, argConsumerWait) // RabbitMQ 4.2 does not compare it, so every queue would seem to have ours
-	for range maxProbes {
-		err := withChannel(ctx, s, func(ch *amqp.Channel) error { return declare(ch, name, args) })
-		if err == nil {
-			return args, nil
-		}
-		if code(err) != amqp.PreconditionFailed {
-			return nil, fmt.Errorf("queue %s: %w", name, err)
-		}
-		var e *amqp.Error
-		errors.As(err, &e)
-		m := inequivalent.FindStringSubmatch(e.Reason)
-		if m == nil || m[1] == "durable" || m[1] == "auto_delete" || m[1] == "exclusive" {
-			break
-		}
-		if m[2] == "" || strings.HasSuffix(m[2], "...") {
-			args[m[1]] = "(not readable)"
-			break
-		}
-		if v := valueOfType.FindStringSubmatch(m[2]); v == nil {
-			delete(args, m[1]) // the queue does not have the argument
-		} else if n, err := strconv.ParseInt(v[1], 10, 64); err == nil {
-			args[m[1]] = n
-		} else {
-			args[m[1]] = v[1]
-		}
-	}
-	return args, nil
+// audit compares the broker's queues with what the host needs, and writes the results into a queue's Info.
+type audit struct {
+	*scope
+	topology *topology
+	info     *drivers.Info
 }
 
-func (q *queue) addFinding(warning bool, format string, args ...any) {
-	q.info.Findings = append(q.info.Findings, drivers.Finding{Warning: warning, Text: fmt.Sprintf(format, args...)})
+func (au *audit) addFinding(warning bool, format string, args ...any) {
+	au.info.Findings = append(au.info.Findings, drivers.Finding{Warning: warning, Text: fmt.Sprintf(format, args...)})
 }
 
 // checkWork reports what the work queue's own limits mean for the host's policies.
-func (q *queue) checkWork(args amqp.Table) {
+func (au *audit) checkWork(args amqp.Table) {
 	kind, known := args[argType].(string)
 	if !known {
 		kind = typeClassic // the default
 	}
 	limit, setting := number(args[argDeliveryLimit]), argDeliveryLimit[2:]
-	if args[argDeliveryLimit] == nil && kind == typeQuorum && q.limited() {
+	if args[argDeliveryLimit] == nil && kind == typeQuorum && au.topology.limited() {
 		limit, setting = defaultLimit, "the default delivery-limit"
 	}
 	exchange, has := args[argDeadExchange].(string)
 	if limit > 0 {
-		q.info.DeliveryLimit = drivers.DeliveryLimit{Deliveries: limit, Setting: setting + " of queue " + q.n.work,
+		au.info.DeliveryLimit = drivers.DeliveryLimit{Deliveries: limit, Setting: setting + " of queue " + au.n.work,
 			PerCopy: true}
 		if !has {
-			q.addFinding(true, "queue %s has a delivery limit of %d and no dead-letter exchange among its arguments: "+
+			au.addFinding(true, "queue %s has a delivery limit of %d and no dead-letter exchange among its arguments: "+
 				"a message that reaches the limit is dropped without a trace; set x-dead-letter-exchange or a policy",
-				q.n.work, limit)
+				au.n.work, limit)
 		}
 	}
 	if has {
-		q.addFinding(false, "rejected messages go to the dead-letter exchange %q", exchange)
+		au.addFinding(false, "rejected messages go to the dead-letter exchange %q", exchange)
 	} else {
-		q.addFinding(false, "queue %s has no dead-letter exchange among its arguments: a rejected message is dropped, "+
-			"unless a policy sets one", q.n.work)
+		au.addFinding(false, "queue %s has no dead-letter exchange among its arguments: a rejected message is dropped, "+
+			"unless a policy sets one", au.n.work)
 	}
 	if kind == typeClassic {
-		q.info.Caps.ExactCounts = ClassicCaps().ExactCounts
-		q.addFinding(q.n.kind != typeClassic, "queue %s is a classic queue: it exists on one node only, "+
-			"and after the death of a worker its messages go to the end of the queue", q.n.work)
+		au.info.Caps.ExactCounts = ClassicCaps().ExactCounts
+		au.addFinding(au.n.kind != typeClassic, "queue %s is a classic queue: it exists on one node only, "+
+			"and after the death of a worker its messages go to the end of the queue", au.n.work)
 	}
 	if n := number(args[argConsumerWait]); n > 0 {
 		wait := time.Duration(n) * time.Millisecond
-		q.addFinding(wait < consumerWait, "queue %s has a consumer timeout of %s: "+
+		au.addFinding(wait < consumerWait, "queue %s has a consumer timeout of %s: "+
 			"if a run takes longer, the host loses all messages that it has of this queue",
-			q.n.work, wait)
+			au.n.work, wait)
 	} else {
-		q.addFinding(false, "the broker's consumer_timeout, 30m by default, cannot be read over AMQP: "+
+		au.addFinding(false, "the broker's consumer_timeout, 30m by default, cannot be read over AMQP: "+
 			"if a run takes longer, the host loses all messages that it has of this queue; "+
 			"quorum queues that guesthand creates on RabbitMQ %s or newer allow %s", consumerWaitSince, consumerWait)
 	}
 	if n := number(args[argTTL]); n > 0 { // not an Info.Retention, because the message's age does not matter
-		q.addFinding(true, "queue %s drops messages that wait in it for %s (x-message-ttl); "+
-			"every retry and delay starts that time again", q.n.work, time.Duration(n)*time.Millisecond)
+		au.addFinding(true, "queue %s drops messages that wait in it for %s (x-message-ttl); "+
+			"every retry and delay starts that time again", au.n.work, time.Duration(n)*time.Millisecond)
 	}
 	if n := number(args[argMaxLength]); n > 0 && args[argOverflow] != "reject-publish" {
-		q.addFinding(true, "queue %s drops its oldest messages above %d (x-max-length), retries included: "+
-			"set x-overflow to reject-publish", q.n.work, n)
+		au.addFinding(true, "queue %s drops its oldest messages above %d (x-max-length), retries included: "+
+			"set x-overflow to reject-publish", au.n.work, n)
 	}
 }
 
 // checkDead compares the limits of the dead letters with the configuration. A queue keeps the limits that it was
 // made with.
-func (q *queue) checkDead(args amqp.Table) {
-	if q.o.DeadKeep > maxTTL {
-		q.addFinding(true, "dead.keep is %s, but RabbitMQ keeps dead letters for %s (ten years) at most",
-			q.o.DeadKeep, maxTTL)
+func (au *audit) checkDead(args amqp.Table) {
+	if au.o.DeadKeep > maxTTL {
+		au.addFinding(true, "dead.keep is %s, but RabbitMQ keeps dead letters for %s (ten years) at most",
+			au.o.DeadKeep, maxTTL)
 	}
-	want := q.deadArgs()
+	want := au.topology.deadArgs()
 	for _, bound := range []struct{ arg, key, unit string }{{argTTL, "dead.keep", " ms"},
 		{argMaxLength, "dead.max", ""}} {
 		have, asked := number(args[bound.arg]), number(want[bound.arg])
 		if have != asked {
-			q.addFinding(true, "queue %s was made with %s = %d%s, and %s asks for %d%s (0: no bound): "+
+			au.addFinding(true, "queue %s was made with %s = %d%s, and %s asks for %d%s (0: no bound): "+
 				"the queue keeps its limits; to change them, replay or drop its dead letters and delete it",
-				q.n.dead, bound.arg, have, bound.unit, bound.key, asked, bound.unit)
+				au.n.dead, bound.arg, have, bound.unit, bound.key, asked, bound.unit)
 		}
 	}
-	q.bounds.max = number(args[argMaxLength])
-	q.bounds.keep = time.Duration(number(args[argTTL])) * time.Millisecond
-	q.bounds.counted = args[argType] == typeQuorum
 }
 
 // checkHolds reports missing hold queues if the driver must not make them. A wrong one is an error.
-func (q *queue) checkHolds(ctx context.Context, s *session) error {
-	if q.o.Create {
+func (au *audit) checkHolds(ctx context.Context, s *session) error {
+	if au.o.Create {
 		return nil
 	}
-	for step := range q.maxStep + 1 {
-		name := q.n.holdName(step)
-		_, err := q.inspect(ctx, s, name)
+	for step := range au.topology.maxStep + 1 {
+		name := au.n.holdName(step)
+		_, err := au.topology.inspect(ctx, s, name)
 		if errors.Is(err, errNoQueue) {
-			q.addFinding(true, "hold queue %s is missing, and create is false: "+
+			au.addFinding(true, "hold queue %s is missing, and create is false: "+
 				"retries and delays that need it will fail; declare it as a quorum queue with x-message-ttl = %d, "+
 				`x-dead-letter-exchange = "", x-dead-letter-routing-key = %q, `+
 				`x-dead-letter-strategy = "at-least-once" and x-overflow = "reject-publish"`,
-				name, ttl(holdTime(step)+spare), q.n.work)
+				name, ttl(holdTime(step)+spare), au.n.work)
 			continue
 		}
 		if err == nil {
-			err = q.checkHoldTarget(ctx, s, step)
+			err = au.topology.checkHoldTarget(ctx, s, step)
 		}
 		if err != nil {
 			return fmt.Errorf("hold queue %s: %w", name, err)

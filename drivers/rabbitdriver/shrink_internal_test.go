@@ -14,7 +14,7 @@ func TestShrinkRemovesProducersPrefixedHeader(t *testing.T) {
 	want := amqp.Table{"guesthand-job": "job", "Guesthand-Death-Reason": "test", "small": "1"}
 	h := maps.Clone(want)
 	h["Guesthand-Tenant"] = strings.Repeat("x", headerRoom)
-	(&queue{log: slog.New(slog.DiscardHandler)}).shrink(h, "m")
+	(&deadLetters{scope: &scope{log: slog.New(slog.DiscardHandler)}}).shrink(h, "m")
 	if !maps.Equal(h, want) {
 		t.Errorf("%d headers of %d bytes are left, want %v", len(h), sizeOf(h), want)
 	}
