@@ -6,11 +6,13 @@ import (
 	"log/slog"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/deadlog"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -21,22 +23,29 @@ const (
 	deadPage = 64
 )
 
+// deadLetters reads and removes the dead letters of a queue, and keeps them within their limits.
+type deadLetters struct {
+	*scope
+	deadLog deadlog.Log
+	buried  atomic.Bool // there are new dead letters: the maintenance must apply DeadMax and DeadKeep
+}
+
 // boundDead deletes one step of dead letters beyond DeadMax and DeadKeep, and asks for another round if there may be
 // more. Rejected messages have the same limits.
-func (q *queue) boundDead(ctx context.Context) error {
+func (dl *deadLetters) boundDead(ctx context.Context) error {
 	var dropped, expired int64
 	// Close logs what was not logged yet. Anything dropped after that must be logged at once.
-	defer func() { q.deadLog.Report(q.log, q.o.DeadMax, dropped, expired, q.closing.Load()) }()
+	defer func() { dl.deadLog.Report(dl.log, dl.o.DeadMax, dropped, expired, dl.closing.Load()) }()
 	for _, state := range []string{"dead", "rejected"} {
-		if q.o.DeadMax > 0 {
-			n, err := q.d.exec(ctx, q.d.sql.boundMax, q.name, state, q.o.DeadMax, cleanStep)
+		if dl.o.DeadMax > 0 {
+			n, err := dl.d.exec(ctx, dl.d.sql.boundMax, dl.name, state, dl.o.DeadMax, cleanStep)
 			if err != nil {
 				return err
 			}
 			dropped += n
 		}
-		if q.o.DeadKeep > 0 {
-			n, err := q.d.exec(ctx, q.d.sql.boundKeep, q.name, state, q.o.DeadKeep.Microseconds(), cleanStep)
+		if dl.o.DeadKeep > 0 {
+			n, err := dl.d.exec(ctx, dl.d.sql.boundKeep, dl.name, state, dl.o.DeadKeep.Microseconds(), cleanStep)
 			if err != nil {
 				return err
 			}
@@ -44,32 +53,32 @@ func (q *queue) boundDead(ctx context.Context) error {
 		}
 	}
 	if dropped+expired >= cleanStep {
-		q.buried.Store(true)
-		q.d.maintainNow()
+		dl.buried.Store(true)
+		dl.d.maintainNow()
 	}
 	return nil
 }
 
 // readDead runs a statement that returns dead letters.
-func (q *queue) readDead(ctx context.Context, what, sql string, args ...any) ([]drivers.DeadLetter, error) {
-	if q.closing.Load() {
+func (dl *deadLetters) readDead(ctx context.Context, what, sql string, args ...any) ([]drivers.DeadLetter, error) {
+	if dl.closing.Load() {
 		return nil, drivers.ErrClosed
 	}
 	var found []drivers.DeadLetter
-	err := q.d.each(ctx, sql, append([]any{q.name}, args...), func(rows pgx.Rows) error {
-		l, err := q.scanDead(rows)
+	err := dl.d.each(ctx, sql, append([]any{dl.name}, args...), func(rows pgx.Rows) error {
+		l, err := dl.scanDead(rows)
 		found = append(found, l)
 		return err
 	})
 	if err != nil {
-		return nil, q.d.wrap(what, err)
+		return nil, dl.d.wrap(what, err)
 	}
 	return found, nil
 }
 
 // scanDead reads a row with the columns of letter. It leaves out headers and errors that cannot be decoded, because
 // the payload and the reason are still useful.
-func (q *queue) scanDead(rows pgx.Rows) (drivers.DeadLetter, error) {
+func (dl *deadLetters) scanDead(rows pgx.Rows) (drivers.DeadLetter, error) {
 	var l drivers.DeadLetter
 	var entry int64
 	var headers string
@@ -80,12 +89,12 @@ func (q *queue) scanDead(rows pgx.Rows) (drivers.DeadLetter, error) {
 	if err != nil {
 		return l, err
 	}
-	l.Entry, l.Queue, l.Tally = records.Entry(entry), q.o.Name, tallyOf(c)
+	l.Entry, l.Queue, l.Tally = records.Entry(entry), dl.o.Name, tallyOf(c)
 	if l.Headers, err = records.DecodeHeaders(headers); err != nil {
-		q.log.Debug("could not decode a dead letter's headers", slog.String("entry", l.Entry), slog.Any("error", err))
+		dl.log.Debug("could not decode a dead letter's headers", slog.String("entry", l.Entry), slog.Any("error", err))
 	}
 	if l.Errors, err = decodeErrors(errs); err != nil {
-		q.log.Debug("could not decode a dead letter's errors", slog.String("entry", l.Entry), slog.Any("error", err))
+		dl.log.Debug("could not decode a dead letter's errors", slog.String("entry", l.Entry), slog.Any("error", err))
 	}
 	if l.Job != "" {
 		l.Headers.Set(abi.HeaderJob, l.Job)
@@ -112,7 +121,7 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 	}
 	var all []drivers.DeadLetter
 	for limit > 0 {
-		page, err := q.readDead(ctx, "dead letters of "+q.o.Name, q.d.sql.listDead, from, min(limit, deadPage))
+		page, err := q.dead.readDead(ctx, "dead letters of "+q.o.Name, q.d.sql.listDead, from, min(limit, deadPage))
 		if err != nil {
 			return nil, err
 		}
@@ -132,14 +141,14 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
 	what := fmt.Sprintf("dead letter %q", entryOrID)
 	if n, err := records.EntryNumber(entryOrID); err == nil {
-		if ls, err := q.readDead(ctx, what, q.d.sql.getDead, n); err != nil || len(ls) > 0 {
+		if ls, err := q.dead.readDead(ctx, what, q.d.sql.getDead, n); err != nil || len(ls) > 0 {
 			return ls, err
 		}
 	}
 	if !isText(entryOrID) {
 		return nil, fmt.Errorf("%s: %w", what, drivers.ErrNotFound)
 	}
-	ls, err := q.readDead(ctx, what, q.d.sql.getDeadID, entryOrID, maxSameID)
+	ls, err := q.dead.readDead(ctx, what, q.d.sql.getDeadID, entryOrID, maxSameID)
 	if err == nil && len(ls) == 0 {
 		err = fmt.Errorf("%s: %w", what, drivers.ErrNotFound)
 	}
@@ -156,7 +165,7 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if err != nil {
 		return err
 	}
-	ls, err := q.readDead(ctx, fmt.Sprintf("replay %q", entry), q.d.sql.getDead, n)
+	ls, err := q.dead.readDead(ctx, fmt.Sprintf("replay %q", entry), q.d.sql.getDead, n)
 	if err != nil {
 		return err
 	}
@@ -174,7 +183,7 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if err != nil {
 		return fmt.Errorf("replay %q: %w", entry, err)
 	}
-	err = q.onDead(ctx, "replay", entry, q.d.sql.replay, n, headers, prior)
+	err = q.dead.onDead(ctx, "replay", entry, q.d.sql.replay, n, headers, prior)
 	if err == nil {
 		q.d.wakeLocal(q.name)
 		q.d.announce(q.name)
@@ -192,18 +201,18 @@ func (q *queue) DropDead(ctx context.Context, entry string) error {
 	if err != nil {
 		return err
 	}
-	return q.onDead(ctx, "drop", entry, q.d.sql.drop, n)
+	return q.dead.onDead(ctx, "drop", entry, q.d.sql.drop, n)
 }
 
 // onDead runs a statement that removes one dead letter.
-func (q *queue) onDead(ctx context.Context, what, entry, sql string, args ...any) error {
-	if q.closing.Load() {
+func (dl *deadLetters) onDead(ctx context.Context, what, entry, sql string, args ...any) error {
+	if dl.closing.Load() {
 		return drivers.ErrClosed
 	}
-	n, err := q.d.exec(ctx, sql, append([]any{q.name}, args...)...)
+	n, err := dl.d.exec(ctx, sql, append([]any{dl.name}, args...)...)
 	what = fmt.Sprintf("%s dead letter %q", what, entry)
 	if err == nil && n == 0 {
 		return fmt.Errorf("%s: %w", what, drivers.ErrNotFound)
 	}
-	return q.d.wrap(what, err)
+	return dl.d.wrap(what, err)
 }

@@ -15,64 +15,70 @@ import (
 // findStep is how many messages one statement of a search reads.
 const findStep = 20_000
 
+// finder looks up, drops and promotes the waiting messages of a queue.
+type finder struct {
+	*scope
+	rows func(ctx context.Context, sql string, args ...any) ([]*drivers.Delivery, error)
+}
+
 var _ drivers.Finder = (*queue)(nil)
 
 // FindWaiting implements drivers.Finder.
 func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, finding.Look, id, nil)
+	return q.finder.find(ctx, finding.Look, id, nil)
 }
 
 // DropWaiting implements drivers.Finder.
 func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, finding.Drop, id, nil)
+	return q.finder.find(ctx, finding.Drop, id, nil)
 }
 
 // PromoteWaiting implements drivers.Finder.
 func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.find(ctx, finding.Promote, id, nil)
+	return q.finder.find(ctx, finding.Promote, id, nil)
 }
 
 // Narrow implements drivers.Narrower.
 func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
 	return finding.Func(func(ctx context.Context, action finding.Action, id string) ([]*drivers.Delivery, error) {
-		return q.find(ctx, action, id, match)
+		return q.finder.find(ctx, action, id, match)
 	})
 }
 
 // find searches all waiting messages for an id, findStep at a time, and acts on them. The table has no index of ids,
 // because it would slow every message down. match may be nil.
-func (q *queue) find(ctx context.Context, action finding.Action, id string,
+func (fd *finder) find(ctx context.Context, action finding.Action, id string,
 	match func(*drivers.Delivery) bool) (ds []*drivers.Delivery, err error) {
 	for last := int64(0); ; {
-		if q.closing.Load() {
+		if fd.closing.Load() {
 			return ds, drivers.ErrClosed
 		}
-		found, next, err := q.withID(ctx, id, last)
+		found, next, err := fd.withID(ctx, id, last)
 		for len(found) > 0 && err == nil {
 			n := min(len(found), batch)
 			var some []*drivers.Delivery
-			some, err = q.act(ctx, action, found[:n], match)
+			some, err = fd.act(ctx, action, found[:n], match)
 			ds, found = append(ds, some...), found[n:]
 		}
 		if err != nil {
-			return ds, q.d.wrap(string(action)+" "+id, err)
+			return ds, fd.d.wrap(string(action)+" "+id, err)
 		}
 		if next == last {
 			break
 		}
 		last = next
 	}
-	return q.acted(action, ds)
+	return fd.acted(action, ds)
 }
 
 // acted turns what act has returned into the result of a drivers.Finder, and wakes the workers for promoted messages.
-func (q *queue) acted(action finding.Action, ds []*drivers.Delivery) ([]*drivers.Delivery, error) {
+func (fd *finder) acted(action finding.Action, ds []*drivers.Delivery) ([]*drivers.Delivery, error) {
 	if len(ds) == 0 {
 		return nil, drivers.ErrNotFound
 	}
 	if action == finding.Promote {
-		q.d.wakeLocal(q.name)
-		q.d.announce(q.name)
+		fd.d.wakeLocal(fd.name)
+		fd.d.announce(fd.name)
 	}
 	for _, d := range ds {
 		t := d.Token.(*token)
@@ -84,10 +90,10 @@ func (q *queue) acted(action finding.Action, ds []*drivers.Delivery) ([]*drivers
 }
 
 // act looks up, drops or promotes the entries that still wait and that match accepts.
-func (q *queue) act(ctx context.Context, action finding.Action, entries []int64,
+func (fd *finder) act(ctx context.Context, action finding.Action, entries []int64,
 	match func(*drivers.Delivery) bool) ([]*drivers.Delivery, error) {
 	if match != nil {
-		all, err := q.rows(ctx, q.d.sql.found, entries)
+		all, err := fd.rows(ctx, fd.d.sql.found, entries)
 		if err != nil {
 			return nil, err
 		}
@@ -98,15 +104,15 @@ func (q *queue) act(ctx context.Context, action finding.Action, entries []int64,
 			}
 		}
 	}
-	sql := map[finding.Action]string{finding.Look: q.d.sql.found, finding.Drop: q.d.sql.cancel, finding.Promote: q.d.sql.promote}
-	return q.rows(ctx, sql[action], entries)
+	sql := map[finding.Action]string{finding.Look: fd.d.sql.found, finding.Drop: fd.d.sql.cancel, finding.Promote: fd.d.sql.promote}
+	return fd.rows(ctx, sql[action], entries)
 }
 
 // withID returns the messages with this id among the next findStep waiting ones. last is the last message that it
 // read, or after if there were none.
-func (q *queue) withID(ctx context.Context, id string, after int64) (found []int64, last int64, err error) {
+func (fd *finder) withID(ctx context.Context, id string, after int64) (found []int64, last int64, err error) {
 	last = after
-	err = q.d.each(ctx, q.d.sql.named, []any{q.name, clean(id), after, findStep}, func(rows pgx.Rows) error {
+	err = fd.d.each(ctx, fd.d.sql.named, []any{fd.name, clean(id), after, findStep}, func(rows pgx.Rows) error {
 		d := &drivers.Delivery{}
 		var headers string
 		if err := rows.Scan(&last, &d.ID, &headers); err != nil {

@@ -132,10 +132,10 @@ func (q *queue) At(entry string, match func(*drivers.Delivery) bool) drivers.Fin
 		if !own {
 			return nil, drivers.ErrNotFound
 		}
-		ds, err := q.act(ctx, action, []int64{number}, func(d *drivers.Delivery) bool { return d.ID == id && match(d) })
+		ds, err := q.finder.act(ctx, action, []int64{number}, func(d *drivers.Delivery) bool { return d.ID == id && match(d) })
 		if err != nil {
 			return nil, q.d.wrap(string(action)+" "+id, err)
 		}
-		return q.acted(action, ds)
+		return q.finder.acted(action, ds)
 	})
 }

@@ -64,10 +64,10 @@ func (d *Driver) maintainOnce(ctx context.Context, full bool) error {
 			return err
 		}
 		expiring := q.o.DeadKeep > 0 && q.o.DeadKeep < sweepEvery
-		if full || expiring || q.buried.Load() {
-			q.buried.Store(false)
-			if err := q.boundDead(ctx); err != nil {
-				q.buried.Store(true)
+		if full || expiring || q.dead.buried.Load() {
+			q.dead.buried.Store(false)
+			if err := q.dead.boundDead(ctx); err != nil {
+				q.dead.buried.Store(true)
 				return err
 			}
 		}
@@ -116,7 +116,7 @@ func (d *Driver) putBack(ctx context.Context, sql string) error {
 // releaseNeglected puts back messages that the host neither renewed nor settled. As long as it renews others, the
 // worker's lease would hold them for ever.
 func (q *queue) releaseNeglected(ctx context.Context) error {
-	ts := q.neglected()
+	ts := q.holdings.neglected()
 	if len(ts) == 0 {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (q *queue) releaseNeglected(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	q.forget(ts...)
+	q.holdings.forget(ts...)
 	if len(ts) == batch {
 		q.d.maintainNow()
 	}

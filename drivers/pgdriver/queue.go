@@ -12,7 +12,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
-	"github.com/guesthand/guesthand/drivers/internal/deadlog"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
 
@@ -22,28 +21,32 @@ const batch = 512
 // nameQueue is the key of QueueOptions.Names that sets the queue's name in the tables.
 const nameQueue = "queue"
 
-// queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier.
-type queue struct {
+// scope is what all parts of one queue share: the connection, the configuration, and whether the queue is still open.
+type scope struct {
 	d       *Driver
 	o       drivers.QueueOptions
 	name    string // in the tables
-	worker  int64  // our number in the tables, drawn at random
 	version int    // of the schema, when the queue was opened
 	log     *slog.Logger
-	info    drivers.Info
-	wake    chan struct{} // wakes a waiting Receive
-	woken   atomic.Bool   // signal was called since the last claim from the front of the queue
-	deadLog deadlog.Log
-	buried  atomic.Bool // there are new dead letters: the maintenance must apply DeadMax and DeadKeep
+	closing atomic.Bool
+}
+
+// queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier.
+type queue struct {
+	*scope
+	worker int64 // our number in the tables, drawn at random
+	info   drivers.Info
+	wake   chan struct{} // wakes a waiting Receive
+	woken  atomic.Bool   // signal was called since the last claim from the front of the queue
+
+	dead     deadLetters
+	finder   finder
+	holdings holdings
 
 	receiving sync.Mutex // held by Receive
 	intake    intake
 	settling  sync.RWMutex // Settle locks it for reading, Close for writing while it puts messages back
 
-	mu   sync.Mutex
-	held map[int64]*token
-
-	closing   atomic.Bool
 	done      chan struct{}
 	closeOnce sync.Once
 	closeErr  error
@@ -76,17 +79,19 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	if err != nil {
 		return nil, err
 	}
+	sc := &scope{d: d, o: o, name: name, log: d.log.With(slog.String("queue", o.Name))}
 	q := &queue{
-		d: d, o: o, name: name, worker: rand.Int64(), wake: make(chan struct{}, 1), done: make(chan struct{}),
-		log: d.log.With(slog.String("queue", o.Name)), held: map[int64]*token{},
+		scope: sc, worker: rand.Int64(), wake: make(chan struct{}, 1), done: make(chan struct{}),
+		dead: deadLetters{scope: sc}, holdings: holdings{lease: o.Lease, held: map[int64]*token{}},
 		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: MaxPayload},
 	}
+	q.finder = finder{scope: sc, rows: q.rows}
 	if err := q.setup(ctx); err != nil {
 		return nil, err
 	}
 	if !o.SendOnly {
 		q.info.Findings = d.findings(ctx)
-		q.buried.Store(true)
+		q.dead.buried.Store(true)
 	}
 	if q.outdated() {
 		q.info.Findings = append(q.info.Findings, drivers.Finding{Warning: true, Text: d.outdated(q.version)})
@@ -140,46 +145,53 @@ func (q *queue) tokenOf(d *drivers.Delivery) (*token, error) {
 	return queues.Token(d, q.o.Name, func(t *token) bool { return t.q == q })
 }
 
+// holdings are the deliveries that a queue has handed out, and that are not settled yet.
+type holdings struct {
+	lease time.Duration
+	mu    sync.Mutex
+	held  map[int64]*token // by entry
+}
+
 // hold remembers new deliveries until forget.
-func (q *queue) hold(ds []*drivers.Delivery) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
+func (h *holdings) hold(ds []*drivers.Delivery) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, d := range ds {
 		t := d.Token.(*token)
-		t.until.Store(d.Received.Add(q.o.Lease).UnixNano())
-		q.held[t.entry] = t
+		t.until.Store(d.Received.Add(h.lease).UnixNano())
+		h.held[t.entry] = t
 	}
 }
 
 // forget drops tokens. If the message was claimed again since, the newer token stays.
-func (q *queue) forget(ts ...*token) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
+func (h *holdings) forget(ts ...*token) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, t := range ts {
-		if q.held[t.entry] == t {
-			delete(q.held, t.entry)
+		if h.held[t.entry] == t {
+			delete(h.held, t.entry)
 		}
 	}
 }
 
 // heldEntries returns the messages that the queue knows it holds.
-func (q *queue) heldEntries() []int64 {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	entries := make([]int64, 0, len(q.held))
-	for e := range q.held {
+func (h *holdings) heldEntries() []int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	entries := make([]int64, 0, len(h.held))
+	for e := range h.held {
 		entries = append(entries, e)
 	}
 	return entries
 }
 
 // neglected returns up to batch tokens that the host has neither renewed in time nor settled.
-func (q *queue) neglected() []*token {
+func (h *holdings) neglected() []*token {
 	now := time.Now().UnixNano()
-	q.mu.Lock()
-	defer q.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	var ts []*token
-	for _, t := range q.held {
+	for _, t := range h.held {
 		if t.until.Load() < now && t.state.Load() == tokenHeld && len(ts) < batch {
 			ts = append(ts, t)
 		}
@@ -208,7 +220,7 @@ func (q *queue) close(ctx context.Context) error {
 	}
 	q.settling.Lock()
 	defer q.settling.Unlock()
-	q.deadLog.Report(q.log, q.o.DeadMax, 0, 0, true)
+	q.dead.deadLog.Report(q.log, q.o.DeadMax, 0, 0, true)
 	return q.leave(ctx)
 }
 

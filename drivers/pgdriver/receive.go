@@ -118,9 +118,9 @@ func (q *queue) take(ctx context.Context, max int) ([]*drivers.Delivery, error) 
 	}
 	if unsure := q.intake.unsure; !unsure.IsZero() {
 		over := time.Now().After(unsure)
-		ds, err := q.rows(ctx, q.d.sql.missed, q.worker, q.heldEntries(), max)
+		ds, err := q.rows(ctx, q.d.sql.missed, q.worker, q.holdings.heldEntries(), max)
 		if err != nil || len(ds) > 0 {
-			q.hold(ds)
+			q.holdings.hold(ds)
 			return ds, err
 		}
 		// The search ends only with a query that was sent after that time. The server may have been away for longer,
@@ -180,7 +180,7 @@ func (q *queue) claimAt(ctx context.Context, sql string, from *time.Time, max in
 	if err != nil {
 		return nil, err
 	}
-	q.hold(ds)
+	q.holdings.hold(ds)
 	switch {
 	case len(ds) == max:
 		*from = ds[max-1].Token.(*token).due

@@ -50,7 +50,7 @@ func (q *queue) renew(ctx context.Context, ds []*drivers.Delivery, errs []error)
 			errs[i] = q.d.wrap("renew "+t.id, err)
 		case !ours[claim{t.entry, t.claims}]:
 			errs[i] = drivers.ErrLeaseLost
-			q.forget(t)
+			q.holdings.forget(t)
 		default:
 			t.until.Store(until)
 		}
@@ -254,7 +254,7 @@ func (q *queue) carryOut(ctx context.Context, g *group, ss []drivers.Settlement,
 		}
 		ended = append(ended, t)
 	}
-	q.forget(ended...)
+	q.holdings.forget(ended...)
 	q.after(g)
 }
 
@@ -262,7 +262,7 @@ func (q *queue) carryOut(ctx context.Context, g *group, ss []drivers.Settlement,
 func (q *queue) after(g *group) {
 	switch g.sql {
 	case q.d.sql.bury:
-		q.buried.Store(true)
+		q.dead.buried.Store(true)
 		q.d.maintainNow()
 	case q.d.sql.requeue, q.d.sql.requeueDeferred:
 		q.d.wakeLocal(q.name)

@@ -45,7 +45,7 @@ func (q *queue) ReceiveFrom(ctx context.Context, want map[string]int) (map[strin
 		slices.SortFunc(ds, func(a, b *drivers.Delivery) int {
 			return cmp.Or(a.EnqueuedAt.Compare(b.EnqueuedAt), cmp.Compare(a.Token.(*token).entry, b.Token.(*token).entry))
 		})
-		q.hold(ds)
+		q.holdings.hold(ds)
 	}
 	return got, nil
 }

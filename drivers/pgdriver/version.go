@@ -147,4 +147,4 @@ func (d *Driver) noRight(version int) string {
 }
 
 // outdated reports whether a command has opened the queue on an older schema. Such a queue cannot receive.
-func (q *queue) outdated() bool { return q.version < q.d.needed }
+func (sc *scope) outdated() bool { return sc.version < sc.d.needed }
