@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -17,29 +18,37 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
+// deadReader reads and checks the dead letters of one queue.
+type deadReader struct {
+	*testing.T
+	drivers.DeadLetters
+	queue string
+	caps  drivers.Caps
+}
+
 // listDead returns all dead letters, read in pages.
-func (s *suite) listDead(dl drivers.DeadLetters, page int) []drivers.DeadLetter {
-	s.Helper()
+func (dl deadReader) listDead(page int) []drivers.DeadLetter {
+	dl.Helper()
 	var all []drivers.DeadLetter
 	seen := map[string]bool{}
 	after := ""
 	for {
-		ls, err := dl.ListDead(s.Context(), after, page)
+		ls, err := dl.ListDead(dl.Context(), after, page)
 		if err != nil {
-			s.Fatalf("list dead letters after %q: %v", after, err)
+			dl.Fatalf("list dead letters after %q: %v", after, err)
 		}
 		if len(ls) > page {
-			s.Fatalf("asked for %d dead letters, got %d", page, len(ls))
+			dl.Fatalf("asked for %d dead letters, got %d", page, len(ls))
 		}
 		for _, l := range ls {
 			after = l.Entry
 			if after == "" || seen[after] {
-				s.Fatalf("entry %q of %s is empty or repeats", after, l.ID)
+				dl.Fatalf("entry %q of %s is empty or repeats", after, l.ID)
 			}
 			seen[after] = true
 		}
 		all = append(all, ls...)
-		if len(ls) == 0 || !s.caps.BrowseDead {
+		if len(ls) == 0 || !dl.caps.BrowseDead {
 			return all
 		}
 	}
@@ -58,14 +67,14 @@ func (s *suite) bury(q drivers.Queue, ids ...string) {
 	})
 }
 
-func (s *suite) entries(dl drivers.DeadLetters, want ...string) []string {
-	s.Helper()
+func (dl deadReader) entries(want ...string) []string {
+	dl.Helper()
 	var entries, found []string
-	for _, l := range s.listDead(dl, 100) {
+	for _, l := range dl.listDead(100) {
 		entries, found = append(entries, l.Entry), append(found, l.ID)
 	}
 	if !slices.Equal(found, want) {
-		s.Fatalf("dead letters of %q, want %q", found, want)
+		dl.Fatalf("dead letters of %q, want %q", found, want)
 	}
 	return entries
 }
@@ -95,64 +104,64 @@ func deadLetter(s *suite) {
 				s.Errorf("header %s is not the original's own", name)
 			}
 		}
-		s.isBuried(l, st, payload)
-		s.isJSON(l, payload)
+		dl.isBuried(l, st, payload)
+		dl.isJSON(l, payload)
 		if err := dl.DropDead(s.Context(), l.Entry); err != nil {
 			s.Fatalf("drop: %v", err)
 		}
 	}
 }
 
-func (s *suite) isBuried(l drivers.DeadLetter, st drivers.Settlement, payload []byte) {
-	s.Helper()
+func (dl deadReader) isBuried(l drivers.DeadLetter, st drivers.Settlement, payload []byte) {
+	dl.Helper()
 	want := l // apart from these fields
-	want.ID, want.Job, want.Queue = st.Delivery.ID, st.Delivery.Job, s.name
+	want.ID, want.Job, want.Queue = st.Delivery.ID, st.Delivery.Job, dl.queue
 	want.Reason, want.Outcome, want.Cause = st.Death.Reason, st.Death.Outcome, st.Death.Cause
 	want.Digest, want.Worker = st.Death.Digest, st.Death.Worker
 	want.Tally, want.Replays = st.Carry.Tally, 0
 	if !l.Died.Equal(st.Death.Time) {
-		s.Errorf("died at %s, want %s", l.Died, st.Death.Time)
+		dl.Errorf("died at %s, want %s", l.Died, st.Death.Time)
 	}
 	if !bytes.Equal(l.Payload, payload) {
-		s.Errorf("payload %q, want %q", l.Payload, payload)
+		dl.Errorf("payload %q, want %q", l.Payload, payload)
 	}
 	if !slices.EqualFunc(l.Errors, st.Carry.Errors, sameError) {
-		s.Errorf("errors %+v, want %+v", l.Errors, st.Carry.Errors)
+		dl.Errorf("errors %+v, want %+v", l.Errors, st.Carry.Errors)
 	}
 	// Unrouted is no longer relevant for a dead letter, and stalls may not be exact.
 	want.Tally.Unrouted = l.Tally.Unrouted
-	if !s.caps.ExactCounts {
+	if !dl.caps.ExactCounts {
 		want.Tally.Stalls = l.Tally.Stalls
 	}
 	if !reflect.DeepEqual(l, want) {
-		s.Errorf("dead letter %+v,\nwant %+v", l, want)
+		dl.Errorf("dead letter %+v,\nwant %+v", l, want)
 	}
 }
 
 // isJSON checks a dead letter as commands and the API show it.
-func (s *suite) isJSON(l drivers.DeadLetter, payload []byte) {
-	s.Helper()
+func (dl deadReader) isJSON(l drivers.DeadLetter, payload []byte) {
+	dl.Helper()
 	b, err := json.Marshal(l)
 	if err != nil {
-		s.Fatal(err)
+		dl.Fatal(err)
 	}
 	var got map[string]any
 	if err := json.Unmarshal(b, &got); err != nil {
-		s.Fatal(err)
+		dl.Fatal(err)
 	}
-	want := map[string]any{"id": "m", "job": "com.acme/Order", "queue": s.name, "failures": 5., "delays": 4.,
+	want := map[string]any{"id": "m", "job": "com.acme/Order", "queue": dl.queue, "failures": 5., "delays": 4.,
 		"interruptions": 2., "attempt": 20., "replays": 0., "outcome": "retry", "died": "2026-03-04T05:06:07.089Z"}
 	if bytes.Equal(payload, []byte{0xff, 0x00, 0xfe}) {
 		want["payload_base64"] = base64.StdEncoding.EncodeToString(payload)
 	} else {
 		want["payload"] = string(payload)
 	}
-	if !s.caps.ExactCounts {
+	if !dl.caps.ExactCounts {
 		delete(want, "attempt")
 	}
 	for k, v := range want {
 		if got[k] != v {
-			s.Errorf("%s is %v in JSON, want %v", k, got[k], v)
+			dl.Errorf("%s is %v in JSON, want %v", k, got[k], v)
 		}
 	}
 }
@@ -163,14 +172,14 @@ func deadList(s *suite) {
 	if !s.caps.BrowseDead {
 		s.Skip("not Caps.BrowseDead: a list is a sample")
 	}
-	s.entries(dl)
+	dl.entries()
 	want := numbered("m", 7)
 	s.bury(q, want...)
-	entries := s.entries(dl, want...)
-	s.entries(dl, want...) // listing removes nothing
+	entries := dl.entries(want...)
+	dl.entries(want...) // listing removes nothing
 	for _, page := range []int{1, 3, 7} {
 		var got []string
-		for _, l := range s.listDead(dl, page) {
+		for _, l := range dl.listDead(page) {
 			got = append(got, l.ID)
 		}
 		if !slices.Equal(got, want) {
@@ -187,7 +196,7 @@ func deadList(s *suite) {
 	}
 	// Another worker sees the same dead letters.
 	other := s.workerWith("b", drivers.QueueOptions{SendOnly: true})
-	s.entries(s.deadLetters(other), append(want[:2:2], want[3:]...)...)
+	s.deadLetters(other).entries(append(want[:2:2], want[3:]...)...)
 }
 
 func deadGet(s *suite) {
@@ -325,7 +334,7 @@ func deadMax(s *suite) {
 	}
 	s.hasCounts(q, drivers.Counts{Dead: 3})
 	if s.caps.BrowseDead {
-		s.entries(dl, "m002", "m003", "m004")
+		dl.entries("m002", "m003", "m004")
 	}
 }
 
@@ -382,8 +391,8 @@ func deadMany(s *suite) {
 		queuetest.SettleAll(s, q, drivers.Dead, s.take(q, len(some))...)
 	}
 	s.hasCounts(q, drivers.Counts{Dead: n})
-	entries := s.allEntries(dl, want)
-	if !maps.Equal(entries, s.allEntries(dl, want)) {
+	entries := dl.allEntries(want)
+	if !maps.Equal(entries, dl.allEntries(want)) {
 		s.Fatal("a second list has other entries")
 	}
 	replayed, dropped, left := want[:n/4], want[n/4:n-kept], want[n-kept:]
@@ -400,31 +409,31 @@ func deadMany(s *suite) {
 	s.close(q) // at once, like a command that ends
 	q = s.worker("b")
 	s.hasCounts(q, drivers.Counts{Depth: len(replayed), Dead: kept})
-	s.allEntries(s.deadLetters(q), left)
+	s.deadLetters(q).allEntries(left)
 	s.takeByID(q, replayed...)
 }
 
 // allEntries lists the dead letters in pages, as the commands do. There must be one for each id, in any order.
-func (s *suite) allEntries(dl drivers.DeadLetters, ids []string) map[string]string {
-	s.Helper()
+func (dl deadReader) allEntries(ids []string) map[string]string {
+	dl.Helper()
 	entries := map[string]string{}
 	for after := ""; ; {
-		page, err := dl.ListDead(s.Context(), after, 25)
+		page, err := dl.ListDead(dl.Context(), after, 25)
 		if err != nil {
-			s.Fatalf("list dead letters after %q: %v", after, err)
+			dl.Fatalf("list dead letters after %q: %v", after, err)
 		}
 		if len(page) == 0 {
 			break
 		}
 		for _, l := range page {
 			if entries[l.ID] != "" || !slices.Contains(ids, l.ID) {
-				s.Fatalf("the list has a dead letter of %s too many", l.ID)
+				dl.Fatalf("the list has a dead letter of %s too many", l.ID)
 			}
 			entries[l.ID], after = l.Entry, l.Entry
 		}
 	}
 	if len(entries) != len(ids) {
-		s.Fatalf("listed %d dead letters, want %d", len(entries), len(ids))
+		dl.Fatalf("listed %d dead letters, want %d", len(entries), len(ids))
 	}
 	return entries
 }

@@ -258,7 +258,7 @@ const slack = queuetest.ClockSlack
 
 // suite is the state of one case.
 type suite struct {
-	*testing.T
+	waiter
 	h      *Harness
 	caps   drivers.Caps
 	name   string // of the queue
@@ -274,7 +274,7 @@ func newSuite(t *testing.T, h *Harness, bubble bool) *suite {
 	if h.Hammer == 0 {
 		h.Hammer = 2000
 	}
-	s := &suite{T: t, h: h, caps: h.Caps, bubble: bubble}
+	s := &suite{waiter: waiter{t}, h: h, caps: h.Caps, bubble: bubble}
 	s.fresh()
 	return s
 }
@@ -331,7 +331,7 @@ func (s *suite) workerWith(name string, o drivers.QueueOptions) drivers.Queue {
 }
 
 // deadLetters returns q's dead letters, or skips the case if q has none.
-func (s *suite) deadLetters(q drivers.Queue) drivers.DeadLetters {
+func (s *suite) deadLetters(q drivers.Queue) deadReader {
 	s.Helper()
 	dl, ok := q.(drivers.DeadLetters)
 	if !ok {
@@ -340,7 +340,7 @@ func (s *suite) deadLetters(q drivers.Queue) drivers.DeadLetters {
 		}
 		s.Skip("the queue does not implement drivers.DeadLetters")
 	}
-	return dl
+	return deadReader{T: s.T, DeadLetters: dl, queue: s.name, caps: s.caps}
 }
 
 func noLeak(t *testing.T, open Opener) {

@@ -157,7 +157,7 @@ func hammer(s *suite) {
 func (h *hammered) buried(s *suite, q drivers.Queue) {
 	s.Helper()
 	n := 0
-	for _, l := range s.listDead(s.deadLetters(q), 100) {
+	for _, l := range s.deadLetters(q).listDead(100) {
 		f := h.fates[l.ID]
 		if f == nil || f.end != drivers.Dead {
 			s.Fatalf("dead letter of %q, which did not die", l.ID)

@@ -11,36 +11,42 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// lister returns q as a Lister, or skips the case.
-func (s *suite) lister(q drivers.Queue) drivers.Lister {
+// pager reads and checks the lists of one queue.
+type pager struct {
+	waiter
+	drivers.Lister
+}
+
+// lister returns a pager for q, or skips the case.
+func (s *suite) lister(q drivers.Queue) pager {
 	s.Helper()
 	l, ok := q.(drivers.Lister)
 	if !ok {
 		s.Skip("the queue does not implement drivers.Lister")
 	}
-	return l
+	return pager{s.waiter, l}
 }
 
-func (s *suite) page(l drivers.Lister, o drivers.ListOptions) drivers.Page {
-	s.Helper()
-	page, err := l.ListWaiting(s.Context(), o)
+func (l pager) page(o drivers.ListOptions) drivers.Page {
+	l.Helper()
+	page, err := l.ListWaiting(l.Context(), o)
 	if err != nil || (o.Limit > 0 && len(page.Messages) > o.Limit) {
-		s.Fatalf("ListWaiting(%+v) = %d messages, %v; want no error, and no more than the limit", o, len(page.Messages), err)
+		l.Fatalf("ListWaiting(%+v) = %d messages, %v; want no error, and no more than the limit", o, len(page.Messages), err)
 	}
 	return page
 }
 
 // walk returns the messages of all pages from o.After on.
-func (s *suite) walk(l drivers.Lister, o drivers.ListOptions) (all []drivers.Listed) {
-	s.Helper()
+func (l pager) walk(o drivers.ListOptions) (all []drivers.Listed) {
+	l.Helper()
 	for range 1000 {
-		page := s.page(l, o)
+		page := l.page(o)
 		all = append(all, page.Messages...)
 		if o.After = page.Next; o.After == "" {
 			return all
 		}
 	}
-	s.Fatalf("the list has not ended after 1000 pages with %d messages", len(all))
+	l.Fatalf("the list has not ended after 1000 pages with %d messages", len(all))
 	return nil
 }
 
@@ -53,21 +59,21 @@ func listedIDs(ms []drivers.Listed) (ids []string) {
 }
 
 // lists waits until a list has exactly these messages, with pages of any size. It returns the messages by their id.
-func (s *suite) lists(l drivers.Lister, delayed bool, want ...string) map[string]drivers.Listed {
-	s.Helper()
+func (l pager) lists(delayed bool, want ...string) map[string]drivers.Listed {
+	l.Helper()
 	want = slices.Sorted(slices.Values(want))
 	var all []drivers.Listed
 	for _, limit := range []int{1, 2, 0} {
-		s.eventually(func() (bool, string) {
-			all = s.walk(l, drivers.ListOptions{Delayed: delayed, Limit: limit})
+		l.eventually(func() (bool, string) {
+			all = l.walk(drivers.ListOptions{Delayed: delayed, Limit: limit})
 			return slices.Equal(listedIDs(all), want), fmt.Sprintf("%q with delayed %t in pages of %d, want %q", listedIDs(all), delayed, limit, want)
 		})
 	}
 	byID := map[string]drivers.Listed{}
 	for i, m := range all {
 		byID[m.ID] = m
-		if rest := s.walk(l, drivers.ListOptions{Delayed: delayed, After: m.Cursor}); !slices.Equal(listedIDs(rest), listedIDs(all[i+1:])) {
-			s.Errorf("after the cursor of %s: %q, want %q", m.ID, listedIDs(rest), listedIDs(all[i+1:]))
+		if rest := l.walk(drivers.ListOptions{Delayed: delayed, After: m.Cursor}); !slices.Equal(listedIDs(rest), listedIDs(all[i+1:])) {
+			l.Errorf("after the cursor of %s: %q, want %q", m.ID, listedIDs(rest), listedIDs(all[i+1:]))
 		}
 	}
 	return byID
@@ -102,7 +108,7 @@ func listWaiting(s *suite) {
 		delayed = append(delayed, later.ID)
 	}
 
-	got := s.lists(l, true, delayed...)
+	got := l.lists(true, delayed...)
 	if m := got["retried"]; m.Carry.Failures != 2 || len(m.Carry.Errors) != 1 || time.Until(m.NotBefore).Round(10*time.Minute) != time.Hour {
 		s.Errorf("the retry has %+v and is due at %s, want 2 failures, an error, and an hour", m.Carry, m.NotBefore)
 	}
@@ -111,11 +117,11 @@ func listWaiting(s *suite) {
 		s.Errorf("listed %+v, want it as it was sent, due at %s", m, due)
 	}
 	s.hasHeaders(m.Headers, drivers.Header{"X-Order": {"4711"}})
-	s.lists(l, false, ready...)
+	l.lists(false, ready...)
 
 	observer := s.lister(s.workerWith("b", drivers.QueueOptions{SendOnly: true}))
-	s.lists(observer, true, delayed...)
-	for _, m := range s.walk(observer, drivers.ListOptions{}) {
+	observer.lists(true, delayed...)
+	for _, m := range observer.walk(drivers.ListOptions{}) {
 		if m.ID == "running" && !m.MaybeHeld {
 			s.Error("another process lists a running message without MaybeHeld")
 		}
@@ -132,17 +138,17 @@ func listSubqueues(s *suite) {
 	l := s.lister(q)
 	s.send(q, "a1", "a2", "a3", "b1")
 	ds := s.takeByID(q, "a1", "a2", "a3", "b1")
-	s.setAside(q, "a", ds[:3]...)
-	s.setAside(q, "ab", ds[3])
+	s.subqueues(q).setAside("a", ds[:3]...)
+	s.subqueues(q).setAside("ab", ds[3])
 	s.send(q, "main")
-	s.lists(l, false, "main", "a1", "a2", "a3", "b1")
-	taken := s.takeFrom(q, "a", "a1", "a2")
+	l.lists(false, "main", "a1", "a2", "a3", "b1")
+	taken := s.subqueues(q).takeFrom("a", "a1", "a2")
 	s.settle(q, drivers.Settlement{Delivery: taken[1], Verdict: drivers.Requeue, Delay: time.Hour})
-	s.lists(l, false, "main", "a3", "b1")
-	if _, err := l.At(s.lists(l, true, "a2")["a2"].Entry, anyMessage).DropWaiting(s.Context(), "a2"); err != nil {
+	l.lists(false, "main", "a3", "b1")
+	if _, err := l.At(l.lists(true, "a2")["a2"].Entry, anyMessage).DropWaiting(s.Context(), "a2"); err != nil {
 		s.Errorf("DropWaiting at the entry of a retry from a subqueue: %v", err)
 	}
-	s.lists(l, true)
+	l.lists(true)
 }
 
 // Between the pages, messages are sent, received and dropped. All messages that stay are listed once.
@@ -155,7 +161,7 @@ func listWhileChanging(s *suite) {
 	left := map[string]bool{}
 	o := drivers.ListOptions{Limit: 7}
 	for round := 0; round == 0 || o.After != ""; round++ {
-		page := s.page(l, o)
+		page := l.page(o)
 		o.After = page.Next
 		for _, m := range page.Messages {
 			seen[m.ID]++
@@ -196,13 +202,13 @@ func listSameDue(s *suite) {
 		ms = append(ms, drivers.Message{ID: id, Job: "job", NotBefore: due})
 	}
 	s.sendMessages(q, ms...)
-	first := s.page(l, drivers.ListOptions{Delayed: true, Limit: 12})
+	first := l.page(drivers.ListOptions{Delayed: true, Limit: 12})
 	for _, m := range first.Messages[6:] {
 		if _, err := l.At(m.Entry, anyMessage).DropWaiting(s.Context(), m.ID); err != nil {
 			s.Fatalf("DropWaiting(%s): %v", m.ID, err)
 		}
 	}
-	rest := s.walk(l, drivers.ListOptions{Delayed: true, Limit: 5, After: first.Next})
+	rest := l.walk(drivers.ListOptions{Delayed: true, Limit: 5, After: first.Next})
 	if got := listedIDs(append(rest, first.Messages...)); !slices.Equal(got, all) {
 		s.Errorf("listed %q, want %q", got, all)
 	}
@@ -221,7 +227,7 @@ func listEntries(s *suite) {
 		s.sendMessages(q, drivers.Message{ID: "same", Job: "job", Payload: []byte(payload), NotBefore: time.Now().Add(time.Hour)})
 	}
 	entries := map[string]string{}
-	for _, m := range s.walk(l, drivers.ListOptions{Delayed: true}) {
+	for _, m := range l.walk(drivers.ListOptions{Delayed: true}) {
 		entries[string(m.Payload)] = m.Entry
 	}
 	drop := func(l drivers.Lister, entry, id string, match func(*drivers.Delivery) bool) error {
@@ -243,10 +249,10 @@ func listEntries(s *suite) {
 	if err := errors.Join(err, drop(l, entries["dropped"], "same", anyMessage)); err != nil {
 		s.Fatal(err)
 	}
-	if got := s.lists(l, true, "same")["same"].Payload; string(got) != "stays" {
+	if got := l.lists(true, "same")["same"].Payload; string(got) != "stays" {
 		s.Errorf("the delayed message is %q, want stays", got)
 	}
-	s.lists(l, false, "same")
+	l.lists(false, "same")
 	if got := s.take(q, 1)[0].Payload; string(got) != "promoted" {
 		s.Errorf("received %q, want promoted", got)
 	}
@@ -261,14 +267,14 @@ func listLarge(s *suite) {
 	for _, id := range all {
 		s.sendMessages(q, drivers.Message{ID: id, Job: "job", Payload: payload})
 	}
-	first := s.page(l, drivers.ListOptions{})
+	first := l.page(drivers.ListOptions{})
 	if m := first.Messages[0]; m.Size != len(payload) || !bytes.Equal(m.Payload, payload[:drivers.MaxListedPayload]) {
 		s.Errorf("listed %d bytes of %d, want the first %d of %d", len(m.Payload), m.Size, drivers.MaxListedPayload, len(payload))
 	}
 	if first.Next == "" {
 		s.Fatalf("one page has all %d large messages, want several pages", len(first.Messages))
 	}
-	if got := listedIDs(append(first.Messages, s.walk(l, drivers.ListOptions{After: first.Next})...)); !slices.Equal(got, all) {
+	if got := listedIDs(append(first.Messages, l.walk(drivers.ListOptions{After: first.Next})...)); !slices.Equal(got, all) {
 		s.Errorf("listed %q, want %q", got, all)
 	}
 }
@@ -282,7 +288,7 @@ func listForeign(s *suite) {
 	}
 	s.h.Native(s.T, s.name, []byte("\xff"), drivers.Header{abi.HeaderID: {"broken"}, abi.HeaderNotBefore: {"soon"}})
 	s.h.Native(s.T, s.name, []byte{}, drivers.Header{abi.HeaderID: {"later"}, abi.HeaderNotBefore: {"9999-01-01T00:00:00Z"}})
-	all := append(s.walk(l, drivers.ListOptions{}), s.walk(l, drivers.ListOptions{Delayed: true})...)
+	all := append(l.walk(drivers.ListOptions{}), l.walk(drivers.ListOptions{Delayed: true})...)
 	if len(all) != 2 || all[0].Broken == "" || string(all[0].Payload) != "\xff" || all[1].NotBefore.IsZero() {
 		s.Fatalf("listed %+v, want a broken message and one with a due time", all)
 	}

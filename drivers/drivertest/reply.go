@@ -21,7 +21,7 @@ func RunReplies(t *testing.T, open func(t *testing.T) drivers.Driver) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := &replySuite{suite: &suite{T: t}, asker: open(t)}
+			s := &replySuite{suite: &suite{waiter: waiter{t}}, asker: open(t)}
 			s.fresh()
 			s.q = s.openQueue(open(t), drivers.QueueOptions{})
 			run(s)

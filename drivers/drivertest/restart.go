@@ -39,14 +39,22 @@ func (s *suite) disturbances(f func(q drivers.Queue, disturb func())) {
 	}
 }
 
+// retrier uses a queue whose broker is disturbed. It repeats failed calls, as a host does.
+type retrier struct {
+	waiter
+	q drivers.Queue
+}
+
+func (s *suite) retrying(q drivers.Queue) retrier { return retrier{s.waiter, q} }
+
 // sendAnyhow sends until the broker has confirmed every message. Some may be in the queue twice.
-func (s *suite) sendAnyhow(q drivers.Queue, ids ...string) {
-	s.Helper()
+func (r retrier) sendAnyhow(ids ...string) {
+	r.Helper()
 	for _, id := range ids {
-		s.eventually(func() (bool, string) {
-			ctx, cancel := context.WithTimeout(s.Context(), patience/4)
+		r.eventually(func() (bool, string) {
+			ctx, cancel := context.WithTimeout(r.Context(), patience/4)
 			defer cancel()
-			err := q.Send(ctx, []drivers.Message{{ID: id, Job: "job", Payload: []byte(id)}})[0].Err
+			err := r.q.Send(ctx, []drivers.Message{{ID: id, Job: "job", Payload: []byte(id)}})[0].Err
 			return err == nil, fmt.Sprintf("send: %v", err)
 		})
 	}
@@ -54,9 +62,9 @@ func (s *suite) sendAnyhow(q drivers.Queue, ids ...string) {
 
 // settleAnyhow repeats a settlement until the broker confirms it or the lease is lost. It reports
 // whether it was confirmed.
-func (s *suite) settleAnyhow(q drivers.Queue, st drivers.Settlement) (confirmed bool) {
-	s.Helper()
-	return s.settleInDoubt(q, st)[0].confirmed
+func (r retrier) settleAnyhow(st drivers.Settlement) (confirmed bool) {
+	r.Helper()
+	return r.settleInDoubt(st)[0].confirmed
 }
 
 // settled is the result of a settlement. It is in doubt if the lease was lost after an attempt
@@ -65,16 +73,16 @@ type settled struct{ confirmed, doubt bool }
 
 // settleInDoubt repeats settlements together, as a host does, until each is confirmed or its lease
 // is lost. A killed server may have forgotten a delivery, and then never answers.
-func (s *suite) settleInDoubt(q drivers.Queue, ss ...drivers.Settlement) []settled {
-	s.Helper()
+func (r retrier) settleInDoubt(ss ...drivers.Settlement) []settled {
+	r.Helper()
 	ends := make([]settled, len(ss))
 	left := make([]int, len(ss))
 	for i := range ss {
 		left[i] = i
 	}
 	tried := false
-	s.eventually(func() (bool, string) {
-		ctx, cancel := context.WithTimeout(s.Context(), patience/4)
+	r.eventually(func() (bool, string) {
+		ctx, cancel := context.WithTimeout(r.Context(), patience/4)
 		defer cancel()
 		now := make([]drivers.Settlement, len(left))
 		for k, i := range left {
@@ -82,7 +90,7 @@ func (s *suite) settleInDoubt(q drivers.Queue, ss ...drivers.Settlement) []settl
 		}
 		var open []int
 		var last error
-		for k, err := range q.Settle(ctx, now) {
+		for k, err := range r.q.Settle(ctx, now) {
 			switch {
 			case err == nil:
 				ends[left[k]] = settled{confirmed: true}
@@ -100,26 +108,26 @@ func (s *suite) settleInDoubt(q drivers.Queue, ss ...drivers.Settlement) []settl
 
 // drain finishes all messages and checks that these ids were among them. Trouble at the broker must
 // not count as failures, delays or interruptions; recorded has the expected tallies.
-func (s *suite) drain(q drivers.Queue, recorded map[string]drivers.Tally, ids ...string) {
-	s.Helper()
+func (r retrier) drain(recorded map[string]drivers.Tally, ids ...string) {
+	r.Helper()
 	missing := map[string]bool{}
 	for _, id := range ids {
 		missing[id] = true
 	}
-	s.eventually(func() (bool, string) {
-		ctx, cancel := context.WithTimeout(s.Context(), 100*time.Millisecond)
+	r.eventually(func() (bool, string) {
+		ctx, cancel := context.WithTimeout(r.Context(), 100*time.Millisecond)
 		defer cancel()
-		ds, err := q.Receive(ctx, 16)
+		ds, err := r.q.Receive(ctx, 16)
 		if err != nil && ctx.Err() == nil {
-			s.Fatalf("receive: %v", err)
+			r.Fatalf("receive: %v", err)
 		}
 		for _, d := range ds {
 			got := d.Carry.Tally
 			got.Stalls = 0
 			if got != recorded[d.ID] {
-				s.Errorf("%s: tally %+v, want %+v", d.ID, got, recorded[d.ID])
+				r.Errorf("%s: tally %+v, want %+v", d.ID, got, recorded[d.ID])
 			}
-			end := s.settleInDoubt(q, drivers.Settlement{Delivery: d, Verdict: drivers.Ack})[0]
+			end := r.settleInDoubt(drivers.Settlement{Delivery: d, Verdict: drivers.Ack})[0]
 			if end.confirmed || end.doubt {
 				delete(missing, d.ID)
 			}
@@ -127,20 +135,20 @@ func (s *suite) drain(q drivers.Queue, recorded map[string]drivers.Tally, ids ..
 		return len(missing) == 0, fmt.Sprintf("missing: %v", missing)
 	})
 	for end := time.Now().Add(patience); ; {
-		ctx, cancel := context.WithTimeout(s.Context(), patience/4)
-		c, err := q.Counts(ctx)
+		ctx, cancel := context.WithTimeout(r.Context(), patience/4)
+		c, err := r.q.Counts(ctx)
 		cancel()
 		if err == nil && c.Depth == 0 {
 			return
 		}
 		if time.Now().After(end) {
-			s.Fatalf("counts %+v, %v, want depth 0", c, err)
+			r.Fatalf("counts %+v, %v, want depth 0", c, err)
 		}
-		ctx, cancel = context.WithTimeout(s.Context(), 100*time.Millisecond)
-		ds, _ := q.Receive(ctx, 16) // messages that were sent or delivered twice
+		ctx, cancel = context.WithTimeout(r.Context(), 100*time.Millisecond)
+		ds, _ := r.q.Receive(ctx, 16) // messages that were sent or delivered twice
 		cancel()
 		for _, d := range ds {
-			s.settleAnyhow(q, drivers.Settlement{Delivery: d, Verdict: drivers.Ack})
+			r.settleAnyhow(drivers.Settlement{Delivery: d, Verdict: drivers.Ack})
 		}
 	}
 }
@@ -150,8 +158,8 @@ func restartIdle(s *suite) {
 		before, after := numbered("before", 10), numbered("after", 10)
 		s.send(q, before...)
 		disturb()
-		s.sendAnyhow(q, after...)
-		s.drain(q, nil, append(before, after...)...)
+		s.retrying(q).sendAnyhow(after...)
+		s.retrying(q).drain(nil, append(before, after...)...)
 	})
 }
 
@@ -170,14 +178,14 @@ func restartReceiving(s *suite) {
 		}()
 		s.underway()
 		disturb()
-		s.sendAnyhow(q, "m")
+		s.retrying(q).sendAnyhow("m")
 		defer time.AfterFunc(patience, end).Stop() // patience counts from when the broker is back
 		r := <-received
 		if r.err != nil || len(r.ds) == 0 || r.ds[0].ID != "m" {
 			s.Fatalf("received %s, %v", ids(r.ds), r.err)
 		}
-		s.settleAnyhow(q, drivers.Settlement{Delivery: r.ds[0], Verdict: drivers.Ack})
-		s.drain(q, nil)
+		s.retrying(q).settleAnyhow(drivers.Settlement{Delivery: r.ds[0], Verdict: drivers.Ack})
+		s.retrying(q).drain(nil)
 	})
 }
 
@@ -190,17 +198,17 @@ func restartRunning(s *suite) {
 		recorded := map[string]drivers.Tally{}
 		failed := drivers.Tally{Failures: 1}
 		retry := drivers.Settlement{Delivery: ds[0], Verdict: drivers.Requeue, Carry: drivers.Carry{Tally: failed}}
-		if s.settleAnyhow(q, retry) {
+		if s.retrying(q).settleAnyhow(retry) {
 			recorded[ds[0].ID] = failed
 		}
 		left := []string{ds[0].ID}
 		for _, d := range ds[1:] {
-			end := s.settleInDoubt(q, drivers.Settlement{Delivery: d, Verdict: drivers.Ack})[0]
+			end := s.retrying(q).settleInDoubt(drivers.Settlement{Delivery: d, Verdict: drivers.Ack})[0]
 			if !end.confirmed && !end.doubt {
 				left = append(left, d.ID)
 			}
 		}
-		s.drain(q, recorded, left...)
+		s.retrying(q).drain(recorded, left...)
 	})
 }
 
@@ -221,7 +229,7 @@ func restartSettling(s *suite) {
 			for i, d := range ds {
 				ss[i] = drivers.Settlement{Delivery: d, Verdict: drivers.Ack}
 			}
-			for i, end := range s.settleInDoubt(q, ss...) {
+			for i, end := range s.retrying(q).settleInDoubt(ss...) {
 				if end.confirmed || end.doubt { // after its lease, a message may be among the hundred twice
 					acked[ds[i].ID] = true
 				}
@@ -251,7 +259,7 @@ func restartSettling(s *suite) {
 				left = append(left, id)
 			}
 		}
-		s.drain(q, nil, left...)
+		s.retrying(q).drain(nil, left...)
 	})
 }
 
@@ -297,7 +305,7 @@ func (s *suite) find(q drivers.Queue, k kept) {
 	if !ok || !s.caps.BrowseDead {
 		return
 	}
-	entries := s.entries(dl, "dead1", "dead2")
+	entries := s.deadLetters(q).entries("dead1", "dead2")
 	if err := dl.ReplayDead(s.Context(), entries[0]); err != nil {
 		s.Fatalf("replay: %v", err)
 	}

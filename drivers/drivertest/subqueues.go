@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
 // fairQueue is a queue with subqueues.
@@ -26,51 +27,59 @@ func (s *suite) fairWorker(name string, lease time.Duration) fairQueue {
 	return q
 }
 
-func (s *suite) setAside(q fairQueue, subqueue string, ds ...*drivers.Delivery) {
-	s.Helper()
+// subqueueUser fills, drains and checks the subqueues of one queue.
+type subqueueUser struct {
+	waiter
+	q fairQueue
+}
+
+func (s *suite) subqueues(q fairQueue) subqueueUser { return subqueueUser{s.waiter, q} }
+
+func (u subqueueUser) setAside(subqueue string, ds ...*drivers.Delivery) {
+	u.Helper()
 	ss := make([]drivers.Settlement, len(ds))
 	for i, d := range ds {
 		ss[i] = drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Carry: d.Carry, Subqueue: subqueue}
 	}
-	s.settle(q, ss...)
-	s.settle(q, ss...) // repeating does no harm
+	queuetest.Settle(u, u.q, ss...)
+	queuetest.Settle(u, u.q, ss...) // repeating does no harm
 }
 
 // takeFrom receives these messages from a subqueue, in this order.
-func (s *suite) takeFrom(q fairQueue, subqueue string, want ...string) (ds []*drivers.Delivery) {
-	s.Helper()
-	s.eventually(func() (bool, string) {
-		got, err := q.ReceiveFrom(s.Context(), map[string]int{subqueue: len(want) - len(ds), "empty": 1})
+func (u subqueueUser) takeFrom(subqueue string, want ...string) (ds []*drivers.Delivery) {
+	u.Helper()
+	u.eventually(func() (bool, string) {
+		got, err := u.q.ReceiveFrom(u.Context(), map[string]int{subqueue: len(want) - len(ds), "empty": 1})
 		ds = append(ds, got[subqueue]...)
 		return len(ds) >= len(want), fmt.Sprint(ids(ds), err)
 	})
 	if ids(ds) != fmt.Sprintf("%q", want) {
-		s.Fatalf("received %s, want %q", ids(ds), want)
+		u.Fatalf("received %s, want %q", ids(ds), want)
 	}
 	return ds
 }
 
 // takeAgain receives the only message of a queue, which may be in a subqueue.
-func (s *suite) takeAgain(q fairQueue, subqueue string) *drivers.Delivery {
-	s.Helper()
+func (u subqueueUser) takeAgain(subqueue string) *drivers.Delivery {
+	u.Helper()
 	var ds []*drivers.Delivery
-	s.eventually(func() (bool, string) {
-		got, err := q.ReceiveFrom(s.Context(), map[string]int{subqueue: 1})
+	u.eventually(func() (bool, string) {
+		got, err := u.q.ReceiveFrom(u.Context(), map[string]int{subqueue: 1})
 		ds = got[subqueue]
 		if len(ds) == 0 {
-			ctx, cancel := context.WithTimeout(s.Context(), 200*time.Millisecond)
+			ctx, cancel := context.WithTimeout(u.Context(), 200*time.Millisecond)
 			defer cancel()
-			ds, err = q.Receive(ctx, 1)
+			ds, err = u.q.Receive(ctx, 1)
 		}
 		return len(ds) > 0, fmt.Sprint("no message: ", err)
 	})
 	return ds[0]
 }
 
-func (s *suite) hasSubqueues(q fairQueue, want ...string) {
-	s.Helper()
-	s.eventually(func() (bool, string) {
-		got, err := q.ListSubqueues(s.Context())
+func (u subqueueUser) hasSubqueues(want ...string) {
+	u.Helper()
+	u.eventually(func() (bool, string) {
+		got, err := u.q.ListSubqueues(u.Context())
 		slices.Sort(got)
 		return err == nil && slices.Equal(got, want), fmt.Sprintf("subqueues %q, %v; want %q", got, err, want)
 	})
@@ -82,30 +91,30 @@ func subqueueOrder(s *suite) {
 	a := s.fairWorker("a", 0)
 	s.send(a, "x1", "x2", "y1")
 	ds := s.takeByID(a, "x1", "x2", "y1")
-	s.setAside(a, "x", ds[:2]...)
-	s.setAside(a, "y", ds[2])
+	s.subqueues(a).setAside("x", ds[:2]...)
+	s.subqueues(a).setAside("y", ds[2])
 	s.sendMessages(a, drivers.Message{ID: "x3", Job: "job", Subqueue: "x"}, drivers.Message{ID: "other", Job: "job"})
 	s.ack(a, s.takeByID(a, "other")...)
 
 	b := s.worker("b").(fairQueue)
-	s.hasSubqueues(b, "x", "y")
+	s.subqueues(b).hasSubqueues("x", "y")
 	s.hasCounts(b, drivers.Counts{Depth: 4})
-	s.ack(b, s.takeFrom(b, "x", "x1")...)
-	ds = s.takeFrom(a, "x", "x2", "x3")
+	s.ack(b, s.subqueues(b).takeFrom("x", "x1")...)
+	ds = s.subqueues(a).takeFrom("x", "x2", "x3")
 	s.hasCounts(a, drivers.Counts{Depth: 3, InFlight: 2})
-	s.setAside(a, "x", ds...)
-	s.ack(b, s.takeFrom(b, "x", "x2", "x3")...)
-	s.hasSubqueues(b, "y")
+	s.subqueues(a).setAside("x", ds...)
+	s.ack(b, s.subqueues(b).takeFrom("x", "x2", "x3")...)
+	s.subqueues(b).hasSubqueues("y")
 
 	if found, err := b.FindWaiting(s.Context(), "y1"); len(found) != 1 {
 		s.Errorf("found %s, %v", ids(found), err)
 	}
 	if !s.caps.FindReady {
-		s.ack(b, s.takeFrom(b, "y", "y1")...)
+		s.ack(b, s.subqueues(b).takeFrom("y", "y1")...)
 	} else if _, err := b.DropWaiting(s.Context(), "y1"); err != nil {
 		s.Fatal(err)
 	}
-	s.hasSubqueues(a)
+	s.subqueues(a).hasSubqueues()
 	s.finished(a)
 }
 
@@ -117,7 +126,7 @@ func subqueueKeepsMessage(s *suite) {
 	s.sendMessages(q, drivers.Message{ID: "m", Job: "sync", Headers: headers, Payload: []byte("text")})
 	first := s.take(q, 1)[0]
 	first.Carry = fullCarry()
-	s.setAside(q, "x", first)
+	s.subqueues(q).setAside("x", first)
 	same := func(d *drivers.Delivery) {
 		s.Helper()
 		s.hasCarry(d, fullCarry())
@@ -127,7 +136,7 @@ func subqueueKeepsMessage(s *suite) {
 			s.Errorf("got %+v, want %+v", d, first)
 		}
 	}
-	d := s.takeFrom(q, "x", "m")[0]
+	d := s.subqueues(q).takeFrom("x", "m")[0]
 	same(d)
 	if err := q.Renew(s.Context(), []*drivers.Delivery{d})[0]; err != nil {
 		s.Error(err)
@@ -137,7 +146,7 @@ func subqueueKeepsMessage(s *suite) {
 	if _, err := q.PromoteWaiting(s.Context(), "m"); err != nil {
 		s.Fatal(err)
 	}
-	d = s.takeAgain(q, "x")
+	d = s.subqueues(q).takeAgain("x")
 	same(d)
 	s.settle(q, drivers.Settlement{Delivery: d, Verdict: drivers.Dead, Carry: d.Carry, Death: aDeath()})
 	s.hasCounts(q, drivers.Counts{Dead: 1})
@@ -156,8 +165,8 @@ func subqueueKeepsMessage(s *suite) {
 func subqueueStall(s *suite) {
 	q := s.fairWorker("a", s.h.Lease)
 	s.sendMessages(q, drivers.Message{ID: "m", Job: "job", Subqueue: "x"})
-	s.takeFrom(q, "x", "m")
-	if d := s.takeAgain(q, "x"); d.Carry.Stalls == 0 {
+	s.subqueues(q).takeFrom("x", "m")
+	if d := s.subqueues(q).takeAgain("x"); d.Carry.Stalls == 0 {
 		s.Errorf("tally %+v, want a stall", d.Carry.Tally)
 	}
 }

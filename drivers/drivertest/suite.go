@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"testing/synctest"
 	"time"
 
@@ -76,10 +77,13 @@ func (s *suite) ack(q drivers.Queue, ds ...*drivers.Delivery) {
 	}
 }
 
+// waiter is what the suite and its parts share: the test, and a way to wait.
+type waiter struct{ *testing.T }
+
 // eventually polls until ok returns true, because a broker's own figures may lag behind.
-func (s *suite) eventually(ok func() (bool, string)) {
-	s.Helper()
-	queuetest.Until(s, func() error {
+func (w waiter) eventually(ok func() (bool, string)) {
+	w.Helper()
+	queuetest.Until(w, func() error {
 		if done, state := ok(); !done {
 			return errors.New("still " + state)
 		}
