@@ -26,6 +26,32 @@ type Clearer interface {
 	Clear(ctx context.Context) error
 }
 
+// KeyLister is implemented by buckets that can list their keys. Caps.SeeksPrefix says what that costs.
+type KeyLister interface {
+	// ListKeys returns one page of the keys that begin with prefix. The caller owns the bytes. A prefix is any 0 to MaxKey
+	// bytes, and none of them has a special meaning; a longer prefix is ErrInvalid. A page has at most limit keys. A limit
+	// below 1 or above MaxListed means MaxListed.
+	//
+	// A listing begins with after = "", passes each next as after, and ends when next is "". A broker reads only a bounded
+	// part of the bucket for one call, so a page can be short or empty although more pages follow.
+	//
+	// A key that has a value during the whole listing is never missed, whatever is written or deleted meanwhile. A key that
+	// gets or loses its value meanwhile may be listed or not. Each key of a page had a value at some moment of that call, so
+	// keys that were deleted or have expired before the call are not listed.
+	//
+	// Keys come in no particular order, and may repeat. A key may be listed again after each write to it. So a caller that
+	// rewrites listed keys must rewrite each only once, or the listing may never end. The same can happen while others write
+	// faster than the caller lists, so ctx should have a deadline.
+	//
+	// A cursor is opaque ASCII text, and can have many KiB. It holds nothing at the broker and does not expire. It can be used
+	// again, with another limit, and on any connection to the same broker. The cursor of another bucket, prefix or kind of
+	// broker is ErrInvalid, like any other text.
+	//
+	// With BucketOptions.Existing, the error for a missing bucket is ErrNotFound, as for Get. On the first page, a driver may
+	// take a bucket without values for a missing one.
+	ListKeys(ctx context.Context, prefix []byte, after string, limit int) (keys [][]byte, next string, err error)
+}
+
 // Within limits an Expendable bucket to an eighth of brokerBytes, the broker's capacity. 0 means that the broker has no limit.
 func (o BucketOptions) Within(brokerBytes int64) BucketOptions {
 	const share, keyCost = 8, 512

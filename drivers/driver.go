@@ -395,6 +395,9 @@ type Caps struct {
 	// Priorities: Receive chooses among ready messages by their Header.Level, as Turns does. Ordered holds within
 	// each level. A message keeps its level through delays, stalls and replays.
 	Priorities bool
+	// SeeksPrefix: KeyLister.ListKeys goes straight to the keys with the prefix, so the bucket's other keys cost nothing.
+	// Otherwise a listing reads all keys of the bucket, or the broker has no buckets.
+	SeeksPrefix bool
 }
 
 // Message is what a producer sends.

@@ -19,7 +19,7 @@ type Lister interface {
 }
 
 const (
-	// MaxListed is the most messages that one call of ListWaiting reads.
+	// MaxListed is the most messages that one call of ListWaiting reads, and the most keys that ListKeys returns.
 	MaxListed = 1024
 	// MaxListedPayload is how many bytes of each payload ListWaiting returns.
 	MaxListedPayload = 64 << 10

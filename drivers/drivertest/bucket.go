@@ -32,7 +32,7 @@ func RunBuckets(t *testing.T, open func(t *testing.T) drivers.KeyValue) {
 // clusters, where a write takes time. Two calls of open in a row should lead to different nodes.
 func RunBucketRaces(t *testing.T, open func(t *testing.T) drivers.KeyValue) {
 	for _, c := range bucketCases {
-		if strings.HasPrefix(c.name, "CreateOnce") || c.name == "ReplaceOnce" {
+		if strings.HasPrefix(c.name, "CreateOnce") || c.name == "ReplaceOnce" || c.name == "ListKeysWhileChanging" {
 			t.Run(c.name, func(t *testing.T) { c.run(newBucketSuite(t, open)) })
 		}
 	}
@@ -82,6 +82,11 @@ var bucketCases = []struct {
 	{"WriteMany", bucketWriteMany},
 	{"Clear", bucketClear},
 	{"ClearMany", bucketClearMany},
+	{"ListKeys", bucketListKeys},
+	{"ListKeysGone", bucketListGone},
+	{"ListKeysCursors", bucketListCursors},
+	{"ListKeysMissing", bucketListMissing},
+	{"ListKeysWhileChanging", bucketListWhileChanging},
 }
 
 // bucketSuite is the state of one case: a bucket that is opened on two connections.

@@ -227,6 +227,8 @@ var cases = []testCase{
 	{name: "ListEntries", run: listEntries},
 	{name: "ListLarge", heavy: true, run: listLarge},
 	{name: "ListForeign", run: listForeign},
+	// bucket_list.go
+	{name: "SeeksPrefix", heavy: true, run: seeksPrefix},
 	// priorities.go
 	{name: "PriorityRefusals", run: priorityRefusals},
 	{name: "PriorityOrder", run: priorityOrder},

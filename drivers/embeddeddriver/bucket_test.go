@@ -158,3 +158,12 @@ func BenchmarkBucketGet(b *testing.B) {
 	b.ReportMetric(float64(best[0].Nanoseconds())/each, "ns/get")
 	b.ReportMetric(float64(best[1].Nanoseconds())/each, "ns/plain")
 }
+
+func BenchmarkListKeys(b *testing.B) {
+	d, err := embeddeddriver.Open(b.Context(), embeddeddriver.Options{Dir: b.TempDir()})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer queuetest.Close(b, d)
+	queuetest.BenchListKeys(b, d, embeddeddriver.Caps(), nil)
+}

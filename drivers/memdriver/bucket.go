@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/listing"
 )
 
 var _ drivers.KeyValue = (*Driver)(nil)
@@ -20,7 +23,7 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	if err := drivers.CheckBucketName(o.Name); err != nil {
 		return nil, fmt.Errorf("memory driver: %w", err)
 	}
-	return &bucketHandle{d: d, b: d.b.bucket(o), maxValue: d.b.o.MaxPayload}, nil
+	return &bucketHandle{d: d, b: d.b.bucket(o), o: o, maxValue: d.b.o.MaxPayload}, nil
 }
 
 // bucket returns the bucket of that name with a new quota. It creates the bucket if it is missing.
@@ -109,6 +112,7 @@ func (b *bucket) fits(key string, e entry) bool {
 type bucketHandle struct {
 	d        *Driver
 	b        *bucket
+	o        drivers.BucketOptions
 	maxValue int
 }
 
@@ -217,4 +221,33 @@ func (h *bucketHandle) Clear(ctx context.Context) error {
 	h.b.values = map[string]entry{}
 	h.b.bytes = 0
 	return nil
+}
+
+var _ drivers.KeyLister = (*bucketHandle)(nil)
+
+// ListKeys implements drivers.KeyLister. A map has no order, so each page reads all keys. The position is the last listed key.
+func (h *bucketHandle) ListKeys(ctx context.Context, prefix []byte, after string, limit int) (keys [][]byte, next string, err error) {
+	if err := h.d.Ping(ctx); err != nil {
+		return nil, "", err
+	}
+	page, err := listing.BeginKeys[[]byte]("memory", h.o.Name, prefix, after, limit)
+	if err != nil {
+		return nil, "", err
+	}
+	start, last, now := string(prefix), string(page.At), time.Now()
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	if h.o.Existing && after == "" && len(h.b.values) == 0 {
+		return nil, "", drivers.ErrNotFound
+	}
+	for key, e := range h.b.values {
+		if strings.HasPrefix(key, start) && key > last && !e.expired(now) {
+			keys = append(keys, []byte(key))
+		}
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	if len(keys) > page.Limit {
+		return keys[:page.Limit], page.Cursor(keys[page.Limit-1]), nil
+	}
+	return keys, "", nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 )
 
@@ -17,3 +18,12 @@ func buckets(t *testing.T) func(t *testing.T) drivers.KeyValue {
 func TestBuckets(t *testing.T) { drivertest.RunBuckets(t, buckets(t)) }
 
 func TestBucketsInNoTime(t *testing.T) { drivertest.RunBucketsSynctest(t, buckets(t)) }
+
+func BenchmarkListKeys(b *testing.B) {
+	d, err := memdriver.Open(b.Context(), memdriver.Options{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer queuetest.Close(b, d)
+	queuetest.BenchListKeys(b, d, memdriver.Caps(), nil)
+}

@@ -2,6 +2,11 @@ package natsdriver_test
 
 import (
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -9,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 )
@@ -73,6 +79,18 @@ func TestBucketOnTheServer(t *testing.T) {
 	if _, err := b.Get(t.Context(), []byte("order-17")); !errors.Is(err, drivers.ErrNotFound) {
 		t.Errorf("get of a mark: %v", err)
 	}
+	// The stream still has the value before the mark. Tools can also write subjects that belong to no key.
+	for _, key := range []string{"a.b", "a=2e", "a=", "seen"} {
+		if _, err := kv.Put(t.Context(), key, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if keys := queuetest.ListKeys(t, b.(drivers.KeyLister), "", "", 0, nil); !slices.Equal(keys, []string{"seen"}) {
+		t.Errorf("ListKeys() = %q, want only seen", keys)
+	}
+	if stream, err := js.Stream(t.Context(), "KV_guesthand-kv_reDOTsize"); err != nil || stream.CachedInfo().State.Consumers > 0 {
+		t.Errorf("the listing has left a consumer, or %v", err)
+	}
 	if err := b.Delete(t.Context(), []byte("order-17")); !errors.Is(err, drivers.ErrNotFound) {
 		t.Errorf("delete of a mark: %v", err)
 	}
@@ -94,7 +112,11 @@ func TestBucketDeleted(t *testing.T) {
 		op   func(drivers.Bucket) error
 		want error
 	}{
-		"get":    {func(b drivers.Bucket) error { _, err := b.Get(t.Context(), key); return err }, drivers.ErrNotFound},
+		"get": {func(b drivers.Bucket) error { _, err := b.Get(t.Context(), key); return err }, drivers.ErrNotFound},
+		"list": {func(b drivers.Bucket) error {
+			_, _, err := b.(drivers.KeyLister).ListKeys(t.Context(), nil, "", 0)
+			return err
+		}, nil},
 		"put":    {func(b drivers.Bucket) error { return b.Put(t.Context(), key, nil, 0) }, nil},
 		"create": {func(b drivers.Bucket) error { return b.Create(t.Context(), key, nil, 0) }, nil},
 		"delete": {func(b drivers.Bucket) error { return b.Delete(t.Context(), key) }, drivers.ErrNotFound},
@@ -240,4 +262,54 @@ func TestBucketOfAnOlderVersion(t *testing.T) {
 	if n := sizeOf(t, s, "guesthand-kv_b"); n != 2 {
 		t.Errorf("%d messages, want 2", n)
 	}
+}
+
+// A listing ends although others never stop writing, and misses no key that moves to the end of the stream.
+func TestListKeysOfABusyBucket(t *testing.T) {
+	t.Parallel()
+	b, err := openURL(t, natsdriver.Options{URL: natstest.Start(t).URL}).OpenBucket(t.Context(), drivers.BucketOptions{Name: "b"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := strings.Fields("a b c d e f g h")
+	queuetest.PutKeys(t, b, want...)
+	var stop atomic.Bool
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer stop.Store(true)
+	for _, key := range want {
+		writers.Go(func() {
+			for !stop.Load() {
+				if err := b.Put(t.Context(), []byte(key), nil, 0); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	for range 50 {
+		if got := queuetest.ListKeys(t, b.(drivers.KeyLister), "", "", 0, nil); !slices.Equal(got, want) {
+			t.Fatalf("ListKeys() = %q, want %q", got, want)
+		}
+	}
+}
+
+func BenchmarkListKeys(b *testing.B) {
+	s := natstest.Start(b)
+	d := open(b, s, natsdriver.Options{})
+	b.Cleanup(func() { closeAll(b, d) })
+	nc, js := client(b, s)
+	queuetest.BenchListKeys(b, d, natsdriver.Caps(), func(bucket string, n int) {
+		for i := 1; i <= n; i++ {
+			var err error
+			if subject := fmt.Sprintf("$KV.guesthand-kv_%s.%d", bucket, i); i%1000 == 0 || i == n {
+				_, err = js.Publish(b.Context(), subject, nil) // waits, because the server drops what it cannot store in time
+			} else {
+				err = nc.Publish(subject, nil)
+			}
+			if err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
 }

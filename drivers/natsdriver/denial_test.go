@@ -62,7 +62,11 @@ func TestDocumentedPermissions(t *testing.T) {
 	b, err := d.OpenBucket(ctx, drivers.BucketOptions{Name: "b"})
 	must(err)
 	must(b.Create(ctx, []byte("k"), nil, 0))
+	_, _, err = b.(drivers.KeyLister).ListKeys(ctx, nil, "", 0)
+	must(err)
 	must(b.Delete(ctx, []byte("k")))
+	_, _, err = b.(drivers.KeyLister).ListKeys(ctx, nil, "", 0)
+	must(err)
 	for _, name := range []string{"guesthand.handlers", "guesthand.modules"} {
 		b, err = d.OpenBucket(ctx, drivers.BucketOptions{Name: name, MaxBytes: 1 << 20, Expendable: true, LeaveRoom: true})
 		must(err)

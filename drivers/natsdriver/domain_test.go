@@ -34,6 +34,9 @@ func TestDomain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if keys := queuetest.ListKeys(t, b.(drivers.KeyLister), "", "", 0, nil); len(keys) != 1 {
+		t.Errorf("ListKeys() = %q, want k", keys)
+	}
 	if v, err := b.Get(t.Context(), []byte("k")); err != nil || string(v) != "v" {
 		t.Errorf("the value is %q, %v", v, err)
 	}

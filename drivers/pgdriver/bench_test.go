@@ -98,3 +98,23 @@ func claimAndDelete(ctx context.Context, pool *pgxpool.Pool) (more bool, err err
 	_, err = pool.Exec(ctx, "DELETE FROM plain WHERE id = ANY ($1) AND state = 'running'", ids)
 	return true, err
 }
+
+func BenchmarkListKeys(b *testing.B) {
+	s := pgtest.Start(b)
+	d, err := pgdriver.Open(b.Context(), pgdriver.Options{URL: s.URL})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer queuetest.Close(b, d)
+	c, err := pgx.Connect(b.Context(), s.URL)
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer func() { _ = c.Close(b.Context()) }()
+	queuetest.BenchListKeys(b, d, pgdriver.Caps(), func(bucket string, n int) {
+		if _, err := c.Exec(b.Context(), `INSERT INTO guesthand.bucket_values (bucket, key, value)
+SELECT $1, i::text::bytea, '' FROM generate_series(1, $2::integer) i`, bucket, n); err != nil {
+			b.Fatal(err)
+		}
+	})
+}

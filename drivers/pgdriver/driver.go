@@ -107,6 +107,7 @@ func Caps() drivers.Caps {
 		Priorities:    true,
 		FindDelayed:   true,
 		FindReady:     true,
+		SeeksPrefix:   true,
 	}
 }
 

@@ -23,7 +23,7 @@ type statements struct {
 	listAside, hasEntry                       string
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvPut, kvReplace                   string
-	kvClear, kvVacuum                         string
+	kvClear, kvVacuum, kvList, kvExists       string
 	kvDelete, kvPurge, kvWrite                string
 
 	claimLevel        [drivers.Levels]string
@@ -356,6 +356,10 @@ FROM unnest($2::bytea[], $3::bytea[], $4::bigint[]) AS w (key, value, ttl)`),
 	FROM (SELECT count(*) AS keys, sum(size) AS bytes FROM gone) t WHERE b.bucket = $1 AND t.keys > 0
 )
 SELECT key FROM step ORDER BY key DESC LIMIT 1`),
+		// Expired values count towards the limit, so that many of them cannot make the statement slow.
+		kvList: s(`SELECT key, expires_at IS NULL OR expires_at > now() FROM guesthand.bucket_values
+WHERE bucket = $1 AND key >= $2 AND key <= $3 ORDER BY key LIMIT $4`),
+		kvExists: s(`SELECT FROM guesthand.buckets WHERE bucket = $1`),
 		kvVacuum: s(`VACUUM (SKIP_LOCKED) guesthand.bucket_values`),
 		// Deletes the bucket's values among the $2 that expired first. It locks the bucket's row first, as every write
 		// does, and then checks each value again. coalesce keeps the planner from using the index for that check.

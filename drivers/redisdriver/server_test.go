@@ -234,6 +234,9 @@ func TestDocumentedUser(t *testing.T) {
 	if err == nil {
 		err = b.Put(t.Context(), []byte("k"), []byte("v"), time.Hour)
 	}
+	if err == nil {
+		_, _, err = b.(drivers.KeyLister).ListKeys(t.Context(), nil, "", 0)
+	}
 	if err != nil {
 		t.Error(err)
 	}

@@ -1,4 +1,4 @@
-// Package listing has what all implementations of drivers.Lister share: the bounds of a page, and its cursors.
+// Package listing has what all implementations of drivers.Lister and drivers.KeyLister share: the bounds of a page, and its cursors.
 package listing
 
 import (

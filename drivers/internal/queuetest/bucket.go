@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -49,4 +50,53 @@ func FillBucket(t *testing.T, b drivers.Bucket) int {
 	}
 	writers.Wait()
 	return int(stored.Load())
+}
+
+// PutKeys stores an empty value for each key, in the fastest way that the bucket has.
+func PutKeys(t testing.TB, b drivers.Bucket, keys ...string) {
+	t.Helper()
+	errs := make([]error, 32) // one for each writer
+	if bulk, ok := b.(drivers.BulkWriter); ok {
+		writes := make([]drivers.BucketWrite, len(keys))
+		for i, key := range keys {
+			writes[i].Key = []byte(key)
+		}
+		errs = bulk.WriteMany(t.Context(), writes)
+	} else {
+		var writers sync.WaitGroup
+		for w := range errs {
+			writers.Go(func() {
+				for i := w; i < len(keys) && errs[w] == nil; i += len(errs) {
+					errs[w] = b.Put(t.Context(), []byte(keys[i]), nil, 0)
+				}
+			})
+		}
+		writers.Wait()
+	}
+	if err := errors.Join(errs...); err != nil {
+		t.Fatalf("put %d keys: %v", len(keys), err)
+	}
+}
+
+// ListKeys returns the keys of all pages from a cursor on, sorted and without repeats. It calls onPage, if any, after each page.
+func ListKeys(t testing.TB, l drivers.KeyLister, prefix, after string, limit int, onPage func()) (all []string) {
+	t.Helper()
+	for range 1000 {
+		keys, next, err := l.ListKeys(t.Context(), []byte(prefix), after, limit)
+		if err != nil || len(keys) > drivers.MaxListed || (limit > 0 && len(keys) > limit) {
+			t.Fatalf("ListKeys(%q, %q, %d) = %d keys, %v; want no error, and no more than the limit", prefix, after, limit, len(keys), err)
+		}
+		for _, key := range keys {
+			all = append(all, string(key))
+		}
+		if onPage != nil {
+			onPage()
+		}
+		if after = next; after == "" {
+			slices.Sort(all)
+			return slices.Compact(all)
+		}
+	}
+	t.Fatalf("the listing has not ended after 1000 pages with %d keys", len(all))
+	return nil
 }

@@ -74,6 +74,7 @@ func TestManualShowsCaps(t *testing.T) {
 	row("has priorities", flag(func(c drivers.Caps) bool { return c.Priorities }))
 	row("finds delayed messages by id", flag(func(c drivers.Caps) bool { return c.FindDelayed }))
 	row("finds ready messages by id", flag(func(c drivers.Caps) bool { return c.FindReady }))
+	row("lists stored keys by prefix without reading the others", flag(func(c drivers.Caps) bool { return c.SeeksPrefix }))
 }
 
 // These parts of the README's session differ from run to run: ids, which the README shortens, times,
