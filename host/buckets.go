@@ -186,3 +186,12 @@ func (k *bucket) Clear(ctx context.Context) error {
 	}
 	return cmp.Or(err, fmt.Errorf("broker %s cannot delete all values of a bucket: %w", k.key.broker, drivers.ErrUnsupported))
 }
+
+// ListKeys implements drivers.KeyLister.
+func (k *bucket) ListKeys(ctx context.Context, prefix []byte, after string, limit int) (keys [][]byte, next string, err error) {
+	b, err := k.get(ctx)
+	if lister, ok := b.(drivers.KeyLister); ok {
+		return lister.ListKeys(ctx, prefix, after, limit)
+	}
+	return nil, "", cmp.Or(err, fmt.Errorf("broker %s cannot list the keys of a bucket: %w", k.key.broker, drivers.ErrUnsupported))
+}

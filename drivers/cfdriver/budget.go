@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 // Cloudflare allows a user 1,200 calls in five minutes, apart from pulls and acknowledgements. After that it refuses
@@ -77,7 +79,7 @@ func (b *budget) awaitReplay(ctx context.Context) error {
 	b.replayed = b.replayed.Add(replayEvery)
 	wait := time.Until(b.replayed)
 	b.mu.Unlock()
-	if !pause(ctx, wait) {
+	if !connect.Sleep(ctx, wait) {
 		return ctx.Err()
 	}
 	return nil
@@ -130,7 +132,7 @@ func (b *budget) awaitUnblocked(ctx context.Context) error {
 			"Cloudflare answers 429 Too Many Requests for another %s: it allows 1,200 calls in five minutes",
 			wait.Round(time.Second))}
 	}
-	if !pause(ctx, wait) {
+	if !connect.Sleep(ctx, wait) {
 		return ctx.Err()
 	}
 	return nil
@@ -143,16 +145,4 @@ func retryAfter(res *http.Response) time.Duration {
 		return 0
 	}
 	return time.Duration(max(0, min(s, 3600))) * time.Second
-}
-
-// pause waits for d. It returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 // Member is one host of a cluster, as the others see it.
@@ -329,7 +331,7 @@ func (c *Control) AwaitCurrent(ctx context.Context, progress func([]Member)) err
 		if err == nil && !slices.ContainsFunc(ms, func(m Member) bool { return m.State != Current }) {
 			return nil
 		}
-		if wait(ctx, time.Second); ctx.Err() != nil {
+		if connect.Sleep(ctx, time.Second); ctx.Err() != nil {
 			return errors.Join(errors.New("the cluster is not complete yet"), err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 )
 
@@ -68,7 +69,7 @@ func (n *node) join(opts *server.Options) {
 // awaitQuorum waits until more than half of the hosts are there. It returns false if ctx ends before.
 func (n *node) awaitQuorum(ctx context.Context, s *server.Server, log *slog.Logger) bool {
 	began, told := time.Now(), false
-	for ; metaError(s) != ""; wait(ctx, quorumPoll) {
+	for ; metaError(s) != ""; connect.Sleep(ctx, quorumPoll) {
 		if ctx.Err() != nil {
 			return false
 		}
@@ -82,15 +83,6 @@ func (n *node) awaitQuorum(ctx context.Context, s *server.Server, log *slog.Logg
 		log.Info("the cluster can work", slog.Any("reached", reached(s)))
 	}
 	return true
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // metaError returns why this host does not know the state of its cluster, or "".
@@ -211,7 +203,7 @@ const (
 // untilReady repeats open while the cluster has too few hosts for what it has to create, or no leader.
 func (d *Driver) untilReady(ctx context.Context, open func() error) error {
 	began, told := time.Now(), false
-	for ; ; wait(ctx, openAgain) {
+	for ; ; connect.Sleep(ctx, openAgain) {
 		err := open()
 		if !d.o.clustered() || !unready(err) || ctx.Err() != nil || d.o.Visit && time.Since(began) > visitPatience {
 			return err

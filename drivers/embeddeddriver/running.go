@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 const (
@@ -79,8 +81,8 @@ func (r *running) watch(ctx context.Context, failed <-chan string) {
 			rest = restartFirst
 		}
 		for r.broken.Load() != nil {
-			for wait(ctx, rest); ctx.Err() == nil && !r.store.writable(); {
-				wait(ctx, restartFirst)
+			for connect.Sleep(ctx, rest); ctx.Err() == nil && !r.store.writable(); {
+				connect.Sleep(ctx, restartFirst)
 			}
 			if ctx.Err() != nil {
 				return

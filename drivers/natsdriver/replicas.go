@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 const (
@@ -65,18 +66,6 @@ func (d *Driver) createStream(ctx context.Context, c jetstream.StreamConfig) (je
 		default:
 			return s, err
 		}
-	}
-}
-
-// pause waits for d, or returns ctx's error when ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -210,4 +199,12 @@ func behind(c *jetstream.ClusterInfo, n int) error {
 // cluster, but that cluster has the node's own name.
 func replicable(info *jetstream.StreamInfo) bool {
 	return clustered(info) && (info.Cluster.Name != info.Cluster.Leader || info.Config.Replicas > 1)
+}
+
+// pause is connect.Sleep with ctx's error.
+func pause(ctx context.Context, d time.Duration) error {
+	if !connect.Sleep(ctx, d) {
+		return ctx.Err()
+	}
+	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/celery"
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 const (
@@ -67,7 +68,7 @@ func (c *celeryControl) listenToCelery(working *sync.WaitGroup) {
 		<-c.done
 		cancel()
 	})
-	for warned := false; ctx.Err() == nil; pause(ctx, answerTime) {
+	for warned := false; ctx.Err() == nil; connect.Sleep(ctx, answerTime) {
 		err := c.hearCommands(ctx)
 		var refusal *amqp.Error
 		if errors.As(err, &refusal) && refusal.Server && refusal.Recover && !warned {

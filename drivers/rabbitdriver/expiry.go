@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -75,7 +76,7 @@ func (q *queue) keepInUse() {
 	u := user{q: q, failures: copyFailures{}}
 	defer u.closeChannel()
 	failed := false
-	for pause(ctx, every); ctx.Err() == nil; pause(ctx, every) {
+	for connect.Sleep(ctx, every); ctx.Err() == nil; connect.Sleep(ctx, every) {
 		s, _, _ := q.d.consuming.now()
 		if s == nil {
 			continue

@@ -166,7 +166,7 @@ func (l *link) keep(first *session) {
 			if s, err = l.d.dial(l.d.stop, l.role); err != nil {
 				l.set(nil, err)
 				l.d.lost(err)
-				pause(l.d.stop, connect.Backoff(try))
+				connect.Sleep(l.d.stop, connect.Backoff(try))
 				try++
 				continue
 			}
@@ -179,21 +179,12 @@ func (l *link) keep(first *session) {
 			l.set(nil, s.cause)
 			l.d.lost(s.cause)
 			s = nil
-			pause(l.d.stop, connect.Backoff(0))
+			connect.Sleep(l.d.stop, connect.Backoff(0))
 		case <-l.d.stop.Done():
 		}
 	}
 	if s != nil {
 		l.d.hangUp(s)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }
 

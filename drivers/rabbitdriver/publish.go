@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 // window is the most unconfirmed messages of one caller.
@@ -90,7 +91,7 @@ func (p *publisher) publish(ctx context.Context, ps []*publication) {
 		if len(refused) == 0 || try == refusals-1 {
 			return
 		}
-		pause(ctx, refusalWait<<try)
+		connect.Sleep(ctx, refusalWait<<try)
 		if ctx.Err() != nil {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 const (
@@ -155,6 +156,6 @@ func (dl *deadLetters) awaitBack(ctx context.Context, s *session, n int) {
 			n == 0 {
 			return
 		}
-		pause(ctx, 10*time.Millisecond)
+		connect.Sleep(ctx, 10*time.Millisecond)
 	}
 }

@@ -320,7 +320,7 @@ func (q *queue) close(ctx context.Context) error {
 	}
 	ok, err := in.cancelAll(quiet)
 	for end := time.Now().Add(2 * quiet); !ok && err == nil && time.Now().Before(end); {
-		pause(ctx, quiet/20)
+		connect.Sleep(ctx, quiet/20)
 		ok, err = in.cancelAll(quiet)
 	}
 	if !ok && err == nil {

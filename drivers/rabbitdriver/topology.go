@@ -180,7 +180,7 @@ func (tp *topology) holdQueue(ctx context.Context, step int) (string, error) {
 	} else if errors.Is(err, errNoQueue) {
 		err = withChannel(ctx, s, func(ch *amqp.Channel) error { return declare(ch, name, tp.holdArgs(step)) })
 		if err == nil {
-			pause(ctx, newborn)
+			connect.Sleep(ctx, newborn)
 			err = ctx.Err()
 		}
 	}
@@ -314,7 +314,7 @@ func (tp *topology) ensure(ctx context.Context, s *session) error {
 		young = want.args[argType] == typeQuorum
 	}
 	if young {
-		pause(ctx, newborn)
+		connect.Sleep(ctx, newborn)
 	}
 	return ctx.Err()
 }

@@ -39,7 +39,7 @@ const (
 	Values = "Celery-Values"
 	// Priority has Celery's number, whose meaning depends on the broker.
 	Priority = "Celery-Priority"
-	// Chord names the group of a task that a cohort counts.
+	// Chord names the group of a task whose chord the host counts itself.
 	Chord = "Celery-Chord"
 )
 

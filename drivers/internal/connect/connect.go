@@ -3,6 +3,7 @@
 package connect
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -46,4 +47,16 @@ func WithoutSecrets(url string) string {
 		return url[at+1:]
 	}
 	return scheme + "://" + url[at+1:]
+}
+
+// Sleep waits for d, as between two tries. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

@@ -44,6 +44,7 @@ type Bucket interface {
 	drivers.Bucket
 	drivers.Replacer
 	drivers.Clearer
+	drivers.KeyLister
 }
 
 // Host is what only a running host has.

@@ -166,6 +166,8 @@ func TestAFeatureInAHost(t *testing.T) {
 	stagetest.Must(h.Send(ctx, "q", []drivers.Message{{ID: "first", Job: "job", Payload: []byte("0")}}))(t)
 	own := feature.Of[tally](h.Features())
 	hosttest.Eventually(t, time.Minute, "the end of the message", func() bool { return own.ended.Load() == 1 })
+	keys, _, err := own.bucket.ListKeys(ctx, []byte("q"), "", 0)
+	stagetest.Equal(t, "the listed keys", fmt.Sprintf("%s, %v", keys, err), "[q], <nil>")
 	expect("all", "/v1/queues/q/tally", http.StatusOK, `{"id":"first"}`)
 	expect("sender", "/v1/queues/q/tally", http.StatusForbidden, "needs the role read")
 	expect("other", "/v1/queues/q/tally", http.StatusForbidden, "is limited to other")
