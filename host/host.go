@@ -372,7 +372,8 @@ const closeBudget = 30 * time.Second
 func (h *Host) Close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeBudget)
 	defer cancel()
-	errs := []error{h.close(ctx)} // first, because worker instances use brokers and databases while they stop
+	errs := []error{h.Features().Close(ctx)} // first, because worker instances use brokers and databases while they stop
+	h.Operations.Close()
 	h.events.Close()
 	h.journals.close()
 	errs = append(errs, h.brokers.Close(ctx))

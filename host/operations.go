@@ -84,16 +84,16 @@ func (o *Operations) Features() feature.Parts {
 
 func (o *Operations) logger() *slog.Logger { return cmp.Or(o.brokers.options.Logger, slog.Default()) }
 
-// Close stops all batches, and closes the stores of results. It does not close brokers and ledger.
+// Close stops all batches, and closes the stores of results. It does not close brokers and ledger, and leaves the stores of a Host
+// to Host.Close.
 func (o *Operations) Close() {
-	if err := o.close(context.Background()); err != nil {
+	o.batches.Close()
+	if o.features == nil || o.features.Host != nil {
+		return
+	}
+	if err := o.Features().Close(context.Background()); err != nil {
 		o.logger().Warn("could not close everything", logkey.Error, err)
 	}
-}
-
-func (o *Operations) close(ctx context.Context) error {
-	o.batches.Close()
-	return o.Features().Close(ctx)
 }
 
 // Send implements Service.

@@ -30,6 +30,7 @@ const (
 // roleNames are in the order of the bits.
 var roleNames = []string{"send", "read", "operate", "deploy", "inspect"}
 
+// Names returns the roles as the configuration names them.
 func (r Role) Names() []string {
 	names := []string{}
 	for i, name := range roleNames {
@@ -40,6 +41,7 @@ func (r Role) Names() []string {
 	return names
 }
 
+// RolesOf returns the roles of a token, with those that they include.
 func RolesOf(t config.Token) (roles Role) {
 	for i, name := range roleNames {
 		if slices.Contains(t.Roles, name) {
@@ -68,6 +70,7 @@ type Caller struct {
 // Has reports whether the caller has at least one of the roles.
 func (c Caller) Has(roles Role) bool { return (c.Roles|Public)&roles != 0 }
 
+// Limited reports whether the caller is limited to queues or jobs.
 func (c Caller) Limited() bool { return len(c.Places) > 0 }
 
 // Covers reports whether the caller's roles apply to a job of a queue, or for job "" to the whole queue.
@@ -108,7 +111,7 @@ func (c Caller) anyPlace(matches func(queue, job string) bool) bool {
 	})
 }
 
-// Allow is covers with an error.
+// Allow is Covers with an error.
 func (c Caller) Allow(queue, job string) error {
 	switch {
 	case c.Covers(queue, job):
@@ -119,6 +122,7 @@ func (c Caller) Allow(queue, job string) error {
 	return c.Outside(fmt.Sprintf("job %.100q of queue %.100q", job, queue))
 }
 
+// Outside returns the error for a request about something beyond the caller's limit.
 func (c Caller) Outside(what string) error {
 	reach := strings.Join(c.Places, ", ")
 	if len(c.Scope.Plans) > 0 {

@@ -236,7 +236,7 @@ func (h *HTTP) proxy(n Node) {
 	p := new(Proxy)
 	h.Proxy = p
 	server := func(n Node) {
-		if s, _ := n.Value.(string); strings.Contains(s, "@") { // parsed would print the password
+		if s, _ := n.Value.(string); strings.Contains(s, "@") { // Parsed would print the password
 			n.Fail("%v", errProxyUser)
 			return
 		}

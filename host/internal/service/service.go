@@ -10,16 +10,16 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/meter/usage"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 var (
-	_ Awaiter    = (*host.Operations)(nil)
-	_ Backlogger = (*host.Operations)(nil)
-	_ Metered    = (*host.Operations)(nil)
-	_ Targeter   = (*host.Operations)(nil)
+	_ Awaiter       = (*host.Operations)(nil)
+	_ Backlogger    = (*host.Operations)(nil)
+	_ usage.Service = (*host.Operations)(nil)
+	_ Targeter      = (*host.Operations)(nil)
 )
 
 // Awaiter is a Service that keeps results for their senders.
@@ -30,11 +30,6 @@ type Awaiter interface {
 // Backlogger is a Service that lists the messages which wait at a queue's broker.
 type Backlogger interface {
 	Backlog(ctx context.Context, q peers.BacklogQuery) (peers.Backlog, error)
-}
-
-// Metered is a Service that adds up the processor time of handlers.
-type Metered interface {
-	Usage(ctx context.Context, q meter.Query) (meter.Report, error)
 }
 
 // Targeter is a Service that can tell messages with the same id apart.

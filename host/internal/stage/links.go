@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// maxLinked is how many follow-up messages the ledger's row of a run names, and also how many things that it has opened.
+	// maxLinked is how many follow-up messages the ledger's row of a run names, and also how many groups of them.
 	maxLinked = 50
 	// MaxLinkedID is the length of the longest id that a row takes from a header, in bytes.
 	MaxLinkedID = 1024
@@ -23,7 +23,7 @@ func (a *Attempt) Sent(m ledger.Link) {
 	sent.FollowUps = append(sent.FollowUps, m)
 }
 
-// Opened notes for the ledger that the run has opened what has this id.
+// Opened notes for the ledger that the run has opened a group of messages.
 func (a *Attempt) Opened(id string) {
 	sent := a.ownLinks()
 	if len(sent.Opened) == maxLinked {

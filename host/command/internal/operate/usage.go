@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/meter"
-	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/meter/usage"
 )
 
 // NewUsage returns the command `usage`.
@@ -31,7 +31,7 @@ func NewUsage(g *cli.Globals) *cobra.Command {
 				return err
 			}
 			defer done()
-			metered, ok := s.(service.Metered)
+			metered, ok := s.(usage.Service)
 			if !ok {
 				return errors.New("this host does not measure processor time")
 			}

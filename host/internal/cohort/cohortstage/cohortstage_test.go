@@ -277,11 +277,16 @@ func TestMark(t *testing.T) {
 	r.Log.Expect(t, "its run may open a second one")
 }
 
+type takesAll struct{}
+
+func (takesAll) Check(string, *drivers.Message) error { return nil }
+
 func TestHandlerOfAPlanCannotReadCohorts(t *testing.T) {
 	r := newRig(t)
 	for plan, want := range map[string]bool{"": true, "basic": false} {
 		a := r.Attempt(drivers.Delivery{})
 		a.Handler.Plan = plan
+		a.Input.Outbox = takesAll{}
 		stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
 		_, finds := a.Input.Outbox.(interface{ Cohorts(string) *cohort.Store })
 		stagetest.Equal(t, fmt.Sprintf("whether a handler of plan %q finds cohorts", plan), finds, want)

@@ -50,15 +50,16 @@ func (o outbox) Flush(ctx context.Context, b send.Batch) error {
 	return o.Outbox.(send.Flusher).Flush(ctx, b)
 }
 
-// planOutbox is the engine.Outbox of a plan's handler, which could reach other customers through a cohort.
+// planOutbox is the engine.Outbox of a plan's handler, which could reach other customers through a cohort. It sees all
+// messages of such a handler, which cannot be durable, and so repeats none from a journal.
 type planOutbox struct{ engine.Outbox }
 
 // Check implements engine.Outbox.
 func (o planOutbox) Check(queue string, m *drivers.Message) error {
-	if cohort.Concerns(m.Headers) {
-		return errors.New("a handler of a plan cannot use cohorts")
+	if err := o.Outbox.Check(queue, m); err != nil || !cohort.Concerns(m.Headers) {
+		return err
 	}
-	return o.Outbox.Check(queue, m)
+	return errors.New("a handler of a plan cannot use cohorts")
 }
 
 // Flush implements send.Flusher.

@@ -2,13 +2,13 @@ package results
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -45,14 +45,17 @@ func (r *Results) HasOlderHosts(ctx context.Context, queue string) bool {
 	if !stale {
 		return last
 	}
-	entries, err := feature.Entries[entry](ctx, h.fleet)
+	entries, err := h.fleet.Entries(ctx)
 	if err != nil {
 		if !errors.Is(err, ctx.Err()) {
 			r.site.Log.Debug("could not read the versions of the other hosts", logkey.Error, err)
 		}
 		return last
 	}
-	found := slices.Contains(entries, entry{})
+	found := slices.ContainsFunc(entries, func(text json.RawMessage) bool {
+		var e entry
+		return json.Unmarshal(text, &e) == nil && e.Format == 0 // one damaged entry must not hide the others
+	})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.any = found

@@ -2,15 +2,17 @@ package usage
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"net/http"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/meter"
 )
 
 var routes = []api.Route{
-	{Pattern: "GET /v1/usage", Roles: api.Read, Reach: api.ByJob, Handle: feature.Handle((*Usage).answer), Operation: api.Operation{
+	{Pattern: "GET /v1/usage", Roles: api.Read, Reach: api.ByJob, Handle: answer, Operation: api.Operation{
 		ID: "getUsage", Summary: "The processor time of jobs and customers, on all hosts", Answer: meter.Report{},
 		Parameters: "month since until by top queue job customer", Own: map[string]api.Parameter{
 			"month": api.Query("string", "A calendar month in UTC, such as 2026-01, or this or last"),
@@ -19,14 +21,23 @@ var routes = []api.Route{
 		}}},
 }
 
-func (u *Usage) answer(r *api.Request) (any, error) {
+// Service is a host that adds up the processor time of handlers.
+type Service interface {
+	Usage(ctx context.Context, q meter.Query) (meter.Report, error)
+}
+
+func answer(r *api.Request) (any, error) {
 	q, err := meter.QueryOf(r.URL.Query())
 	if err := cmp.Or(err, q.Validate()); err != nil {
 		return nil, api.WithStatus(http.StatusBadRequest, err)
 	}
+	s, ok := r.Host.(Service)
+	if !ok {
+		return nil, fmt.Errorf("this host does not measure processor time: %w", drivers.ErrUnsupported)
+	}
 	c := r.Caller
 	if !c.Limited() {
-		return u.Report(r.Context(), q)
+		return s.Usage(r.Context(), q)
 	}
 	own := c.OwnHandlers(r.Host)
 	q.Visible = func(a meter.Account) bool {
@@ -38,7 +49,7 @@ func (u *Usage) answer(r *api.Request) (any, error) {
 		}
 		return c.Covers(a.Queue, a.Job)
 	}
-	report, err := u.Report(r.Context(), q)
+	report, err := s.Usage(r.Context(), q)
 	report.Silent = api.WithoutReasons(report.Silent) // they name brokers and files
 	return report, err
 }

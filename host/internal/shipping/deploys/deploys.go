@@ -112,7 +112,7 @@ func (d *deploys) clearValues(ctx context.Context, job, bucket string) error {
 	for broker := range d.site.Peers.Fleets {
 		if !c.Brokers[broker].NeedsStore() {
 			err := d.site.Bucket(broker, drivers.BucketOptions{Name: name, Existing: true}).Clear(ctx)
-			if !errors.Is(err, drivers.ErrNotFound) { // the handler has stored nothing there
+			if !errors.Is(err, drivers.ErrNotFound) { // a handler that has stored nothing has no bucket
 				errs = append(errs, err)
 			}
 		}
