@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -19,7 +20,11 @@ import (
 // Three hosts whose slots are all busy get canaries of 10 % that are broken in different ways, and at last one that adds a step.
 // `make soak-deploys` runs it on all stores, and compares the job's rate with and without each canary.
 func TestCanariesUnderLoad(t *testing.T) {
-	t.Parallel()
+	if sitetest.Soak() { // otherwise each of the three hosts would give its canary a tenth of the whole machine
+		t.Setenv("GOMAXPROCS", fmt.Sprint(max(1, runtime.GOMAXPROCS(0)/3)))
+	} else {
+		t.Parallel()
+	}
 	for name, start := range everyStore {
 		if name == "redis" || sitetest.Soak() {
 			t.Run(name, func(t *testing.T) { canariesUnderLoad(t, start(t)) })
