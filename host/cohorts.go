@@ -10,6 +10,8 @@ import (
 
 // The fields of these types are those of /v1/cohorts in docs/reference/api.md.
 type (
+	// CohortService has the operations on cohorts. Host, Operations and the API's client implement it.
+	CohortService = cohorts.Service
 	// Cohort describes messages that are counted together.
 	Cohort = cohort.Status
 	// CohortSettings are a cohort's Name and Timeout, and whether dead letters Hold back its end.
@@ -34,30 +36,7 @@ const MaxMembers = cohort.MaxMembers
 // ErrCohortClosed is the answer of a cohort that is sealed or has ended.
 var ErrCohortClosed = cohort.ErrClosed
 
-// CohortService has the operations on cohorts. Host, Operations and the API's client implement it. An unknown id is
-// drivers.ErrNotFound.
-type CohortService interface {
-	// OpenCohort returns drivers.ErrUnsupported if the queue has no store, or while an older host runs.
-	OpenCohort(ctx context.Context, c NewCohort) (Cohort, error)
-	// AddMembers sends messages as members. If the broker fails, they may have been added; repeat the call with the same key.
-	AddMembers(ctx context.Context, id string, m NewMembers) (Added, error)
-	// SealCohort lets a cohort end. From then on only its members can add to it.
-	SealCohort(ctx context.Context, id string) (Cohort, error)
-	// CancelCohort makes waiting members end without a run.
-	CancelCohort(ctx context.Context, id string) (Cohort, error)
-	// Cohort describes one cohort.
-	Cohort(ctx context.Context, id string) (Cohort, error)
-	// Cohorts lists up to 100 cohorts of each store, newest first.
-	Cohorts(ctx context.Context) ([]Cohort, error)
-	// Members lists members in the order in which they were added.
-	Members(ctx context.Context, id string, f MemberFilter) (Members, error)
-}
-
-var (
-	_ CohortService   = (*Operations)(nil)
-	_ cohorts.Service = CohortService(nil)
-	_ cohorts.Deleter = (*Operations)(nil)
-)
+var _ CohortService = (*Operations)(nil)
 
 func (o *Operations) cohorts() *cohorts.Cohorts { return feature.Of[cohorts.Cohorts](o.Features()) }
 

@@ -38,7 +38,7 @@ type Operations struct {
 	peers    ask.Peers
 	journals *journals
 	batches  dead.Batches
-	features *feature.Site
+	features feature.Site
 	results  *results.Results
 	ends     *peers.Ends // nil if no host runs
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
@@ -66,21 +66,16 @@ func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 // openFeatures opens the list of features. running is nil for a command.
 func (o *Operations) openFeatures(ctx context.Context, running *feature.Host) error {
 	b := o.brokers
-	o.features = &feature.Site{Name: b.options.Worker, Config: o.config, Log: o.logger(), Peers: o.peers, Known: b.known, Queue: b.Queue,
+	o.features = feature.Site{Name: b.options.Worker, Config: o.config, Log: o.logger(), Peers: o.peers, Known: b.known, Queue: b.Queue,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.bucket(broker, o) },
 		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Host: running}
-	err := builtin.All.Open(ctx, o.features)
+	err := builtin.All.Open(ctx, &o.features)
 	o.results = feature.Of[results.Results](o.Features())
 	return err
 }
 
 // Features is for package admin, whose routes use the open features. Its type is internal, and may change.
-func (o *Operations) Features() feature.Parts {
-	if o.features == nil {
-		return nil
-	}
-	return o.features.Parts
-}
+func (o *Operations) Features() feature.Parts { return o.features.Parts }
 
 func (o *Operations) logger() *slog.Logger { return cmp.Or(o.brokers.options.Logger, slog.Default()) }
 
@@ -88,7 +83,7 @@ func (o *Operations) logger() *slog.Logger { return cmp.Or(o.brokers.options.Log
 // to Host.Close.
 func (o *Operations) Close() {
 	o.batches.Close()
-	if o.features == nil || o.features.Host != nil {
+	if o.features.Host != nil {
 		return
 	}
 	if err := o.Features().Close(context.Background()); err != nil {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 // lockRetry is the time between two attempts to take a lock.
@@ -61,9 +63,7 @@ func acquire(ctx context.Context, dir string, wait time.Duration, log *slog.Logg
 			log.Warn("the store is in use: waiting for its process to end", "dir", dir, "process",
 				inUse(dir).PID, "at_most", wait)
 		}
-		select {
-		case <-time.After(lockRetry):
-		case <-ctx.Done():
+		if !connect.Sleep(ctx, lockRetry) {
 			return nil, errors.Join(inUse(dir), ctx.Err(), f.Close())
 		}
 	}

@@ -23,21 +23,6 @@ type finder struct {
 
 var _ drivers.Finder = (*queue)(nil)
 
-// FindWaiting implements drivers.Finder.
-func (q *queue) FindWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.finder.find(ctx, finding.Look, id, nil)
-}
-
-// DropWaiting implements drivers.Finder.
-func (q *queue) DropWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.finder.find(ctx, finding.Drop, id, nil)
-}
-
-// PromoteWaiting implements drivers.Finder.
-func (q *queue) PromoteWaiting(ctx context.Context, id string) ([]*drivers.Delivery, error) {
-	return q.finder.find(ctx, finding.Promote, id, nil)
-}
-
 // Narrow implements drivers.Narrower.
 func (q *queue) Narrow(match func(*drivers.Delivery) bool) drivers.Finder {
 	return finding.Func(func(ctx context.Context, action finding.Action, id string) ([]*drivers.Delivery, error) {

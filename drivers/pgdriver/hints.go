@@ -81,10 +81,8 @@ func (h *hints) notify() {
 		case <-h.kick:
 		}
 		h.flush(h.done)
-		select {
-		case <-h.done.Done():
+		if !connect.Sleep(h.done, notifyEvery) {
 			return
-		case <-time.After(notifyEvery):
 		}
 	}
 }
@@ -162,10 +160,8 @@ func (h *hints) hear() {
 		if worked {
 			failures = 0
 		}
-		select {
-		case <-h.done.Done():
+		if !connect.Sleep(h.done, connect.Backoff(failures)) {
 			return
-		case <-time.After(connect.Backoff(failures)):
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 // A step that waits for the lock of a table blocks everybody behind it, the application's INSERT too. So it waits only
@@ -43,9 +45,7 @@ func migratePatiently(ctx context.Context, conn *pgx.Conn, o Options) ([]Migrati
 		if try == 1 {
 			o.Logger.Warn("other sessions lock the tables of the schema, trying again to update it", slog.String("schema", o.Schema))
 		}
-		select {
-		case <-time.After(lockPause):
-		case <-ctx.Done():
+		if !connect.Sleep(ctx, lockPause) {
 			return nil, ctx.Err()
 		}
 	}

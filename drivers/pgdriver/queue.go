@@ -34,6 +34,8 @@ type scope struct {
 // queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier.
 type queue struct {
 	*scope
+	drivers.Finder // finds all messages
+
 	worker int64 // our number in the tables, drawn at random
 	info   drivers.Info
 	wake   chan struct{} // wakes a waiting Receive
@@ -86,6 +88,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: MaxPayload},
 	}
 	q.finder = finder{scope: sc, rows: q.rows}
+	q.Finder = q.Narrow(nil)
 	if err := q.setup(ctx); err != nil {
 		return nil, err
 	}

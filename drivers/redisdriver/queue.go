@@ -21,6 +21,9 @@ const batch = 512
 // queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier.
 type queue struct {
 	*scope
+	drivers.Finder      // finds all messages
+	drivers.DeadLetters // has the exported methods of dead
+
 	owner string // names this opened queue in leases
 	info  drivers.Info
 	wake  chan struct{}
@@ -77,6 +80,8 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		q.info.Caps.FindReady = false // its lists are not searched
 	}
 	q.finder = finder{scope: sc, celery: q.celery, delivery: q.delivery}
+	q.Finder = q.Narrow(nil)
+	q.DeadLetters = &q.dead
 	q.lister = lister{scope: sc, celery: q.celery, delivery: q.delivery, subqueues: q.ListSubqueues}
 	if err := q.setup(ctx); err != nil {
 		return nil, err
@@ -107,24 +112,6 @@ func (q *queue) signal() {
 	default:
 	}
 }
-
-// ListDead implements drivers.DeadLetters.
-func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
-	return q.dead.ListDead(ctx, after, limit)
-}
-
-// GetDead implements drivers.DeadLetters.
-func (q *queue) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
-	return q.dead.GetDead(ctx, entryOrID)
-}
-
-// ReplayDead implements drivers.DeadLetters.
-func (q *queue) ReplayDead(ctx context.Context, entry string) error {
-	return q.dead.ReplayDead(ctx, entry)
-}
-
-// DropDead implements drivers.DeadLetters.
-func (q *queue) DropDead(ctx context.Context, entry string) error { return q.dead.DropDead(ctx, entry) }
 
 // The states of a token. A settled one has the state settledAs plus the verdict.
 const (

@@ -23,8 +23,10 @@ func (s *Server) routes() (all []route) {
 	for _, rt := range s.ownRoutes() {
 		all = append(all, route{api.Route{Pattern: rt.pattern, Roles: rt.roles, Reach: rt.reach, Operation: operations[rt.pattern]}, rt.handle})
 	}
-	for _, rt := range builtin.All.Routes() {
-		all = append(all, route{rt, s.serve(rt)})
+	for _, f := range builtin.All {
+		for _, rt := range f.Routes {
+			all = append(all, route{rt, s.serve(rt)})
+		}
 	}
 	return all
 }

@@ -39,14 +39,18 @@ type wireError struct {
 
 // knownErrors are the errors that have a code.
 var knownErrors = sync.OnceValue(func() []api.Error {
-	return append([]api.Error{
+	all := []api.Error{
 		{Err: drivers.ErrNotFound, Code: "not_found"},
 		{Err: drivers.ErrUnsupported, Code: "unsupported"},
 		{Err: drivers.ErrTooLarge, Code: "too_large"},
 		{Err: drivers.ErrClosed, Code: "closed"},
 		{Err: drivers.ErrInvalid, Code: "invalid"},
 		{Err: drivers.ErrQuota, Code: "quota"},
-	}, builtin.All.Errors()...)
+	}
+	for _, f := range builtin.All {
+		all = append(all, f.Errors...)
+	}
+	return all
 })
 
 func toWire(err error) *wireError {

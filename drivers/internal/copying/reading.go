@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
@@ -65,9 +66,7 @@ func (r *reading) Next(ctx context.Context) ([]*Letter, error) {
 		}
 		r.ended = r.count.Calm || all || empty >= readingEmpty
 		if !r.ended {
-			select {
-			case <-time.After(r.count.Rest):
-			case <-ctx.Done():
+			if !connect.Sleep(ctx, r.count.Rest) {
 				return nil, ctx.Err()
 			}
 		}

@@ -69,22 +69,6 @@ func (l List) Settings() (all []config.Settings) {
 	return all
 }
 
-// Routes returns the routes of all features.
-func (l List) Routes() (all []api.Route) {
-	for _, f := range l {
-		all = append(all, f.Routes...)
-	}
-	return all
-}
-
-// Errors returns the errors of all features that clients can recognize.
-func (l List) Errors() (all []api.Error) {
-	for _, f := range l {
-		all = append(all, f.Errors...)
-	}
-	return all
-}
-
 // Open opens the features, and adds each to s.Parts. Also after an error, the caller closes those.
 func (l List) Open(ctx context.Context, s *Site) error {
 	for _, f := range l {

@@ -171,3 +171,15 @@ func (parts Parts) Close(ctx context.Context) error {
 	}
 	return errors.Join(errs...)
 }
+
+// RunEach returns a Part.Run for a feature that has a store at each broker.
+func RunEach[T interface{ Run(context.Context) }](stores map[string]T) func(context.Context) error {
+	return func(ctx context.Context) error {
+		var running sync.WaitGroup
+		for _, s := range stores {
+			running.Go(func() { s.Run(ctx) })
+		}
+		running.Wait()
+		return nil
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -58,21 +57,12 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		})
 	}
 	return feature.Part{Value: c, Stages: []stage.Stage{c.stage.Stage()}, Letters: c.letters, Canceller: c.canceller,
-		Entry: entry{Format: cohort.Format, Tells: true}, Run: c.run}, nil
+		Entry: entry{Format: cohort.Format, Tells: true}, Run: feature.RunEach(c.stores)}, nil
 }
 
 // OnOpened sets cohortstage.Cohorts.Opened. A later feature calls it while it is opened.
 func (c *Cohorts) OnOpened(f func(ctx context.Context, queue string, d *drivers.Delivery, ids []string) error) {
 	c.stage.Opened = f
-}
-
-func (c *Cohorts) run(ctx context.Context) error {
-	var running sync.WaitGroup
-	for _, s := range c.stores {
-		running.Go(func() { s.Run(ctx) })
-	}
-	running.Wait()
-	return nil
 }
 
 func (c *Cohorts) letters(queue string, q drivers.Queue, d drivers.DeadLetters) drivers.DeadLetters {

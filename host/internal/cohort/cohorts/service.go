@@ -31,14 +31,22 @@ type NewMembers struct {
 	Seal     bool // these are the last ones
 }
 
-// Service is host.CohortService, which describes the methods.
+// Service has the operations on cohorts. host.Host, host.Operations and the API's client implement it. An unknown id is
+// drivers.ErrNotFound.
 type Service interface {
+	// OpenCohort returns drivers.ErrUnsupported if the queue has no store, or while an older host runs.
 	OpenCohort(ctx context.Context, c NewCohort) (cohort.Status, error)
+	// AddMembers sends messages as members. If the broker fails, they may have been added; repeat the call with the same key.
 	AddMembers(ctx context.Context, id string, m NewMembers) (cohort.Added, error)
+	// SealCohort lets a cohort end. From then on only its members can add to it.
 	SealCohort(ctx context.Context, id string) (cohort.Status, error)
+	// CancelCohort makes waiting members end without a run.
 	CancelCohort(ctx context.Context, id string) (cohort.Status, error)
+	// Cohort describes one cohort.
 	Cohort(ctx context.Context, id string) (cohort.Status, error)
+	// Cohorts lists up to 100 cohorts of each store, newest first.
 	Cohorts(ctx context.Context) ([]cohort.Status, error)
+	// Members lists members in the order in which they were added.
 	Members(ctx context.Context, id string, f cohort.Filter) (cohort.Members, error)
 }
 

@@ -28,31 +28,33 @@ const olderHostTimeout = 2 * time.Second
 // prepareRun gives the run what it needs to open cohorts and to read their members.
 func (c *Cohorts) prepareRun(_ context.Context, a *stage.Attempt) *stage.Answer {
 	if a.Handler.Plan != "" { // it must not read the other members of its message's cohort, which may belong to other customers
-		a.Input.Outbox = planOutbox{a.Input.Outbox}
+		a.Input.Outbox = planOutbox{flushing{a.Input.Outbox}}
 		return nil
 	}
 	a.Input.Mark = c.Mark(a, a.Handler)
-	a.Input.Outbox = outbox{a.Input.Outbox, c}
+	a.Input.Outbox = outbox{flushing{a.Input.Outbox}, c}
 	return nil
 }
 
 // outbox is an engine.Outbox through which a run also finds the stores of cohorts.
 type outbox struct {
-	engine.Outbox
+	flushing
 	cohorts *Cohorts
 }
 
 // Cohorts returns the store that has the cohorts of a queue, or nil.
 func (o outbox) Cohorts(queue string) *cohort.Store { return o.cohorts.store(queue) }
 
-// Flush implements send.Flusher. Embedding does not pass this method on, because engine.Outbox lacks it.
-func (o outbox) Flush(ctx context.Context, b send.Batch) error {
+// flushing is an engine.Outbox that stays a send.Flusher when it is embedded.
+type flushing struct{ engine.Outbox }
+
+func (o flushing) Flush(ctx context.Context, b send.Batch) error {
 	return o.Outbox.(send.Flusher).Flush(ctx, b)
 }
 
 // planOutbox is the engine.Outbox of a plan's handler, which could reach other customers through a cohort. It sees all
 // messages of such a handler, which cannot be durable, and so repeats none from a journal.
-type planOutbox struct{ engine.Outbox }
+type planOutbox struct{ flushing }
 
 // Check implements engine.Outbox.
 func (o planOutbox) Check(queue string, m *drivers.Message) error {
@@ -60,11 +62,6 @@ func (o planOutbox) Check(queue string, m *drivers.Message) error {
 		return err
 	}
 	return errors.New("a handler of a plan cannot use cohorts")
-}
-
-// Flush implements send.Flusher.
-func (o planOutbox) Flush(ctx context.Context, b send.Batch) error {
-	return o.Outbox.(send.Flusher).Flush(ctx, b)
 }
 
 // Mark returns the engine.Input.Mark of a message, from which the ids of its cohorts are derived. Only a handler that may send

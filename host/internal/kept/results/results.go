@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -48,7 +47,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 			own.Format = kept.Format
 		}
 	}
-	return feature.Part{Value: r, Stages: []stage.Stage{kept.Stage(r.StoreOf)}, Entry: own, Run: r.run, Problems: r.problems,
+	return feature.Part{Value: r, Stages: []stage.Stage{kept.Stage(r.StoreOf)}, Entry: own, Run: feature.RunEach(r.stores), Problems: r.problems,
 		Close: r.close}, nil
 }
 
@@ -100,15 +99,6 @@ func (r *Results) KeepCancelled(queue string, removed []*drivers.Delivery) {
 			store.Settled(ref)
 		}
 	}
-}
-
-func (r *Results) run(ctx context.Context) error {
-	var running sync.WaitGroup
-	for _, s := range r.stores {
-		running.Go(func() { s.Run(ctx) })
-	}
-	running.Wait()
-	return nil
 }
 
 // problems lists the stores that answer, but do not take this host's results.
