@@ -35,7 +35,7 @@ func TestJobOfCloudEvent(t *testing.T) {
 	for _, name := range []string{"cloudEvents_type", "cloudEvents:type"} {
 		for want, m := range map[string]amqp.Delivery{"event": {}, "own": {Type: "own"}, "key": {Exchange: "x", RoutingKey: "key"}} {
 			got := &token{d: &drivers.Delivery{Headers: drivers.Header{name: {"event"}}}}
-			if (&queue{}).steer(got, &m); got.d.Job != want {
+			if (&queue{scope: &scope{}}).steer(got, &m); got.d.Job != want {
 				t.Errorf("with %s the job is %q, want %q", name, got.d.Job, want)
 			}
 		}

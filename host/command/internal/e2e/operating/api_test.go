@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/feature/builtin"
 )
 
 // documented is a route in docs/reference/api.md.
@@ -91,6 +92,11 @@ func TestAPIPageHasEveryRoute(t *testing.T) {
 	var routes, names []string
 	for _, m := range muxRoute.FindAllStringSubmatch(string(code), -1) {
 		routes = append(routes, m[1])
+	}
+	for _, f := range builtin.All {
+		for _, rt := range f.Routes {
+			routes = append(routes, rt.Pattern)
+		}
 	}
 	for _, d := range documentedRoutes(t) {
 		names = append(names, d.route)
