@@ -23,6 +23,7 @@ import (
 // That is right only if no user and no host of the release ever sees this JSON, or if another test guards it.
 var retiredStructs = map[string]string{
 	"cmd/guesthand.expectation": "expected.json is only read, with a key for each capability; the tests of `guesthand test` have its keys",
+	"host.fleetEntry":           "each feature adds its own fields to a host's entry; TestWhatAHostAnnounces has them all",
 }
 
 // No run fills every field that is left out while it is empty. So this test compares the sources: each struct with
