@@ -32,7 +32,7 @@ const (
 type Operation struct {
 	ID, Summary string
 	// Parameters has the names of the query's parts and of headers, with spaces between them and "!" after a required one.
-	// Own describes those that package admin does not.
+	// Own describes the parameters that package admin does not know.
 	Parameters string
 	Own        map[string]Parameter
 	// Body and Answer are a value of the type in JSON, or a Media. Body is nil if there is none.

@@ -41,7 +41,7 @@ func (r Role) Names() []string {
 	return names
 }
 
-// RolesOf returns the roles of a token, with those that they include.
+// RolesOf returns the roles of a token. Inspect and Operate include Read.
 func RolesOf(t config.Token) (roles Role) {
 	for i, name := range roleNames {
 		if slices.Contains(t.Roles, name) {

@@ -29,7 +29,7 @@ func Own[T any](c *Config, key string) *T {
 	return new(T)
 }
 
-// withFeatures adds the keys of features to those that a file may have.
+// withFeatures adds the keys of the features to the known keys of a file.
 func (c *Config) withFeatures(known Fields, features []Settings) Fields {
 	for _, f := range features {
 		known[f.Key] = func(n Node) { f.Read(n, c) }

@@ -17,7 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
 
-// Feature is what is known of a feature before it is opened. Only Open is required.
+// Feature describes the settings and routes of a feature, and opens it. Only Open is required.
 type Feature struct {
 	Settings config.Settings
 	Routes   []api.Route

@@ -110,7 +110,7 @@ func (s *Schedules) ended(end ending) {
 	}
 }
 
-// noteEnds tells all hosts of these ends until ctx ends. Then it has one more try for those that are left.
+// noteEnds tells all hosts of these ends until ctx ends. Then it has one more try for each end that is left.
 func (s *Schedules) noteEnds(ctx context.Context) error {
 	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

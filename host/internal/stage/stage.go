@@ -77,7 +77,7 @@ type Place int
 // The places, from the last to the first.
 const (
 	AfterCommit  Place = iota // it sees what a database and a journal have made of the run
-	BeforeCommit              // it sees the run's follow-up messages, and can still keep a database from committing them
+	BeforeCommit              // it sees the run's follow-up messages, and can still stop their commit
 	First                     // it is asked first, and its Run is the outermost
 )
 

@@ -52,7 +52,7 @@ func (c *Core) LastVersion(ctx context.Context, a *stage.Attempt) (string, error
 }
 
 // With returns all stages in their order, with each of the added ones at its stage.Place. The order makes sure that:
-//   - follow-up messages have their ids, and whoever sends them has agreed to take them, before a database commits them;
+//   - follow-up messages have their ids, and each stage at BeforeCommit has checked them, before a database commits them;
 //   - a journal is opened when the database has said which of its steps are committed;
 //   - a journal is kept for the decision that follows from storing Celery's result;
 //   - a sender learns the end of a message only when the stages before the commit have stored that end;
