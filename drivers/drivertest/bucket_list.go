@@ -65,6 +65,7 @@ func bucketListGone(s *bucketSuite) {
 	keys := numbered("k", 5)
 	queuetest.PutKeys(s, a, keys...)
 	s.put(a, "stays", "", time.Hour)
+	s.put(a, "expires unread", "", 50*time.Millisecond) // a read may remove an expired key, and so hide it from the listing
 	s.put(a, "expires", "", 50*time.Millisecond)
 	queuetest.Until(s, func() error {
 		if _, err := b.Get(s.ctx, []byte("expires")); !errors.Is(err, drivers.ErrNotFound) {
