@@ -52,6 +52,22 @@ type KeyLister interface {
 	ListKeys(ctx context.Context, prefix []byte, after string, limit int) (keys [][]byte, next string, err error)
 }
 
+// Sizer is implemented by buckets that know how full they are.
+type Sizer interface {
+	// Size costs the same for any number of keys. With BucketOptions.Existing, the error for a missing bucket is ErrNotFound, or
+	// the size is that of an empty one.
+	Size(ctx context.Context) (BucketSize, error)
+}
+
+// BucketSize is what a bucket has, counted as for its quota. Values whose ttl is over may still be counted.
+type BucketSize struct {
+	Keys  int
+	Bytes int64
+	// MaxKeys and MaxBytes are the quota in force, which BucketOptions.Expendable may have lowered; 0 means no limit.
+	MaxKeys  int
+	MaxBytes int64
+}
+
 // Within limits an Expendable bucket to an eighth of brokerBytes, the broker's capacity. 0 means that the broker has no limit.
 func (o BucketOptions) Within(brokerBytes int64) BucketOptions {
 	const share, keyCost = 8, 512

@@ -195,3 +195,12 @@ func (k *bucket) ListKeys(ctx context.Context, prefix []byte, after string, limi
 	}
 	return nil, "", cmp.Or(err, fmt.Errorf("broker %s cannot list the keys of a bucket: %w", k.key.broker, drivers.ErrUnsupported))
 }
+
+// Size implements drivers.Sizer.
+func (k *bucket) Size(ctx context.Context) (drivers.BucketSize, error) {
+	b, err := k.get(ctx)
+	if sizer, ok := b.(drivers.Sizer); ok {
+		return sizer.Size(ctx)
+	}
+	return drivers.BucketSize{}, cmp.Or(err, fmt.Errorf("broker %s does not know the size of a bucket: %w", k.key.broker, drivers.ErrUnsupported))
+}

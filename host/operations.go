@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/dead"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/feature/builtin"
 	"github.com/guesthand/guesthand/host/internal/kept/results"
@@ -41,6 +42,7 @@ type Operations struct {
 	features feature.Site
 	results  *results.Results
 	ends     *peers.Ends // nil if no host runs
+	stores   *fill.Board // nil if no host runs
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
 	sharedStates sync.Map
 }
@@ -68,7 +70,7 @@ func (o *Operations) openFeatures(ctx context.Context, running *feature.Host) er
 	b := o.brokers
 	o.features = feature.Site{Name: b.options.Worker, Config: o.config, Log: o.logger(), Peers: o.peers, Known: b.known, Queue: b.Queue,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.bucket(broker, o) },
-		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Host: running}
+		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Stores: o.stores, Host: running}
 	err := builtin.All.Open(ctx, &o.features)
 	o.results = feature.Of[results.Results](o.Features())
 	return err

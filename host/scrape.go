@@ -111,5 +111,7 @@ func (s scraped) LedgerDropped() int64 {
 	return int64(successes + others)
 }
 
-// Collectors returns the metrics of the features.
-func (s scraped) Collectors() []prometheus.Collector { return s.Features().Metrics() }
+// Collectors returns the metrics of the features and of the stores.
+func (s scraped) Collectors() []prometheus.Collector {
+	return append(s.Features().Metrics(), s.stores.Collector())
+}

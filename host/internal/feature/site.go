@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
@@ -33,6 +34,8 @@ type Site struct {
 	Send, Publish func(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error)
 	// Lookup returns what finds runs and messages on all hosts. It must not be called by Feature.Open.
 	Lookup func() peers.Lookup
+	// Stores shows how full the stores are. It is nil for a command.
+	Stores *fill.Board
 	// Parts are the features that are open.
 	Parts Parts
 	// Host is nil for a command.
@@ -45,6 +48,7 @@ type Bucket interface {
 	drivers.Replacer
 	drivers.Clearer
 	drivers.KeyLister
+	drivers.Sizer
 }
 
 // Host is what only a running host has.

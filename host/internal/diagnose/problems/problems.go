@@ -31,6 +31,7 @@ const (
 	Unscheduled ProblemKind = "unscheduled" // a program has a periodic job that no schedule starts
 	Lacking     ProblemKind = "package"     // a program goes on without an installed package that it cannot import
 	Unkept      ProblemKind = "results"     // the store does not take results, so only one host has them
+	Full        ProblemKind = "full"        // a store drops entries before their time, or refuses new ones
 	DeadLetter  ProblemKind = "dead"        // dead letters with one cause
 	Starting    ProblemKind = "starting"    // a job spends most of its time on starting instances
 	Paused      ProblemKind = "paused"      // a person paused a queue or job, without an end
@@ -76,7 +77,7 @@ func ByUrgency(all []Problem) []Problem {
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
 	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Deployed, Split, Failing, NoHandler, Unscheduled,
-		Lacking, Interrupted, Refused, Unkept, Starting, DeadLetter, Paused}
+		Lacking, Interrupted, Refused, Unkept, Full, Starting, DeadLetter, Paused}
 	rank := func(p Problem) int {
 		if i := slices.Index(order, p.Kind); i >= 0 {
 			return i
