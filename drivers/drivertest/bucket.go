@@ -76,6 +76,7 @@ var bucketCases = []struct {
 	{"MaxBytes", bucketMaxBytes},
 	{"ExpiredFreesQuota", bucketExpiredFrees},
 	{"QuotaRaised", bucketQuotaRaised},
+	{"Size", bucketSize},
 	{"TooLarge", bucketTooLarge},
 	{"ContextEnded", bucketContextEnded},
 	{"ManyAtOnce", bucketManyAtOnce},

@@ -127,3 +127,34 @@ func bucketTooLarge(s *bucketSuite) {
 		}
 	}
 }
+
+func bucketSize(s *bucketSuite) {
+	const n, valueSize = 4, 8 << 10
+	o := drivers.BucketOptions{MaxKeys: 2 * n, MaxBytes: 1 << 20, Expendable: true}
+	b := s.open(s.kv, o)
+	if _, ok := b.(drivers.Sizer); !ok {
+		s.Skip("the bucket does not implement drivers.Sizer")
+	}
+	o.Existing = true
+	reader := s.open(s.other, o)
+	has := func(keys int) {
+		s.Helper()
+		for _, b := range []drivers.Bucket{b, reader} {
+			got, err := b.(drivers.Sizer).Size(s.ctx)
+			// A broker may count a few bytes extra for each key.
+			right := got.Keys == keys && got.Bytes >= int64(keys*valueSize) && got.Bytes <= int64(keys*(valueSize+512))
+			if err != nil || !right || got.MaxKeys != o.MaxKeys || got.MaxBytes < o.MaxBytes || got.MaxBytes > 2*o.MaxBytes {
+				s.Fatalf("Size() = %+v, %v; want %d values of %d bytes, and the quota of %+v", got, err, keys, valueSize, o)
+			}
+		}
+	}
+	has(0)
+	for i := range 2 * n {
+		s.put(b, fmt.Sprint(i%n), strings.Repeat("v", valueSize), time.Hour)
+	}
+	has(n)
+	if err := b.Delete(s.ctx, []byte("0")); err != nil {
+		s.Fatal(err)
+	}
+	has(n - 1)
+}

@@ -251,3 +251,15 @@ func (h *bucketHandle) ListKeys(ctx context.Context, prefix []byte, after string
 	}
 	return keys, "", nil
 }
+
+var _ drivers.Sizer = (*bucketHandle)(nil)
+
+// Size implements drivers.Sizer.
+func (h *bucketHandle) Size(ctx context.Context) (drivers.BucketSize, error) {
+	if err := h.d.Ping(ctx); err != nil {
+		return drivers.BucketSize{}, err
+	}
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	return drivers.BucketSize{Keys: len(h.b.values), Bytes: h.b.bytes, MaxKeys: h.b.maxKeys, MaxBytes: h.b.maxBytes}, nil
+}

@@ -48,17 +48,23 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	}
 	var capacity int64
 	if (o.Expendable || o.LeaveRoom) && !o.Existing {
-		var err error
-		if _, capacity, err = d.space(ctx); err != nil { // the user may lack the permission; the configured quota still applies
-			d.log.Debug("could not read the account's limit for a bucket", slog.Any("error", err))
-		}
+		capacity = d.capacity(ctx)
 	}
-	b := d.newBucket(o.Within(max(0, capacity)))
+	b := d.newBucket(o.Within(capacity))
 	b.keeper.measurable = capacity > 0
 	if err := b.setup(ctx); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", o.Name, b.contractError(err))
 	}
 	return b, nil
+}
+
+// capacity returns the broker's limit in bytes, or 0 if it has none or does not tell.
+func (d *Driver) capacity(ctx context.Context) int64 {
+	_, capacity, err := d.space(ctx)
+	if err != nil { // the user may lack the permission; the configured quota still applies
+		d.log.Debug("could not read the account's limit for a bucket", slog.Any("error", err))
+	}
+	return max(0, capacity)
 }
 
 func (d *Driver) newBucket(o drivers.BucketOptions) *bucket {

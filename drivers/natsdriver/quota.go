@@ -127,3 +127,30 @@ func (b *bucket) replaces(ctx context.Context, m *nats.Msg, r room) error {
 	}
 	return nil
 }
+
+var _ drivers.Sizer = (*bucket)(nil)
+
+// Size implements drivers.Sizer. The bytes and their limit include what the stream needs for each message.
+func (b *bucket) Size(ctx context.Context) (size drivers.BucketSize, err error) {
+	q := b.quota
+	if b.o.Existing && b.o.Expendable { // OpenBucket has not asked for the capacity
+		q = newQuota(b.o.Within(b.d.capacity(ctx)))
+	}
+	err = b.doOn(ctx, "size of", "", func(string) error {
+		s, err := b.d.stream(ctx, b.stream)
+		if err != nil {
+			return err
+		}
+		info, filler := s.CachedInfo(), b.fillerRoom()
+		size = drivers.BucketSize{Keys: int(max(0, int64(info.State.Msgs)-filler.keys)),
+			Bytes: max(0, int64(info.State.Bytes)-filler.bytes), MaxKeys: int(q.keys), MaxBytes: q.bytes}
+		if !b.own.Load() {
+			size.MaxKeys, size.MaxBytes = int(max(0, info.Config.MaxMsgs)), 0
+		}
+		if own := info.Config.MaxBytes; own > 0 && (size.MaxBytes == 0 || own < size.MaxBytes) {
+			size.MaxBytes = own
+		}
+		return nil
+	})
+	return size, err
+}

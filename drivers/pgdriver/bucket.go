@@ -138,3 +138,15 @@ func (b *bucket) Delete(ctx context.Context, key []byte) error {
 	}
 	return b.d.wrap("delete from bucket "+b.o.Name, err)
 }
+
+var _ drivers.Sizer = (*bucket)(nil)
+
+// Size implements drivers.Sizer.
+func (b *bucket) Size(ctx context.Context) (drivers.BucketSize, error) {
+	size := drivers.BucketSize{MaxKeys: b.o.MaxKeys, MaxBytes: b.o.MaxBytes}
+	err := b.row(ctx, b.d.sql.kvSize, []any{b.o.Name}, &size.Keys, &size.Bytes)
+	if errors.Is(err, pgx.ErrNoRows) { // the first write creates the row
+		return size, nil
+	}
+	return size, b.d.wrap("size of bucket "+b.o.Name, err)
+}

@@ -24,7 +24,7 @@ type statements struct {
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvPut, kvReplace                   string
 	kvClear, kvVacuum, kvList, kvExists       string
-	kvDelete, kvPurge, kvWrite                string
+	kvDelete, kvPurge, kvWrite, kvSize        string
 
 	claimLevel        [drivers.Levels]string
 	claimAny, nextAny string // for a schema without priorities
@@ -360,6 +360,7 @@ SELECT key FROM step ORDER BY key DESC LIMIT 1`),
 		kvList: s(`SELECT key, expires_at IS NULL OR expires_at > now() FROM guesthand.bucket_values
 WHERE bucket = $1 AND key >= $2 AND key <= $3 ORDER BY key LIMIT $4`),
 		kvExists: s(`SELECT FROM guesthand.buckets WHERE bucket = $1`),
+		kvSize:   s(`SELECT keys, bytes FROM guesthand.buckets WHERE bucket = $1`),
 		kvVacuum: s(`VACUUM (SKIP_LOCKED) guesthand.bucket_values`),
 		// Deletes the bucket's values among the $2 that expired first. It locks the bucket's row first, as every write
 		// does, and then checks each value again. coalesce keeps the planner from using the index for that check.

@@ -177,3 +177,21 @@ func (b *bucket) Clear(ctx context.Context) error {
 	b.d.run(ctx, c)
 	return b.d.wrap("clear bucket "+b.o.Name, c.cmd.Err())
 }
+
+var _ drivers.Sizer = (*bucket)(nil)
+
+var kvSizeScript = load(drains, "kv_size")
+
+// Size implements drivers.Sizer.
+func (b *bucket) Size(ctx context.Context) (drivers.BucketSize, error) {
+	c := &call{script: kvSizeScript, keys: b.keys}
+	b.d.run(ctx, c)
+	counts, err := c.cmd.Int64Slice()
+	if err == nil && len(counts) != 2 {
+		err = errAnswer
+	}
+	if err != nil {
+		return drivers.BucketSize{}, b.d.wrap("size of bucket "+b.o.Name, err)
+	}
+	return drivers.BucketSize{Keys: int(counts[0]), Bytes: counts[1], MaxKeys: b.o.MaxKeys, MaxBytes: b.o.MaxBytes}, nil
+}
