@@ -92,9 +92,10 @@ func Caps() drivers.Caps {
 
 // Driver is a pair of connections to a RabbitMQ broker.
 type Driver struct {
-	o    Options
-	urls []string
-	log  *slog.Logger
+	o     Options
+	urls  []string
+	names connect.Names
+	log   *slog.Logger
 
 	// stop ends when the driver is closed, and with it the goroutines that keep the connections.
 	stop    context.Context

@@ -210,8 +210,7 @@ func (d *Driver) dialOne(ctx context.Context, url, role string) (*session, error
 		Heartbeat:  d.o.Heartbeat,
 		Properties: amqp.NewConnectionProperties(),
 		Dial: func(network, addr string) (net.Conn, error) {
-			dialer := net.Dialer{Timeout: dialWait}
-			c, err := dialer.DialContext(ctx, network, addr)
+			c, err := d.names.Dial(&net.Dialer{Timeout: dialWait})(ctx, network, addr)
 			if err != nil {
 				return nil, err
 			}

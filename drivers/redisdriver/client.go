@@ -59,7 +59,7 @@ func (d *Driver) clientOptions() (*redis.Options, error) {
 	o.ConnMaxIdleTime = cmp.Or(o.ConnMaxIdleTime, idleTime)
 	o.PoolTimeout = d.o.AnswerTimeout
 	o.ReadBufferSize, o.WriteBufferSize = 64<<10, 64<<10
-	o.Dialer = d.conns.Watch(dialer(o.TLSConfig))
+	o.Dialer = d.conns.Watch(d.dialer(o.TLSConfig))
 	return o, nil
 }
 
@@ -151,16 +151,30 @@ func (d *Driver) wrap(what string, err error) error {
 }
 
 // dialer returns a dialer, with TLS if config is not nil.
-func dialer(config *tls.Config) connect.Dial {
-	plain := &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}
+func (d *Driver) dialer(config *tls.Config) connect.Dial {
+	plain := d.names.Dial(&net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second})
 	if config == nil {
-		return plain.DialContext
+		return plain
 	}
 	return func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
 		fresh := config.Clone()
 		if fresh.RootCAs, err = connect.SystemRoots(); err != nil {
 			return nil, err
 		}
-		return (&tls.Dialer{NetDialer: plain, Config: fresh}).DialContext(ctx, network, addr)
+		if fresh.ServerName == "" {
+			fresh.ServerName, _, _ = net.SplitHostPort(addr) // plain reports a wrong address
+		}
+		conn, err := plain(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		secure := tls.Client(conn, fresh)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			_ = conn.Close() // a handshake that ctx has ended has closed it already
+			return nil, err
+		}
+		return secure, nil
 	}
 }

@@ -109,6 +109,7 @@ type Driver struct {
 	copying   connect.Share // of the pool, for calls that wait for replicas
 	log       *slog.Logger
 	conns     connect.Conns
+	names     connect.Names
 	server    server
 	waker     *waker
 	purger    purger
@@ -141,6 +142,8 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 		if err := d.useSentinels(ctx, co); err != nil {
 			return nil, fmt.Errorf("redis: %w", err)
 		}
+	} else {
+		d.names.Learn(ctx, co.Addr)
 	}
 	d.rdb = redis.NewClient(co)
 	if d.server, err = d.inspect(ctx); err != nil {

@@ -36,12 +36,12 @@ type sentinels struct {
 
 // newSentinels prepares the connections to the Sentinels. server is the options for the primary, whose host name is
 // its name at the Sentinels.
-func newSentinels(o Options, server redis.Options) *sentinels {
+func newSentinels(o Options, server redis.Options, dial connect.Dial) *sentinels {
 	s := &sentinels{addrs: o.Sentinels}
 	s.name, _, _ = net.SplitHostPort(server.Addr) // ParseURL has joined them
 	for _, addr := range o.Sentinels {
 		c := server
-		c.Addr, c.DB, c.Dialer = addr, 0, dialer(server.TLSConfig)
+		c.Addr, c.DB, c.Dialer = addr, 0, dial
 		c.Username, c.Password = o.SentinelUser, o.SentinelPassword
 		s.clients = append(s.clients, redis.NewSentinelClient(&c))
 	}
@@ -121,12 +121,14 @@ func (d *Driver) useSentinels(ctx context.Context, o *redis.Options) error {
 	if o.TLSConfig != nil {
 		o.TLSConfig.ServerName = "" // check each certificate against the address of its own server
 	}
-	s := newSentinels(d.o, *o)
+	s := newSentinels(d.o, *o, d.dialer(o.TLSConfig))
+	d.names.Learn(ctx, s.addrs...)
 	addr, err := s.find(ctx, d.o.AnswerTimeout/2)
 	if err != nil {
 		s.close()
 		return err
 	}
+	d.names.Learn(ctx, addr)
 	s.primary.Store(addr)
 	o.Dialer = s.toPrimary(o.Dialer)
 	d.sentinels = s
