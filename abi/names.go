@@ -59,6 +59,10 @@ const HeaderResentFrom = "Guesthand-Resent-From"
 // HeaderFirstEnqueued has the time at which a replayed message was first sent, in RFC 3339 with nanoseconds.
 const HeaderFirstEnqueued = "Guesthand-First-Enqueued-At"
 
+// HeaderNumberedAt is on a message whose id is a broker's number, or is made from one. It has the time at which the broker gave
+// that number, in RFC 3339 with nanoseconds. A restored broker gives its numbers again, but never at the same time.
+const HeaderNumberedAt = "Guesthand-Numbered-At"
+
 // The values of HeaderPriority.
 const (
 	PriorityHigh   = "high"

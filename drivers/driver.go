@@ -17,6 +17,8 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"github.com/guesthand/guesthand/abi"
 )
 
 // Sentinel errors. Every other error is an ordinary failure, and the host tries again.
@@ -226,6 +228,12 @@ type Remover interface {
 	RemoveQueue(ctx context.Context, name string) error
 }
 
+// Evicter is implemented by drivers whose broker can be set to delete data when it is full.
+type Evicter interface {
+	// Eviction asks the broker, and returns what lets it delete messages or values, with a remedy. It returns "" if nothing does.
+	Eviction(ctx context.Context) (string, error)
+}
+
 // Replicator is implemented by drivers whose broker is a cluster that can keep several replicas of its data.
 type Replicator interface {
 	// Replicate adds replicas to everything that guesthand has created on the broker, up to the configured number.
@@ -330,6 +338,8 @@ type Info struct {
 	// DeliveryLimit is the broker's own limit on deliveries. The host warns if it is lower than
 	// what a job's policy needs.
 	DeliveryLimit DeliveryLimit
+	// DeadMax is how many dead letters the broker keeps before it drops the oldest; 0 if it does not limit their number.
+	DeadMax int
 	// ARN is the queue's name at AWS, or "". A function for Lambda gets it as the source of its event.
 	ARN string
 	// Findings are remarks about the broker's configuration, shown by `check` and at the start.
@@ -459,6 +469,8 @@ type Delivery struct {
 	// Provisional is true if the message has no id or no time, so that the driver made one up. After a crash it would
 	// get another one. A Requeue stores both with the message.
 	Provisional bool
+	// Numbered is true if the message has no id, so that ID is made from a counter of the broker. See NumberedAt.
+	Numbered bool `json:",omitempty"`
 	// NotBefore is when the message is due, or zero if it is ready. Only a Finder sets it.
 	NotBefore time.Time
 	// Received is when the lease began, or slightly earlier.
@@ -486,6 +498,21 @@ type Delivery struct {
 	Broken string
 	// Token belongs to the driver.
 	Token any
+}
+
+// NumberedAt returns when a broker gave the number from which the message's id is made, or zero if the id is not made from one.
+// After a restore, only this time tells a new message from an old one with the same id. A driver that copies a Numbered message
+// with its id puts the time into abi.HeaderNumberedAt.
+func (d *Delivery) NumberedAt() time.Time {
+	if d.Numbered {
+		return d.EnqueuedAt
+	}
+	text, ok := d.Headers.Get(abi.HeaderNumberedAt)
+	if !ok {
+		return time.Time{}
+	}
+	at, _ := time.Parse(time.RFC3339Nano, text) // zero if a producer uses the name for something else
+	return at
 }
 
 // Order is a message's place among the others of its queue. Within a Series, later messages have higher numbers, from 1

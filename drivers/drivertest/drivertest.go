@@ -201,6 +201,7 @@ var cases = []testCase{
 	{name: "NotBeforeForms", run: notBeforeForms},
 	{name: "NotUnderstood", run: notUnderstood},
 	{name: "ForeignLimits", run: foreignLimits},
+	{name: "NumberedAt", run: numberedAt},
 	{name: "Keys", run: sendKeys},
 	// dead.go
 	{name: "DeadLetter", run: deadLetter},

@@ -145,7 +145,8 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 
 func (d *Driver) newQueue(_ context.Context, o drivers.QueueOptions) (*queue, error) {
 	q := &queue{d: d, s: d.b.store(o.Name), o: o, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.b.o.MaxPayload}
+	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.b.o.MaxPayload,
+		DeadMax: min(cmp.Or(o.DeadMax, d.b.o.DeadMax), d.b.o.DeadMax)}
 	if o.DeadMax > d.b.o.DeadMax {
 		q.info.Findings = []drivers.Finding{{Warning: true, Text: fmt.Sprintf(
 			"dead.max is %d, but the memory driver keeps only %d dead letters", o.DeadMax, d.b.o.DeadMax)}}

@@ -171,6 +171,9 @@ func (dl *deadLetters) ReplayDead(ctx context.Context, entry string) error {
 	if d.ID != "" {
 		h.Set(abi.HeaderID, d.ID)
 	}
+	if seq, ok := strings.CutPrefix(d.ID, dl.n.stream+":"); ok && d.Replays == 0 && strings.Trim(seq, "0123456789") == "" {
+		records.SetNumberedAt(h, d.Enqueued)
+	}
 	h[headerMsgID] = []string{replayNamespace + dl.n.deadStream + ":" + entry}
 	h[headerExpectStream] = []string{dl.n.stream}
 	if _, err := dl.d.publish(ctx, &nats.Msg{Subject: subject, Header: nats.Header(h), Data: m.Data}); err != nil {

@@ -92,6 +92,7 @@ func (dc *decoder) fill(it *item, a *arrival) error {
 	}
 	if d.ID == "" {
 		d.ID = dc.n.stream + ":" + number(meta.seq)
+		d.Numbered = true
 	}
 	t.messageID = d.ID
 	t.job = d.Job

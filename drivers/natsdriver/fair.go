@@ -246,6 +246,9 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	h := drivers.Header(m.Header)
 	h.Del(abi.HeaderNotBefore) // the delay is over, or the message was promoted
 	h.Set(abi.HeaderID, t.messageID)
+	if d.Numbered {
+		records.SetNumberedAt(h, d.EnqueuedAt)
+	}
 	h.Set(abi.HeaderJob, t.job)
 	h.Set(abi.HeaderEnqueued, d.EnqueuedAt.UTC().Format(time.RFC3339Nano))
 	h.Set(HeaderCarried, string(text))

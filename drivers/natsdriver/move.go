@@ -244,6 +244,7 @@ func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 	}
 	if d.ID == "" {
 		h.Set(abi.HeaderID, m.stream+":"+number(s.Seq))
+		records.SetNumberedAt(h, s.Time)
 	}
 	// The message id replaces the producer's key. The source server compared a key only with the messages of a few
 	// minutes. The target gets all messages at once, and would drop older messages with equal keys as duplicates.

@@ -245,6 +245,7 @@ func (q *queue) Info() drivers.Info {
 		Lease:         q.lease.reported(),
 		MaxPayload:    q.streams.maxPayload,
 		Retention:     q.streams.config.MaxAge,
+		DeadMax:       q.streams.o.DeadMax,
 		DeliveryLimit: q.auditor.deliveryLimit,
 		Findings:      slices.Clone(q.auditor.findings),
 	}

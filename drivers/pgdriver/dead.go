@@ -183,7 +183,13 @@ func (q *queue) ReplayDead(ctx context.Context, entry string) error {
 	if err != nil {
 		return fmt.Errorf("replay %q: %w", entry, err)
 	}
-	err = q.dead.onDead(ctx, "replay", entry, q.d.sql.replay, n, headers, prior)
+	ifNumbered := drivers.Header{} // only the statement knows whether the id is the number of the message's row
+	records.SetNumberedAt(ifNumbered, l.Enqueued)
+	more, err := encodeHeaders(ifNumbered)
+	if err != nil {
+		return fmt.Errorf("replay %q: %w", entry, err)
+	}
+	err = q.dead.onDead(ctx, "replay", entry, q.d.sql.replay, n, headers, prior, more)
 	if err == nil {
 		q.d.wakeLocal(q.name)
 		q.d.announce(q.name)

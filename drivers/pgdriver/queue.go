@@ -85,7 +85,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	q := &queue{
 		scope: sc, worker: rand.Int64(), wake: make(chan struct{}, 1), done: make(chan struct{}),
 		dead: deadLetters{scope: sc}, holdings: holdings{lease: o.Lease, held: map[int64]*token{}},
-		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: MaxPayload},
+		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: MaxPayload, DeadMax: o.DeadMax},
 	}
 	q.finder = finder{scope: sc, rows: q.rows}
 	q.Finder = q.Narrow(nil)

@@ -242,7 +242,11 @@ func (q *queue) delivery(rows pgx.Rows, begun time.Time, more ...any) (*drivers.
 	if id != nil {
 		d.ID = *id
 	}
-	t.notBefore = records.Steer(d, strconv.FormatInt(t.entry, 10))
+	t.notBefore = records.Steer(d, "")
+	if d.ID == "" {
+		d.ID = strconv.FormatInt(t.entry, 10)
+		d.Numbered = true
+	}
 	t.id, t.job = d.ID, d.Job
 	return d, nil
 }

@@ -272,7 +272,7 @@ WHERE d.queue = $1 AND d.state = 'dead' AND d.id = $2 ORDER BY d.entry LIMIT $3`
 	DELETE FROM guesthand.dead_letters WHERE queue = $1 AND entry = $2 AND state = 'dead' RETURNING *
 )
 INSERT INTO guesthand.messages (queue, job, payload, headers, id, claims, settled, prior)
-SELECT g.queue, g.job, g.payload, $3::jsonb, g.id, 1, 1, $4 FROM gone g`),
+SELECT g.queue, g.job, g.payload, $3::jsonb || CASE WHEN g.id = g.message::text THEN $5::jsonb ELSE '{}' END, g.id, 1, 1, $4 FROM gone g`),
 		drop: s(`DELETE FROM guesthand.dead_letters WHERE queue = $1 AND entry = $2 AND state = 'dead'`),
 		boundMax: s(`DELETE FROM guesthand.dead_letters WHERE entry = ANY (ARRAY(
 	SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 AND entry <= (

@@ -94,7 +94,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		limit = holdTime(maxStep)
 	}
 	q.topology.maxStep = maxStepFor(limit)
-	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease}
+	q.info = drivers.Info{Caps: Caps(), Lease: o.Lease, DeadMax: o.DeadMax}
 	q.info.Caps.MaxDelay = holdTime(q.topology.maxStep)
 	if err := q.setup(ctx); err != nil {
 		return nil, err

@@ -67,7 +67,8 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	sc := &scope{d: d, o: o, prefix: prefix, log: d.log.With(slog.String("queue", o.Name)), done: make(chan struct{})}
 	q := &queue{
 		scope: sc, owner: newOwner(), wake: make(chan struct{}, 1), held: map[*token]struct{}{}, dead: deadLetters{scope: sc},
-		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.server.bulk, Findings: d.server.findings(d.o.Copies)},
+		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: d.server.bulk, DeadMax: o.DeadMax,
+			Findings: d.server.findings(d.o.Copies)},
 	}
 	if o.Format == celery.Format {
 		visibility, err := visibilityOf(o.Names)

@@ -26,7 +26,7 @@ func TestFindings(t *testing.T) {
 		want   []string // part of each warning
 	}{
 		"fine":       {},
-		"lru":        {[]string{"maxmemory-policy allkeys-lru", "maxmemory 100mb"}, []string{"maxmemory-policy is allkeys-lru: a full server deletes messages, counts or leases (maxmemory is 100.00M); set maxmemory-policy noeviction"}},
+		"lru":        {[]string{"maxmemory-policy allkeys-lru", "maxmemory 100mb"}, []string{"maxmemory-policy is allkeys-lru: a full server deletes messages, counts, leases, journals or deployed handlers (maxmemory is 100.00M); set maxmemory-policy noeviction"}},
 		"ttl":        {[]string{"maxmemory-policy volatile-ttl"}, []string{"maxmemory is 0 now, so nothing is evicted yet"}},
 		"snapshots":  {[]string{"appendonly no", "save 60 1"}, []string{"after its last snapshot"}},
 		"nothing":    {[]string{"appendonly no"}, []string{"a restart of the server loses all messages; set appendonly yes"}},

@@ -106,13 +106,8 @@ func (s server) findings(copies int) []drivers.Finding {
 	} else if copies < 2 && s.replicas > 0 {
 		warn("the host does not wait for the server's replicas: a failover can lose confirmed messages; set copies = 2")
 	}
-	if s.policy != "" && s.policy != "noeviction" {
-		limit := "maxmemory is 0 now, so nothing is evicted yet"
-		if s.memory != "" && s.memory != "0B" {
-			limit = "maxmemory is " + s.memory
-		}
-		warn("maxmemory-policy is %s: a full server deletes messages, counts or leases (%s); set maxmemory-policy noeviction",
-			s.policy, limit)
+	if text := eviction(s.policy, s.memory); text != "" {
+		warn("%s", text)
 	}
 	switch {
 	case !s.aof && !s.snapshot:
@@ -127,6 +122,28 @@ func (s server) findings(copies int) []drivers.Finding {
 			"set appendfsync everysec")
 	}
 	return out
+}
+
+// Eviction implements drivers.Evicter.
+func (d *Driver) Eviction(ctx context.Context) (string, error) {
+	info := redis.NewStringCmd(ctx, "info", "memory")
+	d.do(ctx, info)
+	said := fields(info.Val())
+	return eviction(said["maxmemory_policy"], said["maxmemory_human"]), d.wrap("info", info.Err())
+}
+
+// eviction describes a policy that lets the server delete keys, or returns "". The volatile policies spare messages, but not
+// journals and stored values, which expire.
+func eviction(policy, memory string) string {
+	if policy == "" || policy == "noeviction" {
+		return ""
+	}
+	limit := "maxmemory is 0 now, so nothing is evicted yet"
+	if memory != "" && memory != "0B" {
+		limit = "maxmemory is " + memory
+	}
+	return fmt.Sprintf("maxmemory-policy is %s: a full server deletes messages, counts, leases, journals or deployed handlers "+
+		"(%s); set maxmemory-policy noeviction", policy, limit)
 }
 
 // format is the version of the layout of a queue's or a bucket's keys.

@@ -57,6 +57,11 @@ func Steer(d *drivers.Delivery, id string) (notBefore time.Time) {
 	return notBefore
 }
 
+// SetNumberedAt is for the copy of a message with drivers.Delivery.Numbered, which has the number as its own id.
+func SetNumberedAt(h drivers.Header, enqueued time.Time) {
+	h.Set(abi.HeaderNumberedAt, enqueued.UTC().Format(time.RFC3339Nano))
+}
+
 // DecodeHeaders reads headers from a JSON object. A value is a list of texts, or a single one as people and SQL
 // write it. "" has no headers, nor has [], which is how PHP writes an empty array.
 func DecodeHeaders(s string) (drivers.Header, error) {

@@ -36,7 +36,7 @@ type Resource interface {
 	// Commits reports whether the runs of a handler are committed together with their outcome.
 	Commits(grant drivers.Settings, durable bool) bool
 	// Outcome returns what was committed for a message, without a seat. The error is drivers.ErrNotFound if nothing was.
-	Outcome(ctx context.Context, key []byte) ([]byte, error)
+	Outcome(ctx context.Context, v Visit) ([]byte, error)
 
 	// Check connects. If commits is true, it also tries what such handlers need. Its error says what to do.
 	Check(ctx context.Context, commits bool) ([]drivers.Finding, error)
@@ -103,12 +103,20 @@ type Visit struct {
 	Durable bool
 	// Key is the same for all deliveries and copies of a message. If it is nil, nothing remembers the run.
 	Key []byte
+	Origin
 	// Copy tells the copies of a message apart, which a sender makes when it tries again.
 	Copy int64
 	// RollBack is for a trial, which has no Key: nothing that the run writes stays.
 	RollBack bool
 	// Watched is true if a person reads the bodies of the run's calls, although no tape has them.
 	Watched bool
+}
+
+// Origin tells apart the messages that have one Visit.Key only because a restored broker has given its numbers again. An outcome is
+// a JSON object with these fields among its own.
+type Origin struct {
+	// NumberedAt is drivers.Delivery.NumberedAt in Unix milliseconds, or 0. With 0, the key alone identifies the message.
+	NumberedAt int64 `json:"numbered_at,omitempty"`
 }
 
 // Entry is what earlier runs of the message have left.

@@ -93,7 +93,7 @@ type lineage struct {
 
 // address gives the messages of a run their ids, and the headers that they inherit from their parent. Delays count from now.
 func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.Time) []stage.FollowUp {
-	parent := printable(a.ID)
+	parent, numbered := printable(a.ID), a.NumberedAt()
 	followUps := make([]stage.FollowUp, len(sends))
 	for i, s := range sends {
 		m := s.Message
@@ -102,6 +102,10 @@ func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.
 		m.Key = ownKey(a, m.Key)
 		m.Headers = m.Headers.Clone()
 		m.Headers.Set(abi.HeaderParent, parent)
+		m.Headers.Del(abi.HeaderNumberedAt)
+		if !numbered.IsZero() {
+			m.Headers.Set(abi.HeaderNumberedAt, numbered.UTC().Format(time.RFC3339Nano))
+		}
 		inheritCustomer(a, s.Queue, m.Headers)
 		a.Sign(s.Queue, &m)
 		m.Headers.Set(tree.Header, inherited.place.Heir(suffix).String())

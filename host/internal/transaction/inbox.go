@@ -45,7 +45,7 @@ func (t *Transactions) LookUp(ctx context.Context, a *stage.Attempt, into, ticke
 		entry, err := s.Enter(ctx, visit)
 		untouched := err == nil && entry.Found == capability.Open && entry.Step == ""
 		if untouched && into != "" {
-			entry, err = commitMerge(s, into, ticket)
+			entry, err = commitMerge(s, outcome{Format: plainFormat, Origin: visit.Origin, MergedInto: into, MergedTicket: ticket})
 		}
 		if err != nil {
 			err = fmt.Errorf("%s: %w", resource, err)
@@ -60,8 +60,8 @@ func (t *Transactions) LookUp(ctx context.Context, a *stage.Attempt, into, ticke
 		Hold: func(waiting context.Context) (admit.Place, bool) { return nil, look(resource.AwaitSeat(waiting)) }}
 }
 
-func commitMerge(s capability.Seat, into, ticket string) (capability.Entry, error) {
-	text, err := json.Marshal(outcome{Format: plainFormat, MergedInto: into, MergedTicket: ticket})
+func commitMerge(s capability.Seat, merged outcome) (capability.Entry, error) {
+	text, err := json.Marshal(merged)
 	if err != nil {
 		return capability.Entry{}, err
 	}

@@ -19,7 +19,8 @@ import (
 
 // outcome is what the inbox stores about a message that has succeeded or was merged.
 type outcome struct {
-	Format int        `json:"format"`
+	Format int `json:"format"`
+	capability.Origin
 	Output []byte     `json:"output,omitempty"`
 	Sends  []followUp `json:"sends,omitempty"`
 	// MergedInto is the id of a newer message that runs in place of this one.
@@ -69,7 +70,7 @@ func encodeOutcome(a *stage.Attempt) ([]byte, error) {
 	if len(a.Result.Output)+len(a.FollowUps) == 0 {
 		return nil, nil
 	}
-	o := outcome{Format: plainFormat, Output: a.Result.Output}
+	o := outcome{Format: plainFormat, Origin: originOf(a), Output: a.Result.Output}
 	now := time.Now().UTC()
 	for i, m := range a.FollowUps {
 		if m.Claimed {

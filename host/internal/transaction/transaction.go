@@ -93,8 +93,16 @@ func (t *Transactions) Describe(a *stage.Attempt) (*resources.Open, capability.V
 		Durable: a.Handler.Durable != nil, Copy: a.EnqueuedAt.UnixMilli()}
 	if resource.Commits(grant, visit.Durable) {
 		visit.Key = a.Fingerprint()
+		visit.Origin = originOf(a)
 	}
 	return resource, visit, nil
+}
+
+func originOf(a *stage.Attempt) (s capability.Origin) {
+	if at := a.NumberedAt(); !at.IsZero() {
+		s.NumberedAt = at.UnixMilli()
+	}
+	return s
 }
 
 // committedStep is the name of the last step that earlier runs of a durable message have committed. It is stored in Attempt.Notes.
@@ -214,7 +222,7 @@ func (t *Transactions) recall(ctx context.Context, a *stage.Attempt) *stage.Answ
 	}
 	asking, cancel := context.WithTimeout(ctx, recallTimeout)
 	defer cancel()
-	outcome, err := resource.Outcome(asking, a.Fingerprint())
+	outcome, err := resource.Outcome(asking, capability.Visit{Key: a.Fingerprint(), Origin: originOf(a)})
 	switch {
 	case errors.Is(err, drivers.ErrNotFound):
 		return nil

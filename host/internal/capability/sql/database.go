@@ -78,9 +78,9 @@ func (*database) Commits(grant drivers.Settings, durable bool) bool {
 }
 
 // Outcome implements capability.Resource.
-func (d *database) Outcome(ctx context.Context, key []byte) (outcome []byte, err error) {
+func (d *database) Outcome(ctx context.Context, v capability.Visit) (outcome []byte, err error) {
 	err = d.pool.Use(ctx, func(c *pool.Conn) (err error) {
-		outcome, err = d.inbox.outcome(ctx, c, key)
+		outcome, err = d.inbox.recall(ctx, c, &v)
 		return err
 	})
 	return outcome, d.withAdvice(err)

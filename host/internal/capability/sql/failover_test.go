@@ -138,7 +138,7 @@ func TestNothingStandsThatTheStandbyLacks(t *testing.T) {
 			return codeOf(err)
 		})
 	}
-	waits("a look into the inbox", func() string { _, err := b.db.Outcome(t.Context(), done.Key); return codeOf(err) })
+	waits("a look into the inbox", func() string { _, err := b.db.Outcome(t.Context(), done); return codeOf(err) })
 	r = b.enter(again)
 	r.connect().do("INSERT INTO t VALUES (1) ON CONFLICT DO NOTHING")
 	waits("a run that finds its write", commit(r))

@@ -97,7 +97,29 @@ func (b inbox) touch(key []byte) string {
 	return "UPDATE " + b.table() + " SET at = at WHERE key = " + literal(key)
 }
 
+// take locks the message's row, or makes it, and says what the row has.
 func (b inbox) take(ctx context.Context, c *pool.Conn, begin []string, v *capability.Visit) (e capability.Entry, err error) {
+	found, open, err := b.lock(ctx, c, begin, v)
+	if err == nil && found.ofOtherSend(v) {
+		found, open, err = b.lock(ctx, c, b.exchange(v, found), v)
+	}
+	if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) && (refused.Code == codeLocked || refused.Code == codeSerialization) {
+		return capability.Entry{Found: capability.Busy}, nil
+	}
+	switch {
+	case err != nil:
+		return e, err
+	case open:
+		return capability.Entry{Step: found.step}, nil
+	case !found.done:
+		return capability.Entry{Found: capability.OtherCopy}, nil
+	}
+	return capability.Entry{Found: capability.Done, Outcome: found.outcome}, confirm(ctx, c, b.touch(v.Key))
+}
+
+// lock runs the statements in first, and then locks or makes the row with the message's key. open is true if the row is new, or if
+// the message may go on with it.
+func (b inbox) lock(ctx context.Context, c *pool.Conn, first []string, v *capability.Visit) (found row, open bool, err error) {
 	own := "NULL"
 	may := "i.copy IS NOT NULL"
 	if v.Durable {
@@ -108,39 +130,68 @@ func (b inbox) take(ctx context.Context, c *pool.Conn, begin []string, v *capabi
 		// copy, and takes the row over.
 		may = "i.copy = excluded.copy"
 	}
-	insert := fmt.Sprintf("INSERT INTO %s AS i (key, at, copy) VALUES (%s, pg_catalog.now(), %s) "+
-		"ON CONFLICT (key) DO UPDATE SET at = excluded.at, copy = excluded.copy WHERE %s RETURNING step", b.table(), literal(v.Key), own, may)
-	answers, err := c.Query(ctx, slices.Concat(begin, []string{"SET LOCAL lock_timeout = 1000", insert, "SET LOCAL lock_timeout = DEFAULT"})...)
-	if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) && (refused.Code == codeLocked || refused.Code == codeSerialization) {
-		return capability.Entry{Found: capability.Busy}, nil
+	blank := literal(blankOutcome(v))
+	if v.NumberedAt != 0 { // the row of another send must stay as it is
+		may += " AND (i.outcome IS NULL OR i.outcome = excluded.outcome)"
 	}
+	insert := fmt.Sprintf("INSERT INTO %s AS i (key, at, copy, outcome) VALUES (%s, pg_catalog.now(), %s, %s) "+
+		"ON CONFLICT (key) DO UPDATE SET at = excluded.at, copy = excluded.copy WHERE %s RETURNING step", b.table(), literal(v.Key), own, blank, may)
+	answers, err := c.Query(ctx, slices.Concat(first, []string{"SET LOCAL lock_timeout = 1000", insert, "SET LOCAL lock_timeout = DEFAULT"})...)
 	if err != nil {
-		return e, err
+		return row{}, false, err
 	}
-	if rows := answers[len(begin)+1].Rows; len(rows) > 0 {
-		return capability.Entry{Step: string(rows[0][0])}, nil
+	if rows := answers[len(first)+1].Rows; len(rows) > 0 {
+		return row{step: string(rows[0][0]), Origin: v.Origin}, true, nil
 	}
-	e.Found = capability.Done
-	if e.Outcome, err = b.outcome(ctx, c, v.Key); errors.Is(err, drivers.ErrNotFound) {
-		return capability.Entry{Found: capability.OtherCopy}, nil
-	}
-	return e, err
+	found, err = b.read(ctx, c, v.Key)
+	return found, false, err
 }
 
-// outcome returns the stored outcome of a message that is done, or drivers.ErrNotFound. It may end the connection's
-// transaction.
-func (b inbox) outcome(ctx context.Context, c *pool.Conn, key []byte) ([]byte, error) {
-	answers, err := c.Query(ctx, "SELECT pg_catalog.encode(outcome, 'hex') FROM "+b.table()+" WHERE copy IS NULL AND key = "+literal(key))
+// row is a row of the table.
+type row struct {
+	capability.Origin
+	outcome []byte
+	step    string
+	done    bool
+	// since is a time in Unix milliseconds at which the row's message had been sent.
+	since int64
+}
+
+// read returns the row with a key, or drivers.ErrNotFound.
+func (b inbox) read(ctx context.Context, c *pool.Conn, key []byte) (r row, err error) {
+	answers, err := c.Query(ctx, "SELECT pg_catalog.encode(outcome, 'hex'), copy, "+
+		"COALESCE(copy, (pg_catalog.date_part('epoch', at) * 1000)::bigint) FROM "+b.table()+" WHERE key = "+literal(key))
+	if err != nil {
+		return r, err
+	}
+	if len(answers[0].Rows) == 0 {
+		return r, drivers.ErrNotFound
+	}
+	columns := answers[0].Rows[0]
+	r.done = columns[1] == nil
+	if r.outcome, err = hex.AppendDecode(nil, columns[0]); err != nil {
+		return r, err
+	}
+	r.Origin = originOf(r.outcome)
+	r.since, err = strconv.ParseInt(string(columns[2]), 10, 64)
+	return r, err
+}
+
+// recall returns the stored outcome of a message that is done, or drivers.ErrNotFound.
+func (b inbox) recall(ctx context.Context, c *pool.Conn, v *capability.Visit) ([]byte, error) {
+	key := v.Key
+	found, err := b.read(ctx, c, key)
+	if err == nil && found.ofOtherSend(v) {
+		key = asideKey(v.Key, v.Origin)
+		found, err = b.read(ctx, c, key)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if len(answers[0].Rows) == 0 {
+	if !found.done {
 		return nil, drivers.ErrNotFound
 	}
-	if err := confirm(ctx, c, b.touch(key)); err != nil {
-		return nil, err
-	}
-	return hex.AppendDecode(nil, answers[0].Rows[0][0])
+	return found.outcome, confirm(ctx, c, b.touch(key))
 }
 
 // step and done return the statements that update a message's row before a commit. step sets the row's time 400 days
@@ -149,8 +200,11 @@ func (b inbox) step(key []byte, name string) string {
 	return b.change(key, "at = pg_catalog.now() + interval '400 days', step = "+pool.Quote(name))
 }
 
-func (b inbox) done(key, outcome []byte) string {
-	return b.change(key, "at = pg_catalog.now(), copy = NULL, step = NULL, outcome = "+literal(outcome))
+func (b inbox) done(v *capability.Visit, outcome []byte) string {
+	if outcome == nil {
+		outcome = blankOutcome(v)
+	}
+	return b.change(v.Key, "at = pg_catalog.now(), copy = NULL, step = NULL, outcome = "+literal(outcome))
 }
 
 // change returns a statement that updates a message's row. It uses INSERT ... ON CONFLICT, because an UPDATE may scan a

@@ -369,7 +369,7 @@ func (t *transaction) commitRun(ctx context.Context, outcome []byte) error {
 		// There is no inbox row, or the row from the claim already marks the message as done.
 		return t.commit(ctx, "")
 	}
-	return t.commit(ctx, t.db.inbox.done(t.visit.Key, outcome))
+	return t.commit(ctx, t.db.inbox.done(&t.visit, outcome))
 }
 
 // mayHaveClashed reports whether the guest's last transaction may have used an advisory lock or a temporary table of

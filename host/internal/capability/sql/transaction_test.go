@@ -45,7 +45,7 @@ func TestMessageCommitsOnce(t *testing.T) {
 	failing.connect().do("BEGIN", "INSERT INTO t VALUES (1)", "COMMIT")
 	b.finds(v, capability.Busy)
 	failing.seat.Leave()
-	if _, err := b.db.Outcome(t.Context(), v.Key); !errors.Is(err, drivers.ErrNotFound) {
+	if _, err := b.db.Outcome(t.Context(), v); !errors.Is(err, drivers.ErrNotFound) {
 		t.Errorf("after a failure: %v", err)
 	}
 
@@ -56,7 +56,7 @@ func TestMessageCommitsOnce(t *testing.T) {
 	}
 	r.seat.Leave()
 	b.hasRows("2")
-	kept, err := b.db.Outcome(t.Context(), v.Key)
+	kept, err := b.db.Outcome(t.Context(), v)
 	if again := b.finds(v, capability.Done); string(again.entry.Outcome) != "\x00'outcome" || string(kept) != "\x00'outcome" {
 		t.Errorf("the outcome is %q and %q, %v", again.entry.Outcome, kept, err)
 	}

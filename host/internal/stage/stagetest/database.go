@@ -61,7 +61,7 @@ func (d *Database) AwaitSeat(context.Context) capability.Seat { return d.TrySeat
 func (d *Database) Commits(drivers.Settings, bool) bool { return !d.NoInbox }
 
 // Outcome implements capability.Resource.
-func (d *Database) Outcome(context.Context, []byte) ([]byte, error) {
+func (d *Database) Outcome(context.Context, capability.Visit) ([]byte, error) {
 	d.Calls = append(d.Calls, "Outcome")
 	if d.Err == nil && d.Entry.Found != capability.Done {
 		return nil, drivers.ErrNotFound
