@@ -206,7 +206,7 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 		o.Compiler = selfcompile.Command
 	}
 	return &feature.Host{ID: h.id, Metrics: h.metrics, Resources: h.resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
-		Worker: func() *worker.Worker { return h.worker },
+		Broker: h.brokers.broker, Worker: func() *worker.Worker { return h.worker },
 		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.log, Compiler: o.Compiler, Memory: c.Memory},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall,
 			Origin: h.journals.origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.version}}

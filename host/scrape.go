@@ -111,7 +111,28 @@ func (s scraped) LedgerDropped() int64 {
 	return int64(successes + others)
 }
 
-// Collectors returns the metrics of the features and of the stores.
+// Collectors returns the metrics of the features, the stores and the problems.
 func (s scraped) Collectors() []prometheus.Collector {
-	return append(s.Features().Metrics(), s.stores.Collector())
+	return append(s.Features().Metrics(), s.stores.Collector(), problemCounts{s.Host})
+}
+
+// problemCounts is a prometheus.Collector for the problems that this host knows without asking other hosts.
+type problemCounts struct{ host *Host }
+
+func problemsDesc() *prometheus.Desc {
+	return prometheus.NewDesc("guesthand_problems", "Problems of this host and of its queues, by their kind in status; absent while there is none.",
+		[]string{"kind"}, nil)
+}
+
+func (problemCounts) Describe(ch chan<- *prometheus.Desc) { ch <- problemsDesc() }
+
+func (c problemCounts) Collect(ch chan<- prometheus.Metric) {
+	queues, away := c.host.brokerStates(context.Background())
+	counts := map[ProblemKind]int{}
+	for _, p := range append(queueProblems(queues, away), c.host.ownProblems(away)...) {
+		counts[p.Kind]++
+	}
+	for kind, n := range counts {
+		ch <- prometheus.MustNewConstMetric(problemsDesc(), prometheus.GaugeValue, float64(n), string(kind))
+	}
 }

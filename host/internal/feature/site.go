@@ -57,6 +57,8 @@ type Host struct {
 	Metrics   *metrics.Metrics
 	Resources resources.Set
 	Limits    func(queue string) *limit.Limiter
+	// Broker returns the driver of a broker, and opens it first if necessary.
+	Broker func(ctx context.Context, name string) (drivers.Driver, error)
 	// Worker returns nil until all features are open.
 	Worker func() *worker.Worker
 	// Engine and Plugins are the host's options for the feature that loads the handlers.

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
 )
 
 // NewStatus returns the command `status`.
@@ -100,6 +101,8 @@ func numbers(p host.Problem) string {
 		parts = append(parts, counted(p.Count, "start"))
 	case p.Kind == host.Interrupted:
 		parts = append(parts, counted(p.Count, "message"))
+	case p.Kind == problems.Full:
+		parts = append(parts, counted(p.Count, "time"))
 	default:
 		parts = append(parts, counted(p.Count, "message")+" waiting")
 	}

@@ -19,6 +19,8 @@ const (
 	NoHost      ProblemKind = "no-host"     // no host runs on the data directory
 	HostAway    ProblemKind = "host"        // another host does not answer
 	BrokerAway  ProblemKind = "broker"      // a broker does not answer
+	Restored    ProblemKind = "restored"    // a broker has lost its latest data, as in a restore
+	Evicting    ProblemKind = "eviction"    // a broker is set to delete data when it is full
 	Database    ProblemKind = "database"    // a database of handlers does not answer, is slow, or lacks what they need
 	Stuck       ProblemKind = "stuck"       // a broker answers, but messages do not get on
 	Broken      ProblemKind = "handler"     // the newest module of a job cannot be used
@@ -76,8 +78,8 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Database, Stuck, Broken, Deployed, Split, Failing, NoHandler, Unscheduled,
-		Lacking, Interrupted, Refused, Unkept, Full, Starting, DeadLetter, Paused}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Database, Stuck, Broken, Deployed, Split, Failing, NoHandler,
+		Unscheduled, Lacking, Interrupted, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused}
 	rank := func(p Problem) int {
 		if i := slices.Index(order, p.Kind); i >= 0 {
 			return i

@@ -3,6 +3,7 @@ package builtin
 
 import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
+	"github.com/guesthand/guesthand/host/internal/diagnose/brokerwatch"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/kept/results"
 	"github.com/guesthand/guesthand/host/internal/meter/usage"
@@ -13,6 +14,7 @@ import (
 // All has the features in the order in which they are opened. A feature can use the earlier ones. deploys has the handlers, whose
 // worker instances use the others while they stop, so it is the last one, and is closed first.
 var All = feature.List{
+	brokerwatch.Feature,
 	results.Feature,
 	usage.Feature,
 	cohorts.Feature,
