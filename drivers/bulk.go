@@ -52,6 +52,13 @@ type KeyLister interface {
 	ListKeys(ctx context.Context, prefix []byte, after string, limit int) (keys [][]byte, next string, err error)
 }
 
+// Expirer is implemented by buckets that know when a value expires. With it, a caller can replace a value and keep its ttl.
+type Expirer interface {
+	// TimeLeft returns what is left of a value's ttl, which is more than 0, or 0 if the value never expires. The error is
+	// ErrNotFound if the key has no value.
+	TimeLeft(ctx context.Context, key []byte) (time.Duration, error)
+}
+
 // Sizer is implemented by buckets that know how full they are.
 type Sizer interface {
 	// Size costs the same for any number of keys. With BucketOptions.Existing, the error for a missing bucket is ErrNotFound, or

@@ -196,6 +196,15 @@ func (k *bucket) ListKeys(ctx context.Context, prefix []byte, after string, limi
 	return nil, "", cmp.Or(err, fmt.Errorf("broker %s cannot list the keys of a bucket: %w", k.key.broker, drivers.ErrUnsupported))
 }
 
+// TimeLeft implements drivers.Expirer.
+func (k *bucket) TimeLeft(ctx context.Context, key []byte) (time.Duration, error) {
+	b, err := k.get(ctx)
+	if expirer, ok := b.(drivers.Expirer); ok {
+		return expirer.TimeLeft(ctx, key)
+	}
+	return 0, cmp.Or(err, fmt.Errorf("broker %s does not tell when a value expires: %w", k.key.broker, drivers.ErrUnsupported))
+}
+
 // Size implements drivers.Sizer.
 func (k *bucket) Size(ctx context.Context) (drivers.BucketSize, error) {
 	b, err := k.get(ctx)

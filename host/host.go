@@ -131,7 +131,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	}
 	h.buckets.brokers = brokers
 	h.merges = newMerges(o.Config, brokers)
-	h.journals = newJournals(brokers, o.Config, o.Logger)
+	h.journals = newJournals(brokers, o.Config, o.Logger, h.stores)
 	h.openMetrics()
 	h.openLimits(o.Config)
 	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
@@ -169,7 +169,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	backends := celeryresults.New(results)
 	h.records = records.Open(records.Dir(c), h.recording, h.log)
 	core := builtin.New(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
-		Journals: h.journal, Merges: h.mergesOf, Records: h.records})
+		Journals: h.journal, Watch: &h.journals.watch, Merges: h.mergesOf, Records: h.records})
 	if err := h.openFeatures(ctx, h.forFeatures(o, core)); err != nil {
 		return err
 	}
@@ -181,8 +181,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
-		Customers: h.shipping.Owners.CustomerOf,
-		Events:    h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
+		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld,
+		Events: h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
 		OnEnd: h.messageEnded})
 	if err := h.openStore(ctx, c); err != nil {
 		return err
@@ -206,7 +206,7 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 		o.Compiler = selfcompile.Command
 	}
 	return &feature.Host{ID: h.id, Metrics: h.metrics, Resources: h.resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
-		Broker: h.brokers.broker, Worker: func() *worker.Worker { return h.worker },
+		Broker: h.brokers.broker, Worker: func() *worker.Worker { return h.worker }, Journals: &h.journals.watch,
 		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.log, Compiler: o.Compiler, Memory: c.Memory},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall,
 			Origin: h.journals.origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.version}}

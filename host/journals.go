@@ -10,7 +10,10 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
+	"github.com/guesthand/guesthand/host/internal/durable"
 	"github.com/guesthand/guesthand/host/internal/durable/journalkey"
+	"github.com/guesthand/guesthand/host/internal/durable/parts"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -20,13 +23,27 @@ type journals struct {
 	brokers *Brokers
 	log     *slog.Logger
 	secret  func() ([]byte, error)
+	old     parts.Keys
+	watch   durable.Watch
+	gauges  map[string]*fill.Gauge // by broker
 
 	mu sync.Mutex
 	m  map[string]*journal.Store // by broker
 }
 
-func newJournals(b *Brokers, c *config.Config, log *slog.Logger) *journals {
-	j := &journals{brokers: b, log: log, m: map[string]*journal.Store{}}
+func newJournals(b *Brokers, c *config.Config, log *slog.Logger, board *fill.Board) *journals {
+	j := &journals{brokers: b, log: log, old: journalkey.Old(c), gauges: map[string]*fill.Gauge{}, m: map[string]*journal.Store{}}
+	buckets := map[string]drivers.Bucket{}
+	for queue := range c.Queues {
+		broker := c.BucketBroker(queue)
+		buckets[broker] = b.bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
+		if c.LacksJournals(queue) == "" {
+			j.gauges[broker] = board.Add(fill.Store{Name: "journals", Place: broker,
+				Measure: b.bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true}).Size,
+				Remedy:  "durable messages wait until the broker has room; give it more, or lower durable.keep"})
+		}
+	}
+	j.watch.Bucket = func(queue string) drivers.Bucket { return buckets[c.BucketBroker(queue)] }
 	j.secret = lazy.UntilSuccess(func() ([]byte, error) { return j.openKey(c) })
 	return j
 }
@@ -67,7 +84,7 @@ func (j *journals) at(broker string) (*journal.Store, error) {
 	defer j.mu.Unlock()
 	if j.m[broker] == nil {
 		b := j.brokers.bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
-		j.m[broker] = journal.New(b, secret, j.log.With(logkey.Broker, broker))
+		j.m[broker] = journal.New(&parts.Bucket{ReadBucket: b, Old: j.old, Refused: j.gauges[broker].Refused}, secret, j.log.With(logkey.Broker, broker))
 	}
 	return j.m[broker], nil
 }

@@ -51,7 +51,7 @@ var _ Service = (*Operations)(nil)
 
 // NewOperations returns the operations for commands while no host runs.
 func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
-	o := &Operations{config: func() *config.Config { return c }, brokers: b, ledger: l, journals: newJournals(b, c, b.options.Logger),
+	o := &Operations{config: func() *config.Config { return c }, brokers: b, ledger: l, journals: newJournals(b, c, b.options.Logger, nil),
 		pauses: lazy.UntilSuccess(func() (*worker.Pauses, error) { return worker.OpenPauses(pausesFile(c)) })}
 	o.peers.Config = o.config
 	o.peers.Fleets = newFleets(c, b, fleet.Options{ID: rand.Text(), Name: b.options.Worker, Logger: b.options.Logger},

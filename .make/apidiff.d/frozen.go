@@ -13,6 +13,8 @@ var exceptions = []string{
 	// A recorded run is stored as the JSON of these two types, and encoding/json sees only exported fields.
 	"./host/engine.Record.QueueARN: added",
 	"./host/records.Run.QueueARN: added",
+	// So is the start of a run in a journal.
+	"./host/engine.RunStart.Origin: added",
 }
 
 const frozenAdvice = `A package that is kept only for compatibility gets no new exported name, even if .make/api-added lists it.

@@ -83,6 +83,7 @@ var bucketCases = []struct {
 	{"WriteMany", bucketWriteMany},
 	{"Clear", bucketClear},
 	{"ClearMany", bucketClearMany},
+	{"TimeLeft", bucketTimeLeft},
 	{"ListKeys", bucketListKeys},
 	{"ListKeysGone", bucketListGone},
 	{"ListKeysCursors", bucketListCursors},

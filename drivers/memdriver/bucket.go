@@ -149,6 +149,24 @@ func (h *bucketHandle) Get(ctx context.Context, key []byte) ([]byte, error) {
 	return bytes.Clone(e.value), nil
 }
 
+// TimeLeft implements drivers.Expirer.
+func (h *bucketHandle) TimeLeft(ctx context.Context, key []byte) (time.Duration, error) {
+	if err := h.check(ctx, key); err != nil {
+		return 0, err
+	}
+	h.b.mu.Lock()
+	defer h.b.mu.Unlock()
+	now := time.Now()
+	switch e, ok := h.b.find(string(key), now); {
+	case !ok:
+		return 0, drivers.ErrNotFound
+	case e.expires.IsZero():
+		return 0, nil
+	default:
+		return max(time.Millisecond, e.expires.Sub(now)), nil
+	}
+}
+
 // Put implements drivers.Bucket.
 func (h *bucketHandle) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
 	return h.write(ctx, key, value, ttl, false)

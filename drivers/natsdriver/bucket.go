@@ -274,10 +274,9 @@ func expiry(h nats.Header) int64 {
 	return ms
 }
 
-// Get implements drivers.Bucket.
-func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
-	var s *stored
-	err := b.do(ctx, "get from", key, func(subject string) (err error) {
+// get returns the value of a key, or drivers.ErrNotFound.
+func (b *bucket) get(ctx context.Context, key []byte) (s *stored, err error) {
+	err = b.do(ctx, "get from", key, func(subject string) (err error) {
 		s, err = b.find(ctx, subject)
 		return err
 	})
@@ -287,7 +286,25 @@ func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 	if s == nil || s.expired() {
 		return nil, drivers.ErrNotFound
 	}
+	return s, nil
+}
+
+// Get implements drivers.Bucket.
+func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
+	s, err := b.get(ctx, key)
+	if err != nil {
+		return nil, err
+	}
 	return s.value, nil
+}
+
+// TimeLeft implements drivers.Expirer.
+func (b *bucket) TimeLeft(ctx context.Context, key []byte) (time.Duration, error) {
+	s, err := b.get(ctx, key)
+	if err != nil || s.expires == 0 {
+		return 0, err
+	}
+	return max(time.Millisecond, time.Until(time.UnixMilli(s.expires))), nil
 }
 
 // Put implements drivers.Bucket.

@@ -71,6 +71,19 @@ func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 	return value, b.d.wrap("get from bucket "+b.o.Name, err)
 }
 
+// TimeLeft implements drivers.Expirer.
+func (b *bucket) TimeLeft(ctx context.Context, key []byte) (time.Duration, error) {
+	if err := b.check(ctx, key); err != nil {
+		return 0, err
+	}
+	var ms int64
+	err := b.row(ctx, b.d.sql.kvTimeLeft, []any{b.o.Name, key}, &ms)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return 0, drivers.ErrNotFound
+	}
+	return time.Duration(ms) * time.Millisecond, b.d.wrap("get from bucket "+b.o.Name, err)
+}
+
 // Put implements drivers.Bucket.
 func (b *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
 	return b.write(ctx, key, value, ttl, false)

@@ -22,7 +22,7 @@ type statements struct {
 	named, found, cancel, promote             string
 	listAside, hasEntry                       string
 	expireKeys, expireReplies, expiredBuckets string
-	kvGet, kvPut, kvReplace                   string
+	kvGet, kvTimeLeft, kvPut, kvReplace       string
 	kvClear, kvVacuum, kvList, kvExists       string
 	kvDelete, kvPurge, kvWrite, kvSize        string
 
@@ -326,6 +326,8 @@ WHERE m.entry = ANY ($1::bigint[]) AND m.worker IS NULL RETURNING {returned}`),
 ) AS expired GROUP BY bucket`),
 
 		kvGet: s(`SELECT value FROM guesthand.bucket_values
+WHERE bucket = $1 AND key = $2 AND (expires_at IS NULL OR expires_at > now())`),
+		kvTimeLeft: s(`SELECT coalesce(ceil(extract(epoch FROM expires_at - now()) * 1000), 0)::bigint FROM guesthand.bucket_values
 WHERE bucket = $1 AND key = $2 AND (expires_at IS NULL OR expires_at > now())`),
 		kvPut: s(`SELECT guesthand.bucket_put($1, $2, $3, $4, $5, $6, $7)`),
 		// The bucket's row is locked first, as in every write.

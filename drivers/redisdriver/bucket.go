@@ -90,6 +90,19 @@ func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 	return []byte(s), nil
 }
 
+// TimeLeft implements drivers.Expirer.
+func (b *bucket) TimeLeft(ctx context.Context, key []byte) (time.Duration, error) {
+	c, err := b.run(ctx, kvGetScript, key, "time left")
+	if err != nil {
+		return 0, err
+	}
+	ms, err := c.Int64()
+	if errors.Is(err, redis.Nil) {
+		return 0, drivers.ErrNotFound
+	}
+	return time.Duration(ms) * time.Millisecond, b.d.wrap("get from bucket "+b.o.Name, err)
+}
+
 // Put implements drivers.Bucket.
 func (b *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
 	return b.write(ctx, key, value, ttl)

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
@@ -126,6 +127,11 @@ func orNoShipping(err error) error {
 
 func (s remoteShipper) ChangeSecrets(ctx context.Context, job string, c shipping.SecretChange) (shipping.Change, error) {
 	return s.change(ctx, http.MethodPost, handlerPath(job)+"/secrets", deploys.SecretsRequest{Set: c.Set, Delete: c.Delete})
+}
+
+func (s remoteShipper) Rekey(ctx context.Context, req keys.Request) (done keys.Result, err error) {
+	err = s.c.repeat(ctx, http.MethodPost, "/v1/rekey", req, &done, true)
+	return done, orNoShipping(err)
 }
 
 // Deploy gives the host a module as the newest version of a job. The host loads it afterwards; Handlers tells how that

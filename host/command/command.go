@@ -122,7 +122,7 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		root.AddCommand(commands...)
 	}
 	group("Run a host", setup.NewInit(g), serve.NewRun(g), operate.NewReload(g),
-		setup.NewCheck(g), setup.NewSchema(g), setup.NewMigrate(g), setup.NewCluster(g), bench.NewCommand(g))
+		setup.NewCheck(g), setup.NewSchema(g), setup.NewMigrate(g), operate.NewRekey(g), setup.NewCluster(g), bench.NewCommand(g))
 	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
 		author.NewProfile(g), author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g),
 		author.NewCompare(g), scaffold.NewSDK(g))

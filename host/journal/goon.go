@@ -3,28 +3,28 @@ package journal
 import (
 	"bytes"
 	"context"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 )
 
 // What a run needs to know beyond the steps that it repeats. Released hosts read the same journals, so all of it is said in
 // a way that they follow or can ignore.
 
-// fingerprints returns engine.RunStart.Secrets and SecretNames. Trying passwords on them needs the store's key.
-func (s *Store) fingerprints(secrets map[string]string) (values, names string) {
-	if len(secrets) == 0 {
-		return "none", ""
+// originOf returns engine.RunStart.Origin for a run on a module. The module must start as it did for the message's first run on it,
+// although the key may have changed since.
+func (j *Journal) originOf(digest string) []byte {
+	for _, s := range j.past {
+		if s.Run != nil && s.Run.Digest == digest {
+			return s.Run.Origin
+		}
 	}
-	of := func(v any) string { return hex.EncodeToString(derive(s.secret, fmt.Sprintf("secrets %q", v))[:8]) }
-	return of(secrets), of(slices.Sorted(maps.Keys(secrets)))
+	return nil
 }
 
 // goOn completes the start of a run that has a past. steps are all that are stored.
@@ -33,6 +33,7 @@ func (j *Journal) goOn(ctx context.Context, steps []engine.Step, run *engine.Run
 		return nil
 	}
 	run.Expired = expired(steps)
+	run.Origin = j.originOf(run.Digest)
 	if run.Tally.Prior > lastRun(steps).Tally.Prior {
 		if err := j.hearCorrection(ctx, run); err != nil {
 			return err
@@ -83,7 +84,8 @@ func (j *Journal) hearCorrection(ctx context.Context, run *engine.RunStart) erro
 			cut = 0
 		} else if op.Effect == capability.Waits && cut == 0 {
 			payload, err := j.Signal(ctx, call.Target)
-			if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, engine.ErrBadSignal) {
+			damaged := errors.Is(err, engine.ErrBadSignal) && !errors.Is(err, tape.ErrOtherKey)
+			if err != nil && !errors.Is(err, drivers.ErrNotFound) && !damaged {
 				return err
 			}
 			if err == nil && !bytes.Equal(payload, s.Answer.Body) {

@@ -184,7 +184,7 @@ func (s *Store) nameToBury(ctx context.Context, m *Message, j *Journal) (string,
 	if j == nil {
 		switch r, err := s.findOwn(ctx, m); {
 		case errors.As(err, new(*BadError)), isNewer(err), err == nil && r.parts > 0: // the replay must not start again
-			return r.row.name, nil
+			return r.row.Name, nil
 		default:
 			return "", err
 		}
@@ -199,7 +199,7 @@ func (s *Store) nameToBury(ctx context.Context, m *Message, j *Journal) (string,
 	case err != nil && !errors.As(err, new(*BadError)):
 		return "", err
 	}
-	return row.name, nil
+	return row.Name, nil
 }
 
 // leaveGrave lets the grave of a message that has ended after a replay expire soon.

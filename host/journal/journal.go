@@ -57,7 +57,7 @@ var _ engine.Journal = (*Journal)(nil)
 // row returns where the parts are. It is made late, because runs that change nothing outside do not need it.
 func (j *Journal) row() *row {
 	if j.named.Load() == nil {
-		j.named.CompareAndSwap(nil, newRow(j.store.secret, nameOf("", j.m, j.m.EnqueuedAt.UnixMilli())))
+		j.named.CompareAndSwap(nil, j.store.keys.Row(nameOf("", j.m, j.m.EnqueuedAt.UnixMilli())))
 	}
 	return j.named.Load()
 }
@@ -77,6 +77,7 @@ func (j *Journal) UseStrictly(digest string) { j.use(digest, true) }
 func (j *Journal) use(digest string, strict bool) {
 	run := *lastRun(j.past)
 	run.Digest, run.Seed, run.State, run.Strict = digest, nil, nil, strict
+	run.Origin = j.originOf(digest)
 	j.past = append(j.past, engine.Step{Run: &run})
 	j.Add(engine.Step{Run: &run}, false)
 }
@@ -203,23 +204,13 @@ func (j *Journal) Extend(ctx context.Context, delay time.Duration) error {
 	parts, ctx := errgroup.WithContext(ctx)
 	parts.SetLimit(extendAtOnce)
 	for n := range j.stored {
-		key := j.row().key(n)
-		parts.Go(func() error { return j.store.expire(ctx, key, delay+j.m.Keep+j.spare()) })
+		parts.Go(func() error { return j.row().Expire(ctx, j.store.bucket, n, delay+j.m.Keep+j.spare()) })
 	}
 	return parts.Wait()
 }
 
 // extendAtOnce is the number of parts that are extended at the same time. Each takes two round trips.
 const extendAtOnce = 16
-
-// expire sets how long a value is kept from now on.
-func (s *Store) expire(ctx context.Context, key []byte, ttl time.Duration) error {
-	value, err := s.bucket.Get(ctx, key)
-	if err != nil {
-		return err
-	}
-	return s.bucket.Put(ctx, key, value, ttl)
-}
 
 // pack turns steps into parts.
 func (j *Journal) pack(steps []engine.Step) error {
@@ -229,7 +220,7 @@ func (j *Journal) pack(steps []engine.Step) error {
 	}
 	for first := true; first || len(text) > 0; first = false {
 		n := min(len(text), maxPart)
-		part := j.row().seal(j.stored+len(j.waiting), text[:n], first, n == len(text))
+		part := j.row().Seal(j.stored+len(j.waiting), text[:n], first, n == len(text))
 		text = text[n:]
 		j.waiting = append(j.waiting, part)
 		j.size += int64(len(part))
@@ -239,7 +230,7 @@ func (j *Journal) pack(steps []engine.Step) error {
 
 // create stores the next part. If an earlier try has stored it although it failed, that is a success.
 func (j *Journal) create(ctx context.Context, part []byte) error {
-	key := j.row().key(j.stored)
+	key := j.row().Key(j.stored)
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		err := j.store.bucket.Create(ctx, key, part, j.m.Keep+j.spare())
 		if errors.Is(err, drivers.ErrExists) {
@@ -312,12 +303,12 @@ func (j *Journal) Forget() {
 func (j *Journal) release(ctx context.Context) error {
 	m, row := j.m, j.row()
 	if m.Carry.Prior > 0 {
-		if err := j.store.leaveGrave(ctx, m, row.name); err != nil {
+		if err := j.store.leaveGrave(ctx, m, row.Name); err != nil {
 			return err
 		}
 	}
 	for n := j.stored - 1; n >= 0; n-- {
-		if err := j.store.expire(ctx, row.key(n), afterEnd); err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		if err := row.Expire(ctx, j.store.bucket, n, afterEnd); err != nil && !errors.Is(err, drivers.ErrNotFound) {
 			return err
 		}
 	}

@@ -120,7 +120,7 @@ func (s *Store) findOwn(ctx context.Context, m *Message) (reading, error) {
 // journal moves to its next name. Otherwise another run has this message, and the error is engine.ErrTaken.
 func (j *Journal) giveWay(ctx context.Context) error {
 	from, names := j.row(), j.m.names("")
-	r, err := j.store.load(ctx, j.m, from.name, j.m.is)
+	r, err := j.store.load(ctx, j.m, from.Name, j.m.is)
 	if last := lastRun(r.steps); last != nil && last.Owner == nil && last.Digest != j.m.Digest && j.m.first() {
 		err = errOthers // a released host has run another handler
 	}
@@ -128,8 +128,8 @@ func (j *Journal) giveWay(ctx context.Context) error {
 		return engine.ErrTaken
 	}
 	for i, name := range names[:len(names)-1] {
-		if name == from.name {
-			return j.move(from, newRow(j.store.secret, names[i+1]))
+		if name == from.Name {
+			return j.move(from, j.store.keys.Row(names[i+1]))
 		}
 	}
 	return engine.ErrTaken
@@ -138,11 +138,11 @@ func (j *Journal) giveWay(ctx context.Context) error {
 // move encrypts the waiting parts for another row.
 func (j *Journal) move(from, to *row) error {
 	for n, part := range j.waiting {
-		text, first, last, err := from.open(n, part)
+		p, err := from.Open(n, part)
 		if err != nil {
 			return err
 		}
-		j.waiting[n] = to.seal(n, text, first, last)
+		j.waiting[n] = to.Seal(n, p.Text, p.First, p.Last)
 	}
 	j.named.Store(to)
 	return nil
@@ -155,7 +155,7 @@ func (m *Message) first() bool { return !m.Redelivered && m.Carry.Attempt() == 1
 func (j *Journal) noteKey() []byte {
 	names := j.m.names("waits")
 	for i, name := range j.m.names("") {
-		if name == j.row().name {
+		if name == j.row().Name {
 			return []byte(names[i])
 		}
 	}

@@ -39,7 +39,7 @@ const (
 
 // signalRow returns the row of a signal. Its name does not depend on the secret, so that a wrong secret is noticed.
 func (s *Store) signalRow(queue, name string) *row {
-	return newRow(s.secret, fmt.Sprintf("signal-%.16x", sha256.Sum256([]byte(queue+"\n"+name))))
+	return s.keys.Row(fmt.Sprintf("signal-%.16x", sha256.Sum256([]byte(queue+"\n"+name))))
 }
 
 // waiters is the list of the messages that wait for a signal.
@@ -112,11 +112,11 @@ func (s *Store) signal(ctx context.Context, queue, name string, payload []byte) 
 		return waiters{}, fmt.Errorf("%w: the payload of a signal has at most %d bytes, not %d", drivers.ErrInvalid, abi.MaxSignal, len(payload))
 	}
 	r := s.signalRow(queue, name)
-	if err := s.bucket.Put(ctx, r.key(payloadPart), r.seal(payloadPart, payload, true, true), signalTime); err != nil {
+	if err := s.bucket.Put(ctx, r.Key(payloadPart), r.Seal(payloadPart, payload, true, true), signalTime); err != nil {
 		return waiters{}, err
 	}
-	if _, err = s.readHint(ctx, r.key(waitersPart), &w); err == nil {
-		err = s.bucket.Delete(ctx, r.key(waitersPart))
+	if _, err = s.readHint(ctx, r.Key(waitersPart), &w); err == nil {
+		err = s.bucket.Delete(ctx, r.Key(waitersPart))
 	}
 	if isNewer(err) { // the signal is stored, and the messages find it when they come back
 		s.log.Warn("could not wake the messages that wait for a signal", logkey.Error, err)
@@ -143,24 +143,24 @@ func (s *Store) readHint(ctx context.Context, key []byte, v any) (text []byte, e
 // Signal implements engine.Journal.
 func (j *Journal) Signal(ctx context.Context, name string) ([]byte, error) {
 	r := j.store.signalRow(j.m.Queue, name)
-	part, err := j.store.bucket.Get(ctx, r.key(payloadPart))
+	part, err := j.store.bucket.Get(ctx, r.Key(payloadPart))
 	if err != nil {
 		return nil, err
 	}
-	payload, _, _, err := r.open(payloadPart, part)
+	payload, err := r.Open(payloadPart, part)
 	if isNewer(err) { // another host may be able to read it
 		return nil, fmt.Errorf("signal %q: %w", name, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %q: %w", engine.ErrBadSignal, name, err)
 	}
-	return payload, nil
+	return payload.Text, nil
 }
 
 // Await notes that the message is about to be delayed, because it waits for a signal.
 func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration) error {
 	r, now := j.store.signalRow(j.m.Queue, name), time.Now()
-	n := note{Signal: r.key(payloadPart), Since: now, Until: now.Add(timeout), Delays: j.m.Carry.Delays + 1, Owner: j.m.owner()}
+	n := note{Signal: r.Key(payloadPart), Since: now, Until: now.Add(timeout), Delays: j.m.Carry.Delays + 1, Owner: j.m.owner()}
 	text, err := json.Marshal(n)
 	if err != nil {
 		return err
@@ -176,7 +176,7 @@ func (j *Journal) Await(ctx context.Context, name string, timeout time.Duration)
 		window = min(2*window, time.Second)
 		return nil
 	}
-	return cas.Retry(backoff, func() error { return j.store.addWaiter(ctx, r.key(waitersPart), j.m, n.Until) })
+	return cas.Retry(backoff, func() error { return j.store.addWaiter(ctx, r.Key(waitersPart), j.m, n.Until) })
 }
 
 // addWaiter adds a message to a list. The error is cas.ErrConflict if another run changed the list first.
@@ -236,7 +236,11 @@ func (s *Store) Waits(ctx context.Context, m *Message) (waited, left time.Durati
 	if err != nil || n.Delays != m.Carry.Delays {
 		return 0, 0, err
 	}
-	if _, err := s.bucket.Get(ctx, n.Signal); !errors.Is(err, drivers.ErrNotFound) {
+	part, err := s.bucket.Get(ctx, n.Signal)
+	if err == nil && s.keys.Lacks(part) {
+		return 0, 0, fmt.Errorf("its signal: %w", tape.ErrOtherKey)
+	}
+	if !errors.Is(err, drivers.ErrNotFound) {
 		return 0, 0, err
 	}
 	return time.Since(n.Since), max(0, time.Until(n.Until)), nil

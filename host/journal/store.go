@@ -15,13 +15,15 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/durable/parts"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Store has the journals at one broker. Its methods may be called concurrently.
 type Store struct {
 	bucket  drivers.Bucket
-	secret  []byte
+	keys    parts.Keys
 	log     *slog.Logger
 	working sync.WaitGroup
 	slots   chan struct{} // holds one for each journal that is being deleted
@@ -33,7 +35,11 @@ const BucketName = "guesthand.journals"
 
 // New returns the store of a bucket. All hosts that share the bucket need the same secret.
 func New(b drivers.Bucket, secret []byte, log *slog.Logger) *Store {
-	return &Store{bucket: b, secret: secret, log: log, slots: make(chan struct{}, 32)}
+	keys := parts.Keys{secret}
+	if withKeys, ok := b.(*parts.Bucket); ok {
+		keys = append(keys, withKeys.Old...)
+	}
+	return &Store{bucket: b, keys: keys, log: log, slots: make(chan struct{}, 32)}
 }
 
 // Close waits for what is still being stored or deleted.
@@ -41,11 +47,8 @@ func (s *Store) Close() { s.working.Wait() }
 
 // Origin returns the origin that a module has on all hosts with the same secret.
 func Origin(secret []byte, digest string) *engine.Origin {
-	return &engine.Origin{Seed: derive(secret, "start "+digest), Time: startTime}
+	return tape.DurableOrigin(parts.Seed(secret, digest))
 }
-
-// startTime is what a module's clock shows while it starts.
-const startTime = 1_767_225_600_000_000_000 // 2026-01-01
 
 // Message is a delivery that is about to run.
 type Message struct {
@@ -77,6 +80,27 @@ type remedied struct {
 
 func (r remedied) Unwrap() error { return r.BadError }
 
+// otherKey is a journal with a part that none of the store's keys can read.
+type otherKey struct {
+	remedied
+	row *row
+}
+
+func (e *otherKey) Unwrap() []error { return []error{e.remedied, tape.ErrOtherKey} }
+
+// keepForeign keeps a journal for as long as its message waits for a host with the right key.
+func (s *Store) keepForeign(ctx context.Context, m *Message, r *row) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var err error
+	for n := 0; err == nil; n++ {
+		err = r.Expire(ctx, s.bucket, n, m.Keep)
+	}
+	if !errors.Is(err, drivers.ErrNotFound) { // the message comes back soon
+		s.log.Debug("could not extend a journal that has another key", logkey.ID, m.ID, logkey.Error, err)
+	}
+}
+
 // Remedy says what an operator can do for a message that died of a *BadError.
 func Remedy(err error) string {
 	var r remedied
@@ -92,13 +116,16 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	now := time.Now()
 	run := &engine.RunStart{Digest: m.Digest, At: now.UnixNano(), Deadline: now.Add(m.Timeout).UnixNano(), Tally: m.Carry.Tally,
 		MaxAttempts: m.MaxAttempts, Owner: m.owner()}
-	run.Secrets, run.SecretNames = s.fingerprints(m.Secrets)
+	run.Secrets, run.SecretNames = parts.Fingerprints(s.keys[0], m.Secrets)
 	j := &Journal{store: s, m: m, began: now, busy: make(chan struct{}, 1), steps: []engine.Step{{Run: run}}}
 	if m.first() {
 		j.begin(run)
 		return j, nil
 	}
 	steps, err := j.find(ctx)
+	if foreign, ok := errors.AsType[*otherKey](err); ok {
+		s.keepForeign(ctx, m, foreign.row)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -176,14 +203,14 @@ func (s *Store) get(ctx context.Context, key []byte) ([]byte, error) {
 
 // part reads a part. The error is drivers.ErrNotFound at the end of the journal, and a *BadError at a gap.
 func (s *Store) part(ctx context.Context, row *row, n int) ([]byte, error) {
-	part, err := s.get(ctx, row.key(n))
+	part, err := s.get(ctx, row.Key(n))
 	if !errors.Is(err, drivers.ErrNotFound) {
 		return part, err
 	}
-	if _, err := s.get(ctx, row.key(n+1)); err != nil {
+	if _, err := s.get(ctx, row.Key(n+1)); err != nil {
 		return nil, err
 	}
-	part, err = s.get(ctx, row.key(n)) // an earlier run may have stored both just now
+	part, err = s.get(ctx, row.Key(n)) // an earlier run may have stored both just now
 	if errors.Is(err, drivers.ErrNotFound) {
 		return nil, &BadError{fmt.Sprintf("part %d is missing", n)}
 	}
@@ -192,7 +219,7 @@ func (s *Store) part(ctx context.Context, row *row, n int) ([]byte, error) {
 
 // load reads all parts of a row. The error is errOthers if is(owner) is false. The result always has the row.
 func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape.Owner) bool) (reading, error) {
-	r := reading{row: newRow(s.secret, name)}
+	r := reading{row: s.keys.Row(name)}
 	var text []byte
 	var owner *tape.Owner
 	for ; ; r.parts++ {
@@ -203,14 +230,14 @@ func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape
 		if err != nil {
 			return r, err
 		}
-		piece, first, last, err := r.open(part)
+		piece, err := r.open(part, m)
 		if err != nil {
 			return r, err
 		}
-		if first { // a run that was cut off may have left some pieces
+		if piece.First { // a run that was cut off may have left some pieces
 			text = nil
 		}
-		if text = append(text, piece...); last {
+		if text = append(text, piece.Text...); piece.Last {
 			var more []engine.Step
 			if err := json.Unmarshal(text, &more); err != nil {
 				return r, &BadError{fmt.Sprintf("part %d: %v", r.parts, err)}
@@ -221,6 +248,7 @@ func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape
 			if part[0] == 1 {
 				r.outdated = cmp.Or(from1(more, m), r.outdated)
 			}
+			s.dropUsualOrigins(more)
 			r.steps = append(r.steps, more...)
 		}
 		if r.size += int64(len(part)); r.size > m.Max {
@@ -229,14 +257,23 @@ func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape
 	}
 }
 
+// dropUsualOrigins spares a second start of a module to a message that has returned to the key with which it began.
+func (s *Store) dropUsualOrigins(steps []engine.Step) {
+	for _, step := range steps {
+		if run := step.Run; run != nil && run.Origin != nil && bytes.Equal(run.Origin, parts.Seed(s.keys[0], run.Digest)) {
+			run.Origin = nil
+		}
+	}
+}
+
 // open decrypts the next part. The error is a *BadError, unless the part has a newer format.
-func (r *reading) open(part []byte) (piece []byte, first, last bool, err error) {
-	piece, first, last, err = r.row.open(r.parts, part)
+func (r *reading) open(part []byte, m *Message) (parts.Piece, error) {
+	piece, err := r.row.Open(r.parts, part)
 	switch {
-	case errors.Is(err, errOtherKey):
-		err = remedied{&BadError{err.Error()}, "put the earlier key back and restart the host"}
+	case errors.Is(err, tape.ErrOtherKey):
+		err = &otherKey{remedied{&BadError{err.Error()}, "put the earlier key back and restart the host"}, r.row}
 	case err != nil && !isNewer(err):
 		err = &BadError{err.Error()}
 	}
-	return piece, first, last, err
+	return r.row.Translate(piece, m.Secrets), err
 }

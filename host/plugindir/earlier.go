@@ -14,8 +14,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -43,7 +45,7 @@ func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, v
 	h.Config = values
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	old := e.take(job, digest, values)
+	old := e.take(job, digest, values, tape.OriginIn(ctx))
 	if old != nil && !reflect.DeepEqual(old.handler, h) {
 		old.Release()
 		old = nil
@@ -53,7 +55,7 @@ func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, v
 		if err != nil {
 			return nil, err
 		}
-		old = &Plugin{handler: h}
+		old = &Plugin{handler: h, origin: tape.OriginIn(ctx)}
 		if old.version, err = d.start(ctx, module, digest, h, EngineConfig(h)); err != nil {
 			return nil, err
 		}
@@ -64,9 +66,9 @@ func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, v
 }
 
 // take removes a loaded version from the list and returns it, or nil. The caller holds mu.
-func (e *earlier) take(job, digest string, values map[string]string) *Plugin {
+func (e *earlier) take(job, digest string, values map[string]string, origin *engine.Origin) *Plugin {
 	for i, p := range e.loaded[job] {
-		if p.Digest() == digest && maps.Equal(p.handler.Config, values) {
+		if p.Digest() == digest && maps.Equal(p.handler.Config, values) && reflect.DeepEqual(p.origin, origin) {
 			e.loaded[job] = slices.Delete(e.loaded[job], i, i+1)
 			return p
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -138,7 +139,7 @@ func (d *Directory) loadSource(ctx context.Context, name string, src *source, mo
 
 // start compiles and starts a module with the given settings.
 func (d *Directory) start(ctx context.Context, module []byte, digest string, h config.Handler, ec engine.Config) (*version, error) {
-	origin, err := d.origin(h, digest)
+	origin, err := d.origin(ctx, h, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -183,8 +184,10 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 }
 
 // origin returns the origin for a handler whose runs are repeated, else nil.
-func (d *Directory) origin(h config.Handler, digest string) (*engine.Origin, error) {
+func (d *Directory) origin(ctx context.Context, h config.Handler, digest string) (*engine.Origin, error) {
 	switch {
+	case tape.OriginIn(ctx) != nil:
+		return tape.OriginIn(ctx), nil
 	case h.Durable != nil && d.o.Origin != nil:
 		return d.o.Origin(digest)
 	case h.Durable != nil || h.Record != nil:

@@ -63,6 +63,7 @@ type Plugin struct {
 	warnings []config.Issue // about its sidecar
 	source   *source        // nil for an earlier version
 	recalled bool           // it has not started since this process has
+	origin   *engine.Origin // of an earlier version that has not started with its usual one
 }
 
 // warning returns all warnings about the module and its sidecar, or "".

@@ -62,7 +62,7 @@ const batchList = (batches) => batches.length > 0 && [heading('Replays and drops
 // --- Problems -----------------------------------------------------------------------------
 
 const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', deploy: 'Deploy', versions: 'Hosts differ',
-  failing: 'Failing', 'no-handler': 'No handler',
+  key: 'Wrong key', journal: 'Lost journals', failing: 'Failing', 'no-handler': 'No handler',
   interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts',
   restored: 'Broker restored', eviction: 'Broker evicts', full: 'Full store',
   package: 'Missing package', results: 'Results not shared', dead: 'Dead letters', paused: 'Paused'};

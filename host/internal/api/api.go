@@ -50,6 +50,12 @@ func Query(kind, description string) Parameter { return Parameter{"query", kind,
 // Media is the type of a body that is not JSON.
 type Media string
 
+// File is an answer that the server writes as it is.
+type File struct {
+	Type    Media
+	Content []byte
+}
+
 // FileForm is a body of the type multipart/form-data. It lists the names of its files in their order. Only the last is required.
 type FileForm []string
 

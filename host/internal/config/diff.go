@@ -88,6 +88,10 @@ func (c *Config) settings() map[string]setting {
 	for key, values := range c.own {
 		fixed(values, key)
 	}
+	delete(s, "store.oldkeys")
+	if c.Store.OldKeys[0] != "" { // hosts that do not know the setting have the same hash without it
+		fixed(c.Store.OldKeys, "store", "old_keys")
+	}
 	delete(s, "store.handlersmax")
 	fixed(c.Store.HandlersMax, "store", "handlers_max")
 	live(c.Ledger.Payloads, "ledger", "payloads")

@@ -40,9 +40,6 @@ func durability(p **Durable) Setter {
 	}
 }
 
-// minStoreKey is the shortest key that is hard to guess, in bytes.
-const minStoreKey = 16
-
 // checkDurable refuses durable handlers on queues without a place for journals, or without the key for them.
 func (c *Config) checkDurable(root Node) {
 	for _, job := range slices.Sorted(maps.Keys(c.Handlers)) {

@@ -110,15 +110,15 @@ func Named[T any](into map[string]T, read func(Node) T) Setter {
 
 func readStore(n Node, s *Store) {
 	given := n.Table(Fields{
-		"broker": Text(&s.Broker, "local"),
-		"key": func(n Node) {
-			if keyOfHosts((*string)(&s.Key))(n); s.Key != "" && len(s.Key) < minStoreKey {
-				n.Fail("is too short to be safe; use at least %d random characters", minStoreKey)
-			}
-		},
+		"broker":       Text(&s.Broker, "local"),
+		"key":          storeKey(&s.Key),
+		"old_keys":     oldKeys(s.OldKeys[:]),
 		"handlers":     Boolean(&s.Handlers),
 		"handlers_max": Size(&s.HandlersMax, 1<<20, 1<<40),
 	})
+	if given["old_keys"] && !given["key"] {
+		n.Key("old_keys").Fail(`only read, so add the key that writes: key = "file:PATH"`)
+	}
 	if given["handlers_max"] && !s.Handlers {
 		n.Key("handlers_max").Warn("has no effect without handlers = true")
 	}

@@ -166,6 +166,8 @@ type Limits struct {
 type Store struct {
 	Broker string // "": each queue's own
 	Key    Secret // encrypts journals, and authenticates deploys; "": a broker that only this host uses has its own for journals
+	// OldKeys only read, while the hosts change their Key. Unused places are "". It is an array, so that a Store stays comparable.
+	OldKeys [8]Secret
 	// Handlers makes a deploy reach all hosts through Broker. It needs Key.
 	Handlers bool
 	// HandlersMax is how many bytes the deployed modules may take at Broker; 0: the default.

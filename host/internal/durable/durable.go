@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/transaction"
@@ -28,6 +29,8 @@ const (
 	// newerTries is how often a message is put back for a newer host that can read its journal. That takes about half an hour.
 	// The message must not wait until its journal has expired, because it would then start from the beginning.
 	newerTries = 100
+	// keyWait is how long at most a message is put back for a host that has its key.
+	keyWait = 10 * time.Second
 )
 
 // A message that waits for a signal is delivered from time to time, in case the signal's sender could not wake it. The time
@@ -42,6 +45,9 @@ const (
 
 // Journals connects durable runs to the journals of their messages.
 type Journals struct {
+	// Watch learns of journals that are lost, or have another key. It may be nil.
+	Watch *Watch
+
 	storeOf      func(queue string) (*journal.Store, error)
 	transactions *transaction.Transactions
 	markOf       func(*stage.Attempt, *config.Handler) string
@@ -50,7 +56,7 @@ type Journals struct {
 // New returns the journals in the stores that storeOf returns. markOf returns the engine.Input.Mark of a message.
 func New(storeOf func(queue string) (*journal.Store, error), t *transaction.Transactions,
 	markOf func(*stage.Attempt, *config.Handler) string) *Journals {
-	return &Journals{storeOf, t, markOf}
+	return &Journals{storeOf: storeOf, transactions: t, markOf: markOf}
 }
 
 // Stage returns the feature's stage.
@@ -91,6 +97,9 @@ func (j *Journals) awaitSignal(ctx context.Context, a *stage.Attempt) *stage.Ans
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	waited, left, err := store.Waits(ctx, j.describe(a, a.Handler))
+	if errors.Is(err, tape.ErrOtherKey) {
+		return j.awaitKey(a)
+	}
 	if err != nil || left == 0 || a.Lease.Cancelled() { // after an error, the run looks for the signal itself
 		return nil
 	}
@@ -115,6 +124,8 @@ func (j *Journals) open(ctx context.Context, a *stage.Attempt) *stage.Answer {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, tape.ErrOtherKey):
+		return j.awaitKey(a)
 	case errors.As(err, &bad):
 		return stage.EndAs(stage.DeadLetter(bad.Error() + "; " + journal.Remedy(err)))
 	case errors.As(err, &newer):
@@ -140,7 +151,19 @@ func (j *Journals) attach(ctx context.Context, a *stage.Attempt) error {
 	}
 	stage.Note[opened](&a.Notes).Journal = found
 	a.Input.Journal = found
-	return found.Settle(transaction.CommittedStep(a))
+	if err := found.Settle(transaction.CommittedStep(a)); err != nil {
+		return err
+	}
+	j.Watch.checkLoss(ctx, a, found)
+	return nil
+}
+
+// awaitKey puts back a message whose journal or signal has another key, as often as necessary.
+func (j *Journals) awaitKey(a *stage.Attempt) *stage.Answer {
+	j.Watch.metOtherKey()
+	a.Queue.Warn("other key "+a.Job, "the journal or signal of a message has another [store] key; it waits for a host with that key",
+		logkey.Job, a.Job, logkey.ID, a.ID)
+	return stage.PutBack(admit.Spread(keyWait))
 }
 
 // leaveToNewerHost interrupts a message whose journal has a format that this host cannot read. That costs the message no attempt.
@@ -208,6 +231,7 @@ func (j *Journals) persist(a *stage.Attempt) *stage.End {
 	switch a.Decision().Verdict {
 	case drivers.Requeue:
 		err = keepForRetry(a, open)
+		j.Watch.noteDelay(a, open)
 	case drivers.Dead:
 		err = j.keepForReplay(a, open)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -26,7 +27,9 @@ const (
 // without the settings that an operator has corrected since, and without renewed tokens.
 func withEarlierVersion(run stage.Runner) stage.Runner {
 	return func(a *stage.Attempt, p *plugindir.Plugin) {
-		run(a, p)
+		if !runAsBegun(a, run, p) {
+			return
+		}
 		// The version of a discarded run has just had its turn, and may hang.
 		if d := a.Result.Difference; d == nil || (d.Digest == a.Discarded && d.Digest != a.Digest) {
 			return
@@ -44,13 +47,49 @@ func withEarlierVersion(run stage.Runner) stage.Runner {
 	}
 }
 
+// runAsBegun runs the message on a version, and reports whether it could. If the message has begun under another key, the version
+// must find the same random numbers as then, so it is started once more for such messages.
+func runAsBegun(a *stage.Attempt, run stage.Runner, p *plugindir.Plugin) bool {
+	origin := originOf(a, a.Digest)
+	if origin == nil {
+		run(a, p)
+		return true
+	}
+	ctx, cancel := context.WithTimeout(tape.WithOrigin(context.Background(), origin), loadTimeout)
+	defer cancel()
+	begun, err := a.Queue.Host.Plugins.Earlier(ctx, p, a.Digest)
+	if err != nil {
+		const what = "could not start the handler as it was before the change of the key"
+		a.Queue.Warn("origin "+a.Job, what+"; the message waits", logkey.Job, a.Job, logkey.Error, err)
+		a.Result = engine.Result{End: abi.End{Cause: abi.Interrupted, Text: what + ": " + err.Error()}, Starved: true}
+		return false
+	}
+	defer begun.Release()
+	run(a, begun)
+	return true
+}
+
+// originOf returns what a module must find while it starts for this message, or nil if that is the usual origin.
+func originOf(a *stage.Attempt, digest string) *engine.Origin {
+	note := stage.Find[opened](a.Notes)
+	if note == nil || note.Journal == nil {
+		return nil
+	}
+	for _, s := range note.Past() {
+		if s.Run != nil && s.Run.Digest == digest {
+			return tape.DurableOrigin(s.Run.Origin)
+		}
+	}
+	return nil
+}
+
 // rerun runs the message on the version of its earlier runs, and reports whether it could load that version. If it could not,
 // the run counts as interrupted for as long as another host or a later try may succeed. use tells the journal about the version.
 func rerun(a *stage.Attempt, run stage.Runner, settings map[string]string, use func(digest string)) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()
 	digest := a.Result.Difference.Digest
-	earlier, err := a.Queue.Host.Plugins.EarlierWith(ctx, a.Plugin, digest, settings)
+	earlier, err := a.Queue.Host.Plugins.EarlierWith(tape.WithOrigin(ctx, originOf(a, digest)), a.Plugin, digest, settings)
 	if err != nil {
 		cannotLoad(a, digest, err)
 		return false

@@ -8,6 +8,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
+	"github.com/guesthand/guesthand/host/internal/durable"
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
@@ -48,6 +49,7 @@ type Bucket interface {
 	drivers.Replacer
 	drivers.Clearer
 	drivers.KeyLister
+	drivers.Expirer
 	drivers.Sizer
 }
 
@@ -64,6 +66,8 @@ type Host struct {
 	// Engine and Plugins are the host's options for the feature that loads the handlers.
 	Engine  engine.Options
 	Plugins plugindir.Options
+	// Journals knows whether durable messages wait for another key.
+	Journals *durable.Watch
 	// LastVersion returns the digest of the module that a durable message last ran on, or "".
 	LastVersion func(context.Context, *stage.Attempt) (string, error)
 }

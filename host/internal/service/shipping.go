@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 
+	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
@@ -14,5 +15,6 @@ type Shipping interface {
 	Rollback(ctx context.Context, job string, version shipping.Name) (shipping.Change, error)
 	Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error)
 	ChangeSecrets(ctx context.Context, job string, c shipping.SecretChange) (shipping.Change, error)
+	Rekey(ctx context.Context, req keys.Request) (keys.Result, error)
 	Remove(ctx context.Context, job string, how shipping.Removal) (shipping.Change, error)
 }

@@ -29,7 +29,7 @@ type counts struct {
 // counter keeps the counts of jobs in a bucket.
 type counter struct {
 	bucket cas.ReadBucket
-	key    seal.Key // nil on the disk, where the seal only shows damage
+	keys   seal.Keys // one empty key on the disk, where the seal only shows damage
 }
 
 // counting stores what the versions of jobs have done, and tells from that which versions must stay.
@@ -60,7 +60,7 @@ func (c counter) read(ctx context.Context, job string) (all counts, text []byte,
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
 	if text, err = cas.Read(ctx, c.bucket, []byte(countsKey(job))); err == nil {
-		err = c.key.Unmarshal(countsKey(job), text, &all)
+		err = c.keys.Unmarshal(countsKey(job), text, &all)
 	}
 	if errors.Is(err, seal.ErrForeign) {
 		err = nil
@@ -80,7 +80,7 @@ func (c counter) change(ctx context.Context, job string, edit func(*counts) bool
 		if all, old, err = c.read(ctx, job); err != nil || !edit(&all) {
 			return err
 		}
-		text, err := c.key.Marshal(countsKey(job), all)
+		text, err := c.keys[0].Marshal(countsKey(job), all)
 		if err != nil {
 			return err
 		}
@@ -92,6 +92,7 @@ func (c counter) change(ctx context.Context, job string, edit func(*counts) bool
 // storeUsage adds what this host has counted for a job. It forgets the modules that the job no longer has.
 func (cs *counting) storeUsage(ctx context.Context, job string) error {
 	r, deployed := cs.records.of(job)
+	deployed = deployed && !cs.records.store.catalog.Withheld(job) // this host would take the counts for forged, and reset them
 	taken := cs.usage.Take(job)
 	_, err := cs.counter(deployed).change(ctx, job, func(c *counts) bool {
 		c.Modules.AddAll(taken)

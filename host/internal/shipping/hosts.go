@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 )
 
 // State says how far a host has come with the latest change of a job.
@@ -36,30 +38,50 @@ type Peer struct {
 	ID   string `json:"id"`
 	// Proof is "" without [store] handlers. Otherwise it shows which key the host has, without revealing that key.
 	Proof string `json:"deploys,omitempty"`
+	// Keys has such a proof for the key and then for each old key, with spaces between them. It is also set without [store] handlers.
+	Keys string `json:"keys,omitempty"`
 	// Answers is true if the host keeps a canary's secrets apart, and reports on a canary for as long as that runs.
 	Answers bool `json:"answers_for_canaries,omitempty"`
 }
 
 // Peer returns what this host announces.
 func (s *Shipper) Peer() Peer {
-	return Peer{Name: s.hosts.name, ID: s.hosts.id, Proof: s.hosts.proof(s.hosts.id), Answers: true}
+	p := Peer{Name: s.hosts.name, ID: s.hosts.id, Answers: true}
+	var proofs []string
+	for _, key := range s.hosts.keys {
+		proofs = append(proofs, key.Proof(p.ID))
+	}
+	p.Keys = strings.Join(proofs, " ")
+	if s.store != nil {
+		p.Proof = proofs[0]
+	}
+	return p
+}
+
+// proofs returns a proof for each key that the host is known to have. The first key writes.
+func (p Peer) proofs() []string { return strings.Fields(cmp.Or(p.Keys, p.Proof)) }
+
+// Reads reports whether the host is known to have a key.
+func (p Peer) Reads(key seal.Key) bool { return slices.Contains(p.proofs(), key.Proof(p.ID)) }
+
+// WritesWith returns the index of the host's own key among some keys, or -1.
+func (p Peer) WritesWith(keys seal.Keys) int {
+	return slices.IndexFunc(keys, func(key seal.Key) bool { return slices.Index(p.proofs(), key.Proof(p.ID)) == 0 })
 }
 
 // reporter tells the other hosts how far this one has come with each job, and reads what they tell.
 type reporter struct {
 	id, name string
+	keys     seal.Keys
 	peers    func(context.Context) ([]Peer, error)
 	store    *store
 	records  *records
 	jobs     *following
 }
 
-func (rp *reporter) proof(id string) string {
-	if rp.store == nil {
-		return ""
-	}
-	sealed, _ := rp.store.key.Seal("host "+id, nil) // nil can be encoded
-	return sealed.MAC
+// understands reports whether this host and another can each read what the other writes.
+func (rp *reporter) understands(p Peer) bool {
+	return p.Reads(rp.keys[0]) && p.WritesWith(rp.keys) >= 0
 }
 
 // checkKeys refuses to replace a record that this host cannot authenticate while a host with another key lives. The two hosts
@@ -72,7 +94,7 @@ func (rp *reporter) checkKeys(ctx context.Context, job string) error {
 	defer cancel()
 	peers, err := rp.peers(ctx)
 	for _, p := range peers {
-		if p.Proof != "" && p.Proof != rp.proof(p.ID) {
+		if p.Proof != "" && !rp.understands(p) {
 			return fail(ErrConflict, "this host cannot use the store's record of %s, and host %s has another [store] key; "+
 				"give all hosts the same key first", job, p.Name)
 		}
@@ -137,7 +159,7 @@ func (rp *reporter) tell(ctx context.Context, name string, j job, r report) (tol
 		return false, nil
 	}
 	key := reportKey(rp.id, name)
-	text, err := rp.store.key.Marshal(key, r)
+	text, err := rp.keys[0].Marshal(key, r)
 	if err != nil {
 		return false, err
 	}
@@ -186,7 +208,7 @@ func (rp *reporter) reportFrom(ctx context.Context, p Peer, r record.Record, dep
 		return report{State: LeftOut, Why: "it runs an older guesthand, which takes handlers only from its plug-in directory"}, nil
 	case p.Proof == "":
 		return report{State: LeftOut, Why: "it lacks handlers = true under [store]"}, nil
-	case p.Proof != rp.proof(p.ID):
+	case !rp.understands(p):
 		return report{State: Refused, Why: "it has another [store] key"}, nil
 	case !p.Answers && time.Since(r.Changed) > reportsShown:
 		return report{State: LeftOut, Why: "it runs an older guesthand, which no longer reports on this canary"}, nil
@@ -197,7 +219,7 @@ func (rp *reporter) reportFrom(ctx context.Context, p Peer, r record.Record, dep
 		return report{}, err
 	}
 	var theirs report
-	if err != nil || rp.store.key.Unmarshal(key, text, &theirs) != nil || theirs.Revision != r.Revision {
+	if err != nil || rp.keys.Unmarshal(key, text, &theirs) != nil || theirs.Revision != r.Revision {
 		return report{State: Loading}, nil
 	}
 	return theirs, nil

@@ -35,7 +35,7 @@ func Deployed(ctx context.Context, c *config.Config) (map[string]*plugindir.Assi
 			all[r.Job].Read = func(ctx context.Context) (module, sidecar []byte, err error) { return kept.read(ctx, v) }
 		}
 	}
-	_, err := catalog.Open(ctx, catalog.Options{Key: seal.Key(c.Store.Key), Own: bucketIn(c, deployedDir),
+	_, err := catalog.Open(ctx, catalog.Options{Keys: seal.KeysOf(c), Own: bucketIn(c, deployedDir),
 		Changed: add, Logger: slog.New(slog.DiscardHandler)})
 	return all, err
 }

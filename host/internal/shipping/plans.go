@@ -225,7 +225,7 @@ func resolverOf(job string, o record.Owner) resolver {
 			h.KV = new(*h.KV)
 			h.KV.Bucket = o.Bucket()
 		}
-		h.Secrets, err = decrypt(seal.Key(c.Store.Key), job, o)
+		h.Secrets, err = decrypt(seal.KeysOf(c), job, o)
 		return r, err
 	}
 }

@@ -99,7 +99,7 @@ func (ow *ownership) hasSecrets(job string, o record.Owner, secrets config.Secre
 	if len(secrets) == 0 {
 		return true
 	}
-	known, err := decrypt(ow.store.key, job, o)
+	known, err := decrypt(ow.store.keys, job, o)
 	for name, value := range secrets {
 		if err != nil || known[name] != value {
 			return false
@@ -110,7 +110,7 @@ func (ow *ownership) hasSecrets(job string, o record.Owner, secrets config.Secre
 
 // withSecrets returns an owner after a change of its secrets.
 func (ow *ownership) withSecrets(job string, o record.Owner, c SecretChange) (record.Owner, error) {
-	vault, err := ow.store.key.Vault(job, o.ID)
+	vault, err := ow.store.keys[0].Vault(job, o.ID)
 	if err != nil {
 		return o, err
 	}
@@ -138,25 +138,23 @@ func (ow *ownership) withSecrets(job string, o record.Owner, c SecretChange) (re
 }
 
 // decrypt returns the secrets of a job, or nil if it has none.
-func decrypt(key seal.Key, job string, o record.Owner) (config.Secrets, error) {
+func decrypt(keys seal.Keys, job string, o record.Owner) (config.Secrets, error) {
 	if len(o.Secrets) == 0 {
 		return nil, nil
-	}
-	vault, err := key.Vault(job, o.ID)
-	if err != nil {
-		return nil, err
 	}
 	all := config.Secrets{}
 	var unreadable []string
 	for name, encrypted := range o.Secrets {
-		if all[name], err = vault.Decrypt(name, encrypted); err != nil {
+		value, _, err := keys.Decrypt(job, o.ID, name, encrypted)
+		if err != nil {
 			unreadable = append(unreadable, name)
 		}
+		all[name] = value
 	}
 	if len(unreadable) > 0 {
 		slices.Sort(unreadable)
-		return nil, fmt.Errorf("some secrets were encrypted with another [store] key; set them again with: guesthand secrets %s --secret %s",
-			job, strings.Join(unreadable, " --secret "))
+		return nil, fmt.Errorf("some secrets were encrypted with another [store] key; add it to old_keys, or "+
+			"set them again with: guesthand secrets %s --secret %s", job, strings.Join(unreadable, " --secret "))
 	}
 	return all, nil
 }

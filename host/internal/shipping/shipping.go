@@ -50,6 +50,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -167,18 +168,18 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 	if c.Store.Handlers {
 		s.store = newStore(c, o, s.contents.own)
 		s.contents.source = s.store.modules.Pieces
-		sharedCounts = &counter{bucket: s.store.board, key: s.store.key}
+		sharedCounts = &counter{bucket: s.store.board, keys: s.store.keys}
 	}
 	s.records = records{config: s.config, plugins: s.Plugins, store: s.store, history: &s.history, contents: s.contents}
 	s.publisher = publisher{log: s.log, store: s.store, history: &s.history, contents: s.contents, lost: map[string]bool{}}
 	s.counts = counting{config: s.config, log: s.log, usage: &s.Usage, records: &s.records,
-		own: counter{bucket: bucketIn(c, "counts")}, shared: sharedCounts}
+		own: counter{bucket: bucketIn(c, "counts"), keys: seal.Keys{nil}}, shared: sharedCounts}
 	s.jobs = following{log: s.log, plugins: s.Plugins, canaries: s.canaries, table: &s.Canaries, contents: s.contents, records: &s.records,
 		notes: bucketIn(c, "served"), wake: make(chan struct{}, 1), marked: map[string]bool{}, all: map[string]*job{},
 		watched: map[string]bool{}, served: map[string]record.Version{}, editions: map[string]int{}}
 	s.files = pluginFiles{dir: o.Plugins.Dir, config: s.config, log: s.log, plugins: s.Plugins, contents: s.contents, records: &s.records,
 		counts: &s.counts}
-	s.hosts = reporter{id: o.ID, name: o.Name, peers: o.Peers, store: s.store, records: &s.records, jobs: &s.jobs}
+	s.hosts = reporter{id: o.ID, name: o.Name, keys: seal.KeysOf(c), peers: o.Peers, store: s.store, records: &s.records, jobs: &s.jobs}
 	s.ownership = ownership{config: s.config, owners: &s.Owners, store: s.store, contents: s.contents, files: &s.files}
 	s.judge = judge{log: s.log, store: s.store, claims: &s.claims, records: &s.records, counts: &s.counts, files: &s.files, jobs: &s.jobs,
 		hosts: &s.hosts}
@@ -201,7 +202,7 @@ func (s *Shipper) readDisk(ctx context.Context, c *config.Config) (err error) {
 		s.Owners.note(r)
 		s.jobs.mark(r.Job)
 	}
-	s.store.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: s.store.board, Key: s.store.key, Own: bucketIn(c, deployedDir),
+	s.store.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: s.store.board, Keys: s.store.keys, Own: bucketIn(c, deployedDir),
 		Logger: s.log, Changed: changed, Restored: s.publisher.restoreLater})
 	return err
 }

@@ -21,7 +21,7 @@ import (
 
 // store is what hosts share. Without [store] handlers, each part has a nil store.
 type store struct {
-	key     seal.Key
+	keys    seal.Keys
 	board   cas.ReadBucket
 	catalog *catalog.Catalog
 	modules modules.Store
@@ -31,10 +31,10 @@ type store struct {
 
 // newStore returns a store that has no catalog yet. own has the pieces on this host's disk.
 func newStore(c *config.Config, o Options, own *filebucket.Bucket) *store {
-	st := &store{key: seal.Key(c.Store.Key), board: o.Bucket(drivers.BucketOptions{Name: catalog.BucketName}), log: o.Plugins.Logger}
+	st := &store{keys: seal.KeysOf(c), board: o.Bucket(drivers.BucketOptions{Name: catalog.BucketName}), log: o.Plugins.Logger}
 	shared := o.Bucket(drivers.BucketOptions{Name: modules.BucketName, MaxBytes: cmp.Or(c.Store.HandlersMax, defaultRoom),
 		Expendable: true, LeaveRoom: true})
-	st.modules = modules.Store{Pieces: pieces.Source{Own: own, Shared: shared}, Board: st.board, Key: st.key, Needed: st.needed}
+	st.modules = modules.Store{Pieces: pieces.Source{Own: own, Shared: shared}, Board: st.board, Keys: st.keys, Needed: st.needed}
 	return st
 }
 

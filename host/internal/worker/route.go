@@ -27,6 +27,10 @@ func (a *attempt) findHandler(ctx context.Context) (found, again bool) {
 		a.unserved(ctx, err)
 		return false, false
 	}
+	if withheld := a.q.worker.Withheld; withheld != nil && withheld(a.Job) {
+		a.unhandled(ctx, plugindir.Broken)
+		return false, false
+	}
 	plugin, state := a.q.worker.Plugins.Acquire(a.Job)
 	if state == plugindir.Loading && a.q.room.AwaitCheck(ctx, a.Job) {
 		return false, true

@@ -38,6 +38,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// Customers is stage.Host.Customers.
 	Customers func(job string) string
+	// Withheld reports whether the messages of a job must wait, because this host cannot know its handler. May be nil.
+	Withheld func(job string) bool
 	// Bucket returns the key-value bucket of a handler that runs for a queue, or nil if the handler may not store values.
 	Bucket func(queue string, h *config.Handler) drivers.Bucket
 	// Limits returns the limiter through which this host keeps the limits that all hosts share for a queue's messages.

@@ -158,6 +158,8 @@ func advice(p host.Problem) string {
 			return "check who can write to the broker of [store], and that all hosts have the same key"
 		}
 		return "to see what serves: " + hint.Command("guesthand versions", p.Job).String()
+	case problems.WrongKey:
+		return "give the host the missing key as key or in old_keys under [store], and restart it"
 	case host.Split:
 		return "with handlers = true under [store], one deploy reaches every host; to compare the hosts: guesthand hosts"
 	case host.Failing:

@@ -295,6 +295,11 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 		}
 	}
 	fs = append(fs, checkReplicas(ctx, c, brokers)...)
+	if running && hasEmbeddedStore(c) {
+		fs = append(fs, checkKeysOfHost(ctx, client)...)
+	} else {
+		fs = append(fs, checkKeys(ctx, c, brokers, jobs)...)
+	}
 	if running { // it has the embedded broker
 		fs = append(fs, checkRefused(ctx, c, client, jobs)...)
 		return append(fs, checkData(ctx, c, nil, jobs)...)

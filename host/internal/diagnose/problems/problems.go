@@ -22,6 +22,7 @@ const (
 	Restored    ProblemKind = "restored"    // a broker has lost its latest data, as in a restore
 	Evicting    ProblemKind = "eviction"    // a broker is set to delete data when it is full
 	Database    ProblemKind = "database"    // a database of handlers does not answer, is slow, or lacks what they need
+	WrongKey    ProblemKind = "key"         // the store has values that a host cannot read with its keys
 	Stuck       ProblemKind = "stuck"       // a broker answers, but messages do not get on
 	Broken      ProblemKind = "handler"     // the newest module of a job cannot be used
 	Deployed    ProblemKind = "deploy"      // the store has a wrong record of a deploy, a file is ignored for one, or a canary has left messages
@@ -29,6 +30,7 @@ const (
 	NoHandler   ProblemKind = "no-handler"  // messages wait for a job that has no handler
 	Failing     ProblemKind = "failing"     // all recent runs of a job failed, and their messages wait for a retry
 	Interrupted ProblemKind = "interrupted" // messages start again and again, because their runs are cut off
+	LostJournal ProblemKind = "journal"     // durable messages have started again, because their journals are gone
 	Refused     ProblemKind = "refused"     // runs succeed although the host has refused a part of their work
 	Unscheduled ProblemKind = "unscheduled" // a program has a periodic job that no schedule starts
 	Lacking     ProblemKind = "package"     // a program goes on without an installed package that it cannot import
@@ -78,8 +80,8 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Database, Stuck, Broken, Deployed, Split, Failing, NoHandler,
-		Unscheduled, Lacking, Interrupted, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Database, WrongKey, Stuck, Broken, Deployed, Split, Failing, NoHandler,
+		Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused}
 	rank := func(p Problem) int {
 		if i := slices.Index(order, p.Kind); i >= 0 {
 			return i

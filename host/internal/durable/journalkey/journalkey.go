@@ -66,7 +66,32 @@ func journalSecret(c *config.Config) (secret []byte, warning string, err error) 
 	if c.Store.Key != "" {
 		return []byte(c.Store.Key), "", nil
 	}
-	file := keyFile(c)
+	return readKey(keyFile(c))
+}
+
+// Old returns the keys that only read: store.old_keys, and a journal.key that store.key has replaced.
+func Old(c *config.Config) (keys [][]byte) {
+	if c.Store.Key == "" {
+		return nil
+	}
+	keys = config.StoreKeys(c)[1:]
+	if replaced, _, err := readKey(keyFile(c)); replaced != nil && err == nil { // else its journals show as ones with another key
+		keys = append(keys, replaced)
+	}
+	return keys
+}
+
+// All returns the key that writes and the old ones, without making a key. It is empty if there is no usable key.
+func All(c *config.Config) [][]byte {
+	secret, _, err := journalSecret(c)
+	if secret == nil || err != nil { // Open and Check report the error
+		return nil
+	}
+	return append([][]byte{secret}, Old(c)...)
+}
+
+// readKey returns the content of journal.key, or nil if there is no such file.
+func readKey(file string) (secret []byte, warning string, err error) {
 	secret, err = os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, "", nil
@@ -126,7 +151,7 @@ func checkNoJournals(ctx context.Context, c *config.Config, at Journals) error {
 			return fmt.Errorf("%s is missing, and broker %s does not say whether it has journals: %w", keyFile(c), name, err)
 		default:
 			return fmt.Errorf("%s is missing, but broker %s has stored journals: put the file back from a backup, or set store.key "+
-				"as it was; if the key is lost, unfinished durable messages will become dead letters: %s", keyFile(c), name, newKeyHint(keyFile(c)))
+				"as it was; if the key is lost, unfinished durable messages will wait until you cancel them: %s", keyFile(c), name, newKeyHint(keyFile(c)))
 		}
 	}
 	return nil

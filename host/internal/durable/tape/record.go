@@ -1,6 +1,7 @@
 package tape
 
 import (
+	"context"
 	crand "crypto/rand"
 	"time"
 
@@ -59,6 +60,27 @@ func (r *Record) Size() int { return r.size }
 type Origin struct {
 	Seed []byte // the seed of the random numbers
 	Time int64
+}
+
+// DurableOrigin returns the origin of a durable handler's module, or nil for no seed. Its clock shows 2026-01-01 while it starts.
+func DurableOrigin(seed []byte) *Origin {
+	if seed == nil {
+		return nil
+	}
+	return &Origin{Seed: seed, Time: 1_767_225_600_000_000_000}
+}
+
+type originKey struct{}
+
+// WithOrigin returns a context for loading a module that must start with this origin, in place of its usual one.
+func WithOrigin(ctx context.Context, o *Origin) context.Context {
+	return context.WithValue(ctx, originKey{}, o)
+}
+
+// OriginIn returns the origin that was given to WithOrigin, or nil.
+func OriginIn(ctx context.Context) *Origin {
+	o, _ := ctx.Value(originKey{}).(*Origin)
+	return o
 }
 
 // NewOrigin returns an Origin with new random numbers and the current time.

@@ -34,6 +34,8 @@ var (
 	ErrTaken       = errors.New("another worker has this message")
 	ErrJournalFull = errors.New("the message's journal is full")
 	ErrBadSignal   = errors.New("a signal cannot be read")
+	// ErrOtherKey may come with ErrBadSignal. A host with other keys can then go on.
+	ErrOtherKey = errors.New("it was encrypted with another key (store.key, or journal.key in the data directory)")
 )
 
 // Step is something that a durable run did or learned. Apart from Read and Commit, exactly one field is set. Older
@@ -56,6 +58,9 @@ type Step struct {
 
 // RunStart records the start of one run of the message. Times are Unix nanoseconds.
 type RunStart struct {
+	// Origin is the seed with which the module must start, if that does not follow from the key of the journal. It must be the
+	// first field, and Digest the second; see package parts.
+	Origin       []byte `json:",omitempty"`
 	Digest       string // the digest of the module
 	At, Deadline int64
 	Tally        drivers.Tally

@@ -94,7 +94,7 @@ func (w *writer) afterJournal(began time.Time, err error) {
 	case err == nil:
 	case errors.Is(err, ErrTaken):
 		w.run.End(abi.End{Cause: abi.LeaseLost, Text: err.Error()})
-	case errors.Is(err, ErrJournalFull), errors.Is(err, ErrBadSignal):
+	case errors.Is(err, ErrJournalFull), errors.Is(err, ErrBadSignal) && !errors.Is(err, ErrOtherKey):
 		w.run.End(permanent(err.Error()))
 	default:
 		*w.failed = true

@@ -6,6 +6,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/diagnose/brokerwatch"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/kept/results"
+	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/meter/usage"
 	"github.com/guesthand/guesthand/host/internal/schedules"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
@@ -19,5 +20,6 @@ var All = feature.List{
 	usage.Feature,
 	cohorts.Feature,
 	schedules.Feature,
+	keys.Feature,
 	deploys.Feature,
 }

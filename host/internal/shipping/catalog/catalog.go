@@ -2,6 +2,7 @@
 //
 // Each record is sealed with the store's key, and has a revision. A host keeps the newest record of each job on its disk, and
 // accepts only newer ones. If the store has an older record, a forged one or none, the host writes its own record back.
+// It leaves a later record alone if that names another key, and withholds the job's messages.
 //
 // A bucket cannot be listed, so the records are spread over 256 values, the shards. Hosts poll only one more value, the
 // bell, which says which shards have changed. The bell needs no seal, because it only makes hosts read.
@@ -17,6 +18,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -37,14 +39,16 @@ const requestBudget = 5 * time.Second
 // Options configures a Catalog. Open itself needs neither Bucket nor Restored.
 type Options struct {
 	Bucket cas.ReadBucket
-	Key    seal.Key
+	Keys   seal.Keys
 	// Own is this host's copy of the records.
 	Own *filebucket.Bucket
 	// Changed is called for each record that the host has accepted, in order. It may call only Get and All.
 	Changed func(record.Record)
 	// Restored is called like Changed, for each record that the host has written back.
 	Restored func(record.Record)
-	Logger   *slog.Logger
+	// Lost is called like Changed, after a host has called ReportLoss or has written a record back. It may be nil.
+	Lost   func()
+	Logger *slog.Logger
 }
 
 // Catalog is one host's view of the records. Its methods may be called concurrently.
@@ -58,6 +62,9 @@ type Catalog struct {
 	mu       sync.Mutex // guards what follows; a writer also holds busy
 	records  map[shard]map[string]entry
 	troubles map[string]Trouble // by job, or by the key of a shard
+	foreign  map[shard][]string // the jobs whose newest records this host cannot authenticate
+
+	withheld atomic.Pointer[map[string]bool] // all jobs in foreign
 }
 
 // entry is the newest record that this host has accepted for a job.
@@ -66,13 +73,17 @@ type entry struct {
 	sealed seal.Sealed
 	// rekeyed is true if the record was sealed with a key that this host no longer has.
 	rekeyed bool
+	// unreadable is true if the record has secrets that this host cannot decrypt.
+	unreadable bool
 }
 
 func nameOf(job string) string { return "the record of job " + job }
 
 // Open reads this host's copy of the records, and calls Changed for each. It does not use the store.
 func Open(ctx context.Context, o Options) (*Catalog, error) {
-	c := &Catalog{o: o, busy: make(chan struct{}, 1), records: map[shard]map[string]entry{}, troubles: map[string]Trouble{}}
+	c := &Catalog{o: o, busy: make(chan struct{}, 1), records: map[shard]map[string]entry{}, troubles: map[string]Trouble{},
+		foreign: map[shard][]string{}}
+	c.withheld.Store(&map[string]bool{})
 	err := o.Own.Each(ctx, func(file string, text []byte) error {
 		var e entry
 		err := json.Unmarshal(text, &e.sealed)
@@ -86,7 +97,7 @@ func Open(ctx context.Context, o Options) (*Catalog, error) {
 			o.Logger.Warn("the copy of a deployed job's record is damaged, so the host takes the store's", "file", file, logkey.Error, err)
 			return nil
 		}
-		e.rekeyed = o.Key.Open(nameOf(e.Job), e.sealed, new(record.Record)) != nil
+		e.rekeyed = o.Keys.Open(nameOf(e.Job), e.sealed, new(record.Record)) != nil
 		c.remember(e)
 		o.Changed(e.Clone())
 		return nil
@@ -95,6 +106,10 @@ func Open(ctx context.Context, o Options) (*Catalog, error) {
 }
 
 func (c *Catalog) remember(e entry) {
+	if len(e.Owner.Secrets)+len(e.CanarySecrets) > 0 {
+		_, unreadable, err := c.o.Keys.Reencrypt(new(e.Clone()))
+		e.unreadable = unreadable > 0 || err != nil
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := shardOf(e.Job)
@@ -189,9 +204,9 @@ func (a Author) revision(before int64, now time.Time) int64 {
 }
 
 // compare is positive if the record r takes the place of the other one. Two records with one revision are two decisions about
-// the same canary, and the first one holds.
+// the same canary, and the first one holds. A change of the key is no change of the job, so it counts last.
 func compare(r, other record.Record) int {
-	return cmp.Or(cmp.Compare(r.Revision, other.Revision), other.Changed.Compare(r.Changed))
+	return cmp.Or(cmp.Compare(r.Revision, other.Revision), other.Changed.Compare(r.Changed), cmp.Compare(r.Rekeys, other.Rekeys))
 }
 
 // ErrUnsure means that a change may or may not have been stored.
@@ -225,7 +240,11 @@ func (c *Catalog) Change(ctx context.Context, job string, by Author, edit func(*
 		r.Job = job
 		r.Changed = time.Now().UTC()
 		r.Revision = by.revision(before, r.Changed)
-		sealed, err := c.o.Key.Seal(nameOf(job), r)
+		r.Rekeys = 0
+		if _, _, err := c.o.Keys.Reencrypt(&r); err != nil { // edit may have read the secrets before Rekey replaced them
+			return err
+		}
+		sealed, err := c.o.Keys[0].Seal(nameOf(job), r)
 		if err != nil {
 			return err
 		}
@@ -238,6 +257,7 @@ func (c *Catalog) Change(ctx context.Context, job string, by Author, edit func(*
 		}
 		c.forgetTrouble(job)
 		c.accept(ctx, entry{Record: r, sealed: sealed})
+		c.noteForeign(v.shard, slices.DeleteFunc(v.foreign, func(other string) bool { return other == job }))
 		return nil
 	})
 }

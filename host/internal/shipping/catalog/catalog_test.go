@@ -36,7 +36,7 @@ func open(t *testing.T, store *shippingtest.Bucket, key, dir string) *host {
 	t.Helper()
 	h := &host{t: t, store: store, dir: dir}
 	var err error
-	h.Catalog, err = catalog.Open(t.Context(), catalog.Options{Bucket: store, Key: seal.Key(key), Own: filebucket.New(dir),
+	h.Catalog, err = catalog.Open(t.Context(), catalog.Options{Bucket: store, Keys: seal.Keys{seal.Key(key)}, Own: filebucket.New(dir),
 		Changed: func(record.Record) {}, Restored: func(record.Record) { h.restored++ }, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

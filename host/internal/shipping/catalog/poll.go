@@ -23,6 +23,12 @@ const (
 // bell has a random text for each shard that was written. Each write changes that text.
 type bell map[shard]string
 
+// lossBell is the place in the bell for ReportLoss. Released hosts drop it.
+const lossBell shard = "loss"
+
+// ReportLoss makes all hosts call Options.Lost.
+func (c *Catalog) ReportLoss(ctx context.Context) error { return c.ring(ctx, lossBell) }
+
 // poller remembers what a host has read.
 type poller struct {
 	bell    bell                // nil until all shards were read
@@ -57,7 +63,7 @@ func (c *Catalog) readBell(ctx context.Context) (b bell, text []byte, err error)
 		all = nil
 	}
 	b = bell{}
-	for _, s := range allShards {
+	for _, s := range append([]shard{lossBell}, allShards...) {
 		if all[s] != "" {
 			b[s] = all[s]
 		}
@@ -99,6 +105,9 @@ func (c *Catalog) Poll(ctx context.Context, all bool) error {
 	}
 	if err := c.readShards(ctx, due); err != nil {
 		return err
+	}
+	if loss := rung[lossBell]; c.o.Lost != nil && c.poll.bell != nil && loss != "" && loss != c.poll.bell[lossBell] {
+		c.o.Lost()
 	}
 	c.poll.bell = rung
 	maps.DeleteFunc(c.poll.watched, func(_ shard, until time.Time) bool { return now.After(until) }) // that was their last read

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // shard names a value that has the records of some jobs: the first two hex digits of their record.Key.
@@ -42,6 +44,7 @@ type value struct {
 	text  []byte // nil if the store has no value
 	// These are set by take.
 	newer    map[string]error // the records that only a newer host can read
+	foreign  []string         // the jobs that this host must not serve, because it cannot authenticate their records
 	restored []entry          // the records of this host that have replaced wrong ones in Records
 }
 
@@ -95,7 +98,10 @@ const namedTroubles = 4
 func (c *Catalog) take(ctx context.Context, v *value) error {
 	delete(c.poll.sums, v.shard) // the value before could come back, as a replay
 	found := map[string]Trouble{}
-	defer func() { c.noteTroubles(v.shard, found) }()
+	defer func() {
+		c.noteTroubles(v.shard, found)
+		c.noteForeign(v.shard, v.foreign)
+	}()
 	if err := stored.Check("key "+v.shard.key()+" of bucket "+BucketName, v.text, record.Format); err != nil {
 		found[v.shard.key()] = Trouble{Text: err.Error()}
 		return err
@@ -133,9 +139,9 @@ func (c *Catalog) take(ctx context.Context, v *value) error {
 // takeRecord compares the stored record of a job with this host's. The result has no text if nothing is wrong.
 func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble {
 	own, known := c.records[v.shard][job]
-	there := entry{sealed: v.Records[job]}
-	_, present := v.Records[job]
-	err := c.o.Key.Open(nameOf(job), there.sealed, &there.Record)
+	sealed, present := v.Records[job]
+	there := entry{sealed: sealed}
+	err := c.o.Keys.Open(nameOf(job), there.sealed, &there.Record)
 	sameValue := known && bytes.Equal(own.sealed.Value, there.sealed.Value)
 	switch {
 	case errors.As(err, new(*stored.NewerError)):
@@ -143,22 +149,28 @@ func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble 
 		return Trouble{Text: err.Error()}
 	case err == nil && (!known || own.rekeyed || compare(there.Record, own.Record) > 0):
 		c.forgetTrouble(job)
-		c.accept(ctx, there)
-		return Trouble{}
+		return c.takeNewer(ctx, v, there, own)
 	case err == nil && compare(there.Record, own.Record) == 0:
 		return Trouble{}
-	case sameValue && own.rekeyed: // the operator has changed the key
+	case sameValue && own.rekeyed: // the operator has changed the key, without old_keys
 		own.rekeyed = false
-		if own.sealed, err = c.o.Key.Seal(nameOf(job), own.sealed.Value); err != nil {
+		if own.sealed, err = c.o.Keys[0].Seal(nameOf(job), own.sealed.Value); err != nil {
 			return Trouble{Text: err.Error()}
 		}
 		v.restore(own)
 		return Trouble{}
 	case own.rekeyed: // this host may come from another installation, whose code must not get into this store
-		return Trouble{Text: "this host serves a version that was deployed with another [store] key; deploy or remove the job"}
-	case !known || sameValue: // hosts that have the old and the new key must not overwrite each other
-		return Trouble{Text: "the store has a record that is not authenticated with [store] key, so it is not used; " +
-			"give all hosts the same key, or else deploy or remove the job, and check who can write to the broker"}
+		if present {
+			v.foreign = append(v.foreign, job)
+		}
+		return Trouble{OtherKey: true, Text: "this host has a version that was deployed with another [store] key; " +
+			"add that key to old_keys, or else deploy or remove the job"}
+	case !known || sameValue || c.isLaterWithOtherKey(sealed, own): // hosts with different keys must not overwrite each other
+		if !sameValue {
+			v.foreign = append(v.foreign, job)
+		}
+		return Trouble{OtherKey: true, Text: "the store has a record that is not authenticated with [store] key, so it is not used; " +
+			"give all hosts the same keys, or else deploy or remove the job, and check who can write to the broker"}
 	}
 	v.restore(own)
 	wrong := "a record that is not authenticated with [store] key"
@@ -168,6 +180,34 @@ func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble 
 		wrong = "an older record than before"
 	}
 	return Trouble{Repaired: true, Text: "the store had " + wrong + "; the hosts keep their version, and write their record back"}
+}
+
+// isLaterWithOtherKey reports whether a record names a key that this host lacks, and claims not to be older than this host's.
+func (c *Catalog) isLaterWithOtherKey(sealed seal.Sealed, own entry) bool {
+	var claimed record.Record
+	return c.o.Keys.Lacks(sealed) && json.Unmarshal(sealed.Value, &claimed) == nil && compare(claimed, own.Record) >= 0
+}
+
+// takeNewer accepts a record. If its author has not seen this host's record, both are merged first, and the result is written back.
+func (c *Catalog) takeNewer(ctx context.Context, v *value, there, own entry) Trouble {
+	merged := entry{Record: there.Clone()}
+	if own.rekeyed || !merged.Merge(own.Record) {
+		c.accept(ctx, there)
+		return Trouble{}
+	}
+	merged.Changed = time.Now().UTC()
+	merged.Revision = Hosts.revision(there.Revision, merged.Changed)
+	_, _, err := c.o.Keys.Reencrypt(&merged.Record)
+	if err == nil {
+		merged.sealed, err = c.o.Keys[0].Seal(nameOf(merged.Job), merged.Record)
+	}
+	if err != nil {
+		return Trouble{Text: err.Error()}
+	}
+	c.accept(ctx, merged)
+	v.restore(merged)
+	return Trouble{Repaired: true, Text: "the job was changed while the store had an older record; that change holds, " +
+		"and versions that had the same number have got new ones"}
 }
 
 func (v *value) restore(e entry) {
@@ -199,6 +239,11 @@ func (c *Catalog) write(ctx context.Context, v *value) error {
 			c.accept(ctx, e)
 		} else {
 			c.o.Restored(e.Clone())
+		}
+	}
+	if len(v.restored) > 0 { // other hosts may have modules that this one lacks
+		if err := c.ReportLoss(ctx); err != nil {
+			c.o.Logger.Debug("could not ask the other hosts for lost modules", logkey.Error, err)
 		}
 	}
 	return nil

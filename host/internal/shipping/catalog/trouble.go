@@ -18,6 +18,7 @@ type Trouble struct {
 	Text     string
 	Since    time.Time
 	Repaired bool // false if the store still has it
+	OtherKey bool // the record may be right, and this host's keys wrong
 
 	shard shard
 }
@@ -55,4 +56,38 @@ func (c *Catalog) Troubles() []Trouble {
 	})
 	slices.SortFunc(all, func(a, b Trouble) int { return strings.Compare(a.Job+a.Text, b.Job+b.Text) })
 	return all
+}
+
+// noteForeign replaces the jobs of a shard that Withheld reports. The caller holds busy.
+func (c *Catalog) noteForeign(s shard, jobs []string) {
+	if slices.Equal(c.foreign[s], jobs) {
+		return
+	}
+	c.foreign[s] = slices.Clone(jobs)
+	all := map[string]bool{}
+	for _, some := range c.foreign {
+		for _, job := range some {
+			all[job] = true
+		}
+	}
+	c.withheld.Store(&all)
+}
+
+// Withheld reports whether the store has a record of the job that this host cannot authenticate, and that may be the newest one.
+func (c *Catalog) Withheld(job string) bool { return (*c.withheld.Load())[job] }
+
+// LacksKey reports whether this host has met a record or a secret that its keys cannot read.
+func (c *Catalog) LacksKey() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	lacks := len(*c.withheld.Load()) > 0
+	for _, t := range c.troubles {
+		lacks = lacks || t.OtherKey
+	}
+	for _, entries := range c.records {
+		for _, e := range entries {
+			lacks = lacks || e.unreadable
+		}
+	}
+	return lacks
 }

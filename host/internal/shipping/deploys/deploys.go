@@ -55,7 +55,8 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 	c, meter, plugins := s.Config(), feature.Of[metered.Usage](s.Parts).Meter, s.Host.Plugins
 	meter.Handlers = func() int { return d.shipper.Plugins.Len() }
 	plugins.Engine, plugins.OnCPU, plugins.Checks = d.engine, meter.Outside, filepath.Join(shipping.Dir(c), "checked.json")
-	d.shipper, err = shipping.Open(ctx, shipping.Options{Plugins: plugins, ID: s.Host.ID, Name: s.Name, Peers: d.peers,
+	d.shipper, err = shipping.Open(ctx, shipping.Options{Plugins: plugins, ID: s.Host.ID, Name: s.Name,
+		Peers:       func(ctx context.Context) ([]shipping.Peer, error) { return Peers(ctx, s) },
 		Bucket:      func(o drivers.BucketOptions) cas.ReadBucket { return s.Bucket(c.Store.Broker, o) },
 		ClearValues: d.clearValues})
 	if err != nil {
@@ -67,15 +68,15 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 		Run: d.shipper.Run, Reload: d.shipper.Reconfigure, Problems: d.problems, Close: d.close}, nil
 }
 
-// peers implements shipping.Options.Peers.
-func (d *deploys) peers(ctx context.Context) (all []shipping.Peer, err error) {
+// Peers lists the other hosts that are alive.
+func Peers(ctx context.Context, site *feature.Site) (all []shipping.Peer, err error) {
 	type entry struct {
 		shipping.Peer
 		Worker string `json:"worker"`
 	}
-	fleets := d.site.Peers.Fleets
+	fleets := site.Peers.Fleets
 	for _, broker := range slices.Sorted(maps.Keys(fleets)) {
-		if d.site.Config().Brokers[broker].NeedsStore() {
+		if site.Config().Brokers[broker].NeedsStore() {
 			continue
 		}
 		entries, err := feature.Entries[entry](ctx, fleets[broker])

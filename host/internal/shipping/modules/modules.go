@@ -51,7 +51,7 @@ type Store struct {
 	Pieces pieces.Source
 	// Board has the list of loose ends. It is another bucket, so that pieces can be deleted when theirs is full.
 	Board cas.ReadBucket
-	Key   seal.Key
+	Keys  seal.Keys
 	// Needed returns the ids of all versions in the store's current records.
 	Needed func(context.Context) (ids []string, err error)
 }
@@ -70,7 +70,7 @@ const idsName = "the ids of a loose end"
 func (s *Store) Change(ctx context.Context, ids []string, change func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, changeBudget)
 	defer cancel()
-	sealed, err := s.Key.Seal(idsName, ids)
+	sealed, err := s.Keys[0].Seal(idsName, ids)
 	if err != nil {
 		return err
 	}
@@ -134,6 +134,22 @@ func (s *Store) edit(ctx context.Context, edit func([]looseEnd) []looseEnd) erro
 		}
 		return cas.Swap(ctx, s.Board, []byte(looseKey), old, text, 0)
 	})
+}
+
+// Rekey seals the list of loose ends with the key that writes. It needs only Board and Keys.
+func (s *Store) Rekey(ctx context.Context) error {
+	reseal := func(all []looseEnd) (changed bool) {
+		for i, e := range all {
+			var old bool
+			all[i].IDs, old = s.Keys.Reseal(idsName, e.IDs)
+			changed = changed || old
+		}
+		return changed
+	}
+	if all, _, err := s.read(ctx); err != nil || !reseal(all) {
+		return err
+	}
+	return s.edit(ctx, func(all []looseEnd) []looseEnd { reseal(all); return all })
 }
 
 // ErrBusy means that a change or another collection is under way, so pieces are left.
@@ -200,7 +216,7 @@ func (s *Store) unneeded(ctx context.Context, all []looseEnd) (parts, lists []st
 	loose := map[string]bool{}
 	for _, e := range all {
 		var ids []string
-		if s.Key.Open(idsName, e.IDs, &ids) != nil { // that only leaves pieces behind
+		if s.Keys.Open(idsName, e.IDs, &ids) != nil { // that only leaves pieces behind
 			continue
 		}
 		for _, id := range ids {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/shipping/modules"
 	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
+	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/internal/shipping/shippingtest"
 )
 
@@ -24,7 +25,7 @@ type site struct {
 }
 
 func (s *site) host() *modules.Store {
-	return &modules.Store{Pieces: pieces.Source{Own: &shippingtest.Bucket{}, Shared: &s.shared}, Board: &s.board, Key: []byte("key"),
+	return &modules.Store{Pieces: pieces.Source{Own: &shippingtest.Bucket{}, Shared: &s.shared}, Board: &s.board, Keys: seal.Keys{[]byte("key")},
 		Needed: func(context.Context) ([]string, error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -180,7 +181,7 @@ func TestCollectorSeesAChangeThatBeganBeforeItsLock(t *testing.T) {
 func TestCollectIgnoresIDsOfAnotherKey(t *testing.T) {
 	s := &site{t: t}
 	stranger := s.host()
-	stranger.Key = []byte("another key")
+	stranger.Keys = seal.Keys{[]byte("another key")}
 	s.must(stranger.Change(t.Context(), []string{pieces.Cut(module(1)).ID}, func(context.Context) error { return nil }))
 	s.shared.Hook(func(_, key string) error { return errors.New("asked for " + key) })
 	s.must(s.host().Collect(t.Context()))

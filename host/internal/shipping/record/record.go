@@ -30,6 +30,8 @@ type Record struct {
 	// Revision grows with each change.
 	Revision int64     `json:"revision"`
 	Changed  time.Time `json:"changed"`
+	// Rekeys counts how often this revision was rewritten for another key.
+	Rekeys int `json:"rekeys,omitempty"`
 	// Versions has the least recently used version first.
 	Versions []Version `json:"versions,omitempty"`
 	// Last is the highest number that a version has had.

@@ -23,17 +23,30 @@ type Key []byte
 type Sealed struct {
 	Value json.RawMessage `json:"value"`
 	MAC   string          `json:"mac"`
+	// Key is the ID of the key. It only tells a value with another key from a damaged one. Released hosts leave it out.
+	Key string `json:"key,omitempty"`
 }
+
+// ID names the key without revealing it.
+func (k Key) ID() string { return k.mac("the key", nil)[:8] }
+
+// Proof shows that the host with an id has the key, without revealing the key.
+func (k Key) Proof(host string) string { return k.mac("host "+host, []byte("null")) }
 
 // Seal seals a value. name says what the value is, so that it cannot be passed off as another.
 func (k Key) Seal(name string, v any) (Sealed, error) {
 	text, err := json.Marshal(v)
-	return Sealed{Value: text, MAC: k.mac(name, text)}, err
+	return Sealed{Value: text, MAC: k.mac(name, text), Key: k.ID()}, err
+}
+
+// HasSealed reports whether a value is sealed with this key.
+func (k Key) HasSealed(name string, s Sealed) bool {
+	return hmac.Equal([]byte(s.MAC), []byte(k.mac(name, s.Value)))
 }
 
 // Open checks a sealed value, and decodes it into v. The error is ErrForeign, or a *stored.NewerError.
 func (k Key) Open(name string, s Sealed, v any) error {
-	if !hmac.Equal([]byte(s.MAC), []byte(k.mac(name, s.Value))) {
+	if !k.HasSealed(name, s) {
 		return ErrForeign
 	}
 	if err := stored.Check(name, s.Value, record.Format); err != nil {

@@ -3,6 +3,7 @@ package seal_test
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/host/internal/base/stored"
@@ -16,11 +17,11 @@ const format1 = `{"value":"\u003crun\u003e","mac":"6dd6448cb1944640b60526d3221e8
 
 func TestSeal(t *testing.T) {
 	text, err := key.Marshal("a", "<run>")
-	if err != nil || string(text) != format1 {
-		t.Fatalf("Marshal() = %s, %v, want %s", text, err, format1)
+	if want := strings.TrimSuffix(format1, "}") + `,"key":"ec3e3dbe"}`; err != nil || string(text) != want {
+		t.Fatalf("Marshal() = %s, %v, want %s", text, err, want)
 	}
 	var got string
-	if err := key.Unmarshal("a", text, &got); err != nil || got != "<run>" {
+	if err := key.Unmarshal("a", []byte(format1), &got); err != nil || got != "<run>" {
 		t.Errorf("Unmarshal() = %q, %v, want what was sealed", got, err)
 	}
 	for what, err := range map[string]error{

@@ -28,6 +28,7 @@ type Stores struct {
 	Resources resources.Set
 	Celery    *celeryresults.Backends
 	Journals  func(queue string) (*journal.Store, error)
+	Watch     *durable.Watch
 	Merges    func(queue string) *merge.Store
 	Records   *records.Store
 }
@@ -43,7 +44,9 @@ type Core struct {
 func New(s Stores) *Core {
 	transactions := transaction.New(s.Resources)
 	mark := func(a *stage.Attempt, h *config.Handler) string { return a.Queue.Host.Stages.Mark(a, h) }
-	return &Core{s, transactions, durable.New(s.Journals, transactions, mark)}
+	journals := durable.New(s.Journals, transactions, mark)
+	journals.Watch = s.Watch
+	return &Core{s, transactions, journals}
 }
 
 // LastVersion returns the digest of the module that a durable message last ran on, or "".
