@@ -125,7 +125,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}, ends: &peers.Ends{},
 		stores: &fill.Board{}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
-		Entry: func() any { return h.Features().Entry(peers.Brief(h.status())) }, Answer: h.answer}, h.sharedChanged)
+		Entry: func() any { return h.Features().Entry(peers.EntryOf(h.status())) }, Answer: h.answer}, h.sharedChanged)
 	for broker, f := range h.peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker, f)
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/keys"
 )
 
 // onDisk makes the memory broker stand in for an embedded one: it outlives its host, and knows which buckets exist.
@@ -141,4 +143,27 @@ func TestFailureWithTheKeyIsNotRemembered(t *testing.T) {
 	if err := errors.Join(os.Remove(k.file), signal()); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestFromJournalKeyToStoreKey(t *testing.T) {
+	t.Parallel()
+	k := newKeyed(t)
+	if err := k.start()(); err != nil {
+		t.Fatal(err)
+	}
+	k.c.Store.Key = "sixteen or more random characters"
+	rekey := func(want keys.Result) {
+		t.Helper()
+		o := host.NewOperations(k.c, host.NewBrokers(k.c, drivers.OpenOptions{Logger: slog.New(slog.DiscardHandler)}, drivers.QueueOptions{}), nil)
+		defer o.Close()
+		got, err := feature.Of[keys.Keys](o.Features()).Rekey(t.Context(), keys.Request{})
+		if err != nil || got.JournalParts != want.JournalParts || got.Done != want.Done {
+			t.Errorf("Rekey() = %+v, %v, want %+v", got, err, want)
+		}
+	}
+	rekey(keys.Result{JournalParts: 1, Done: true})
+	if err := os.Remove(k.file); err != nil {
+		t.Fatal(err)
+	}
+	rekey(keys.Result{Done: true})
 }

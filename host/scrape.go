@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/guesthand/guesthand/host/events"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/metrics"
 )
 
@@ -111,9 +112,9 @@ func (s scraped) LedgerDropped() int64 {
 	return int64(successes + others)
 }
 
-// Collectors returns the metrics of the features, the stores and the problems.
+// Collectors returns the metrics of the features, the stores, the problems and different versions.
 func (s scraped) Collectors() []prometheus.Collector {
-	return append(s.Features().Metrics(), s.stores.Collector(), problemCounts{s.Host})
+	return append(s.Features().Metrics(), s.stores.Collector(), problemCounts{s.Host}, peers.SplitsMetric(s.peers, s.report))
 }
 
 // problemCounts is a prometheus.Collector for the problems that this host knows without asking other hosts.

@@ -140,7 +140,11 @@ func (c *Client) stream(ctx context.Context, method, path string, header http.He
 		}
 		return e.Error.toError(res.StatusCode)
 	}
-	if out == nil {
+	switch out := out.(type) {
+	case nil:
+		return nil
+	case *api.File:
+		out.Content = answer
 		return nil
 	}
 	return json.Unmarshal(answer, out)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/api"
@@ -42,9 +43,20 @@ func (s *Server) serve(rt api.Route) http.HandlerFunc {
 			s.badBody(w, body.Err)
 		} else if err != nil {
 			s.fail(w, statusOf(err), err)
+		} else if file, ok := answer.(api.File); ok {
+			s.answerFile(w, file)
 		} else {
 			s.answer(w, cmp.Or(rt.Status, http.StatusOK), answer)
 		}
+	}
+}
+
+func (s *Server) answerFile(w http.ResponseWriter, file api.File) {
+	w.Header().Set("Content-Type", string(file.Type))
+	w.Header().Set("Content-Length", strconv.Itoa(len(file.Content)))
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if _, err := w.Write(file.Content); err != nil {
+		s.log.Debug("could not send an answer", "error", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
@@ -30,6 +31,12 @@ func handlerPath(job string) string { return "/v1/handlers/" + segment(job) }
 func (s remoteShipper) Versions(ctx context.Context, job string) (all shipping.Versions, err error) {
 	err = s.c.do(ctx, http.MethodGet, handlerPath(job)+"/versions", nil, &all)
 	return all, orNoShipping(err)
+}
+
+func (s remoteShipper) Download(ctx context.Context, job, version, part string) ([]byte, error) {
+	var file api.File
+	err := s.c.do(ctx, http.MethodGet, handlerPath(job)+"/versions/"+segment(version)+"/"+part, nil, &file)
+	return file.Content, orNoShipping(err)
 }
 
 func (s remoteShipper) Deploy(ctx context.Context, u shipping.Upload) (done shipping.Change, err error) {

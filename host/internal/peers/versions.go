@@ -43,13 +43,19 @@ func Changing(handlers []plugindir.Status) []string {
 // split has the hosts that serve each version of one job, by digest.
 type split map[string][]*Report
 
-// splitProblems lists the jobs of which hosts that share a queue keep serving different versions.
-func splitProblems(ctx context.Context, others ask.Peers, all []Report) (list []problems.Problem) {
+// splitsOf returns the jobs of which hosts that share a queue keep serving different versions.
+func splitsOf(ctx context.Context, others ask.Peers, all []Report) map[string]split {
 	splits := findSplits(others.Config(), all)
 	if len(splits) > 0 && slices.ContainsFunc(all, func(r Report) bool { return r.isOlder() }) {
 		addChangesOfOlder(ctx, others, all)
 		splits = findSplits(others.Config(), all)
 	}
+	return splits
+}
+
+// splitProblems lists splitsOf as problems.
+func splitProblems(ctx context.Context, others ask.Peers, all []Report) (list []problems.Problem) {
+	splits := splitsOf(ctx, others, all)
 	for i, job := range slices.Sorted(maps.Keys(splits)) {
 		if i == maxSplits {
 			p := problems.New(problems.Split, "", "", "hosts serve different versions of more jobs", time.Time{})

@@ -11,6 +11,8 @@ import (
 // ignored. Each method can return deploys.ErrNoShipping.
 type Shipping interface {
 	Versions(ctx context.Context, job string) (shipping.Versions, error)
+	// Download returns deploys.ModulePart or deploys.SidecarPart of a version.
+	Download(ctx context.Context, job, version, part string) ([]byte, error)
 	Deploy(ctx context.Context, u shipping.Upload) (shipping.Change, error)
 	Rollback(ctx context.Context, job string, version shipping.Name) (shipping.Change, error)
 	Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error)

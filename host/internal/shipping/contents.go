@@ -24,6 +24,7 @@ type contents struct {
 	// inUse is held for reading from the first write of a piece until a record has its version, and for writing by the sweep.
 	inUse    sync.RWMutex
 	lastKept atomic.Pointer[keptPieces]
+	missed   atomic.Bool // a read has failed for a missing piece
 	sweepDue atomic.Bool
 	sweeps   pacer // only sweep uses it
 }
@@ -41,7 +42,11 @@ func (c *contents) get(ctx context.Context, id string) ([]byte, error) {
 	}
 	c.inUse.RLock()
 	defer c.inUse.RUnlock()
-	return c.source.Get(ctx, id)
+	content, err := c.source.Get(ctx, id)
+	if errors.Is(err, pieces.ErrMissing) {
+		c.missed.Store(true)
+	}
+	return content, err
 }
 
 // read returns the module and the sidecar of a version.

@@ -38,6 +38,7 @@ type counting struct {
 	log     *slog.Logger
 	usage   *usage.Meter
 	records *records
+	gauges  *gauges
 	own     counter  // on the disk
 	shared  *counter // in the store; nil without [store] handlers
 
@@ -190,18 +191,18 @@ func (cs *counting) known(ctx context.Context, r record.Record, deployed bool) r
 const uncounted = time.Hour
 
 // trim drops the versions of a record beyond keep, unless a durable message may need them. That is the case for as long as the
-// message's journal is kept.
-func (cs *counting) trim(ctx context.Context, r *record.Record, keep int) {
+// message's journal is kept. It returns how many versions it has dropped although a dead letter may need them.
+func (cs *counting) trim(ctx context.Context, r *record.Record, keep int) (needed int) {
 	durable := cs.config().Handlers[r.Job].Durable
 	if durable == nil {
 		r.Trim(keep, func(record.Version) record.Need { return record.Unneeded })
-		return
+		return 0
 	}
 	used, err := cs.usageOf(ctx, r.Job)
 	if err != nil {
 		cs.log.Warn("could not read which versions durable messages need, so all of them stay", logkey.Job, r.Job, logkey.Error, err)
 	}
-	r.Trim(keep, func(v record.Version) record.Need {
+	needOf := func(v record.Version) record.Need {
 		switch u := used[v.Digest]; {
 		case err != nil || time.Since(u.Wakes) < min(uncounted, durable.Keep):
 			return record.Asleep
@@ -211,7 +212,22 @@ func (cs *counting) trim(ctx context.Context, r *record.Record, keep int) {
 			return record.Perhaps
 		}
 		return record.Unneeded
-	})
+	}
+	before := slices.Clone(r.Versions)
+	r.Trim(keep, needOf)
+	for _, v := range before {
+		if _, stays := r.Version(v.Number); !stays && needOf(v) >= record.ToReplay {
+			needed++
+		}
+	}
+	return needed
+}
+
+// trimAfterDeploy is trim, and counts the versions that go before their time.
+func (cs *counting) trimAfterDeploy(ctx context.Context, r *record.Record, keep int) {
+	before := len(r.Versions)
+	needed := cs.trim(ctx, r, keep)
+	cs.gauges.versions.Dropped(max(needed, min(before, record.Kept)-len(r.Versions)))
 }
 
 // checkVersions refuses a new version if the job's record could only take it by dropping one that sleeping messages need.
@@ -224,6 +240,7 @@ func (cs *counting) checkVersions(ctx context.Context, r record.Record, v record
 	if cs.trim(ctx, &r, record.Kept); len(r.Versions) <= record.MostAsleep {
 		return nil
 	}
+	cs.gauges.versions.Refused(1)
 	return fail(ErrRefused, "%s has %d versions, which is the most, and sleeping durable messages need them; "+
 		"guesthand versions %[1]s shows until when, and a rollback still works", r.Job, record.MostAsleep)
 }

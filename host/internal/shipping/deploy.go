@@ -174,6 +174,9 @@ func (us *uploads) remove(file string) {
 
 func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.Record, deployed bool) (Change, error) {
 	owner, err := s.ownership.ownerAfter(up.Upload, r, scope)
+	if err == nil {
+		err = s.names.check(ctx, r, owner, scope)
+	}
 	if err != nil {
 		return Change{}, err
 	}
@@ -252,7 +255,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 			number := next.Add(v)
 			next.Canary = &record.Canary{ID: rand.Text(), Version: number, Against: next.Serving, Rules: *up.Canary, State: record.Running, Began: now}
 		}
-		s.counts.trim(ctx, next, s.publisher.versionsToKeep(*next))
+		s.counts.trimAfterDeploy(ctx, next, s.publisher.versionsToKeep(*next))
 	})
 }
 

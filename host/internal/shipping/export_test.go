@@ -31,3 +31,8 @@ func (s *Shipper) JudgeWith(ctx context.Context, name string, c record.Counts) e
 func (s *Shipper) CheckVersions(ctx context.Context, r record.Record, v record.Version) error {
 	return s.counts.checkVersions(ctx, r, v)
 }
+
+// TrimAfterDeploy is trimAfterDeploy.
+func (s *Shipper) TrimAfterDeploy(ctx context.Context, r *record.Record, keep int) {
+	s.counts.trimAfterDeploy(ctx, r, keep)
+}

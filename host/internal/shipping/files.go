@@ -261,7 +261,7 @@ func (p *pluginFiles) keepServing(job, digest string, module, sidecar []byte, no
 		number := r.Add(v)
 		r.EndCanary(stateAfter(r, number), from.reason, from.counts, now)
 		r.Serve(number, now)
-		p.counts.trim(ctx, r, record.Kept)
+		p.counts.trimAfterDeploy(ctx, r, record.Kept)
 		return nil
 	})
 	for _, err := range []error{keepErr, err} {

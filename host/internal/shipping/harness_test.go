@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
@@ -43,6 +44,8 @@ type fleet struct {
 	t              *testing.T
 	shared         bool
 	key            string // of the hosts that start next; "" is the usual one
+	oldKey         string // of the hosts that start next
+	leftover       string // what the queues have of any job
 	plans          string // of the hosts that start next
 	board, modules shippingtest.Bucket
 	mu             sync.Mutex
@@ -65,6 +68,7 @@ type host struct {
 	fleet   *fleet
 	dir     string
 	log     stagetest.Log
+	stores  fill.Board
 	cleared chan string
 	started sync.Map // has each job that was charged for a start
 	config  atomic.Pointer[config.Config]
@@ -86,6 +90,7 @@ func (f *fleet) start(dir, settings string) *host {
 	text := settings + "\n[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n"
 	c := stagetest.Must(config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}))(t)
 	c.Store = config.Store{Key: config.Secret(cmp.Or(f.key, "the key of all hosts")), Handlers: f.shared}
+	c.Store.OldKeys[0] = config.Secret(f.oldKey)
 	c.Plans = plansOf(t, f.plans)
 	h.config.Store(c)
 	stagetest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
@@ -94,6 +99,7 @@ func (f *fleet) start(dir, settings string) *host {
 		Plugins: plugindir.Options{Dir: c.Plugins, Engine: e, Config: h.config.Load, Logger: h.log.Logger(),
 			OnCPU: func(of *config.Handler, _ time.Duration) { h.started.Store(of.Job, true) },
 			Still: 50 * time.Millisecond, Poll: 50 * time.Millisecond},
+		Stores: &h.stores, Leftover: func(context.Context, string) (string, error) { return f.leftover, nil },
 		Bucket: f.bucket, Peers: h.peers, ClearValues: func(_ context.Context, job, bucket string) error { h.cleared <- cmp.Or(bucket, job); return nil }}))(t)
 	if err := h.Sync(t.Context()); err != nil {
 		t.Logf("Sync(): %v", err)

@@ -90,16 +90,31 @@ func (rp *reporter) checkKeys(ctx context.Context, job string) error {
 	if !slices.ContainsFunc(rp.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == job && !t.Repaired }) {
 		return nil
 	}
+	host, err := rp.hostWithOtherKey(ctx)
+	if host != "" {
+		return fail(ErrConflict, "this host cannot use the store's record of %s, and host %s has another [store] key; "+
+			"give all hosts the same key first", job, host)
+	}
+	return err
+}
+
+// hostWithOtherKey returns a living host that takes deploys and does not understand this one, or "".
+func (rp *reporter) hostWithOtherKey(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
 	peers, err := rp.peers(ctx)
 	for _, p := range peers {
 		if p.Proof != "" && !rp.understands(p) {
-			return fail(ErrConflict, "this host cannot use the store's record of %s, and host %s has another [store] key; "+
-				"give all hosts the same key first", job, p.Name)
+			return p.Name, nil
 		}
 	}
-	return err
+	return "", err
+}
+
+// otherKeyLives implements catalog.Options.OtherKeyLives.
+func (rp *reporter) otherKeyLives(ctx context.Context) bool {
+	host, err := rp.hostWithOtherKey(ctx)
+	return host != "" || err != nil
 }
 
 const (

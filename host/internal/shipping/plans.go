@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/events"
@@ -155,7 +156,11 @@ func (ow *ownership) newOwner(u Upload, r record.Record, scope Scope) (record.Ow
 			"its file, and [handlers.%[1]s] in config.toml", u.Job)
 	}
 	customer, err := scope.customerOfNew(u.Job, u.Customer)
-	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer}, err
+	since := r.Owner.Since
+	if r.Owner.Exists() && r.Owner.Customer != customer {
+		since = time.Now().UTC()
+	}
+	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer, Since: since}, err
 }
 
 // eventJobs are the jobs that get the events about the messages of all customers.

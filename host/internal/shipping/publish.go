@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
@@ -25,8 +26,13 @@ type publisher struct {
 	history  *history
 	contents *contents
 
-	collectDue  atomic.Bool
-	collections pacer // only tidy uses it
+	gauges      *gauges
+	clearValues func(ctx context.Context, job, bucket string) error
+
+	collectDue, searchDue atomic.Bool
+	// Only the chores use these.
+	collections, searches pacer
+	asked                 time.Time
 
 	mu   sync.Mutex
 	lost map[string]bool // jobs whose modules the store may have lost
@@ -59,6 +65,7 @@ func (p *publisher) apply(ctx context.Context, r record.Record, deployed bool, e
 		if err := p.collect(ctx); err != nil { // messages may need that room at once
 			p.log.Debug("could not delete the pieces of a refused version yet", logkey.Job, r.Job, logkey.Error, err)
 		}
+		p.gauges.modules.Refused(1)
 		err = fail(drivers.ErrQuota, "the store has no room for this version of %s (%v); remove jobs that are not needed, raise "+
 			"handlers_max under [store], or give the broker more room, of which modules get an eighth", r.Job, err)
 	}
@@ -160,6 +167,9 @@ func (p *publisher) takeRestores() []string {
 // restore copies the versions of a record to a store that had lost the record. Other hosts may have the versions that this one lacks.
 func (p *publisher) restore(ctx context.Context, job string) error {
 	r, _ := p.store.catalog.Get(job)
+	if r.Serving == 0 && r.Owner.Exists() { // a backup has brought back the values of the removed handler too
+		return p.clearValues(ctx, job, r.Owner.Bucket())
+	}
 	defer p.collectLater() // or the list of loose ends would grow with each job and each try
 	return p.store.modules.Change(ctx, record.IDs(r.Versions...), func(ctx context.Context) error {
 		serving, _ := r.Version(r.Serving)
@@ -175,27 +185,73 @@ func (p *publisher) restore(ctx context.Context, job string) error {
 	})
 }
 
-// findLostModules asks for a restore of each job whose serving module the store lacks. The host that wrote the record back may have
-// died before it copied the module, or may never have had it.
-func (p *publisher) findLostModules(ctx context.Context) {
+// findLostModules asks for a restore of each job with a module that the store lacks, and that this host can complete. The host that
+// wrote a record back may never have had all its modules, and a broker may evict pieces without their record.
+func (p *publisher) findLostModules(ctx context.Context) error {
 	if p.store == nil {
-		return
+		return nil
 	}
-	for _, r := range p.store.catalog.All() {
-		v, ok := r.Version(r.Serving)
-		if !ok {
-			continue
-		}
-		request, cancel := context.WithTimeout(ctx, requestBudget)
-		_, err := p.contents.source.Shared.Get(request, []byte(v.Module))
-		cancel()
-		if errors.Is(err, drivers.ErrNotFound) {
-			p.restoreLater(r)
-		} else if err != nil { // the poll reports a store that does not answer
-			return
+	records := p.store.catalog.All()
+	if len(records) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchBudget)
+	defer cancel()
+	p.searches.rest(len(idsOf(records)))
+	stored, err := pieces.Stored(ctx, p.contents.source.Shared)
+	if errors.Is(err, drivers.ErrUnsupported) { // then only the host that writes a record back restores modules
+		return nil
+	}
+	own, ownErr := p.contents.own.Keys()
+	if err = errors.Join(err, ownErr); err != nil {
+		return err
+	}
+	onDisk := func(key string) bool { _, found := slices.BinarySearch(own, key); return found }
+	for _, r := range records {
+		for _, v := range r.Versions {
+			if !onDisk(v.Module) {
+				continue
+			}
+			keys, err := pieces.Source{Own: p.contents.own}.Keys(ctx, record.IDs(v))
+			if err != nil {
+				return err
+			}
+			lost := slices.DeleteFunc(slices.Collect(maps.Keys(keys)), func(key string) bool { return stored[key] })
+			if len(lost) > 0 && !slices.ContainsFunc(lost, func(key string) bool { return !onDisk(key) }) {
+				p.restoreLater(r)
+				break
+			}
 		}
 	}
+	return nil
 }
+
+const (
+	// askEvery is the least time between two reports of a module that this host cannot read.
+	askEvery = 15 * time.Second
+	// searchBudget is how long the search for lost modules may take.
+	searchBudget = 5 * time.Minute
+)
+
+// repair asks the other hosts for the modules that this one has missed, and looks for the modules that others have missed.
+func (p *publisher) repair(ctx context.Context) (err error) {
+	if p.store == nil {
+		return nil
+	}
+	if time.Since(p.asked) > askEvery && p.contents.missed.Swap(false) {
+		p.asked = time.Now()
+		err = p.store.catalog.ReportLoss(ctx)
+	}
+	if !p.searches.resting() && p.searchDue.Swap(false) {
+		if searchErr := p.findLostModules(ctx); searchErr != nil {
+			p.searchLater()
+			err = errors.Join(err, searchErr)
+		}
+	}
+	return err
+}
+
+func (p *publisher) searchLater() { p.searchDue.Store(true) }
 
 func (p *publisher) collectLater() { p.collectDue.Store(true) }
 

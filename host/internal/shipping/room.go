@@ -92,9 +92,11 @@ func (p *publisher) replaceIfRoom(revision int64, next record.Record) func(*reco
 		}
 		switch all, own := p.roomWith(next); {
 		case all > plansRoom:
+			p.gauges.versions.Refused(1)
 			return fail(ErrRefused, "the part of the store that keeps the record of %s is full; use another name for the job, "+
 				"use smaller secrets, or remove handlers that are not needed", next.Job)
 		case all > sharedRoom && own > customerRoom:
+			p.gauges.versions.Refused(1)
 			return fail(ErrRefused, "the customer %s has used its share of the part of the store that keeps the record of %s; "+
 				"use another name for the job, use smaller secrets, or remove handlers that are not needed", next.Owner.Customer, next.Job)
 		}

@@ -13,6 +13,7 @@
 // parts that stand above it in this list:
 //
 //	claims       command.go   gives each job to one command at a time
+//	gauges       gauges.go    show how full the stores of versions and modules are
 //	uploads      deploy.go    keeps a module in a file until its deploy ends
 //	store        store.go     what hosts share: the catalog of records, the modules, and the key
 //	history      history.go   the records of the jobs that files serve
@@ -23,6 +24,7 @@
 //	following    follow.go    assigns the versions and canaries that the records name
 //	pluginFiles  files.go     changes the files in the plug-in directory, and keeps their versions
 //	reporter     hosts.go     tells the other hosts how far this one has come, and reads their reports
+//	names        names.go     keeps a customer from taking a name that has the messages of others
 //	ownership    plans.go     gives a job in the store its plan, its customer and its secrets (secrets.go)
 //	judge        judge.go     ends canaries
 //	watcher      watch.go     the loop that follows, reports and judges
@@ -46,12 +48,14 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
+	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -66,7 +70,7 @@ const (
 	defaultRoom = 2 << 30
 )
 
-// Options configures a Shipper. All fields are required.
+// Options configures a Shipper. All fields but the last two are required.
 type Options struct {
 	// Plugins describes the host's plug-in directory, which Open opens. Its Config and Logger are also the Shipper's.
 	Plugins plugindir.Options
@@ -78,6 +82,9 @@ type Options struct {
 	Peers func(context.Context) ([]Peer, error)
 	// ClearValues deletes the values that a job's handler has stored. bucket is "" unless the handler belongs to a plan.
 	ClearValues func(ctx context.Context, job, bucket string) error
+	// Leftover describes a waiting message or a dead letter of a job, or returns "" if it finds none.
+	Leftover func(ctx context.Context, job string) (string, error)
+	Stores   *fill.Board
 }
 
 // Shipper has the handlers of one host, with their versions. Its methods may be called concurrently.
@@ -96,6 +103,8 @@ type Shipper struct {
 	// canaries has the versions of running canaries, and trials has versions for as long as it takes to start them once.
 	canaries, trials *plugindir.Directory
 
+	gauges    gauges
+	names     names
 	claims    claims
 	uploads   uploads
 	store     *store // nil without [store] handlers
@@ -164,6 +173,7 @@ func (s *Shipper) openDirectories(o plugindir.Options) (err error) {
 func (s *Shipper) connect(c *config.Config, o Options) {
 	s.uploads = uploads{dir: filepath.Join(Dir(c), "uploads"), log: s.log}
 	s.contents = contentsOnDisk(c)
+	s.gauges.open(c, o)
 	var sharedCounts *counter
 	if c.Store.Handlers {
 		s.store = newStore(c, o, s.contents.own)
@@ -171,8 +181,9 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 		sharedCounts = &counter{bucket: s.store.board, keys: s.store.keys}
 	}
 	s.records = records{config: s.config, plugins: s.Plugins, store: s.store, history: &s.history, contents: s.contents}
-	s.publisher = publisher{log: s.log, store: s.store, history: &s.history, contents: s.contents, lost: map[string]bool{}}
-	s.counts = counting{config: s.config, log: s.log, usage: &s.Usage, records: &s.records,
+	s.publisher = publisher{log: s.log, store: s.store, history: &s.history, contents: s.contents, gauges: &s.gauges,
+		clearValues: o.ClearValues, lost: map[string]bool{}}
+	s.counts = counting{config: s.config, log: s.log, usage: &s.Usage, records: &s.records, gauges: &s.gauges,
 		own: counter{bucket: bucketIn(c, "counts"), keys: seal.Keys{nil}}, shared: sharedCounts}
 	s.jobs = following{log: s.log, plugins: s.Plugins, canaries: s.canaries, table: &s.Canaries, contents: s.contents, records: &s.records,
 		notes: bucketIn(c, "served"), wake: make(chan struct{}, 1), marked: map[string]bool{}, all: map[string]*job{},
@@ -180,30 +191,43 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 	s.files = pluginFiles{dir: o.Plugins.Dir, config: s.config, log: s.log, plugins: s.Plugins, contents: s.contents, records: &s.records,
 		counts: &s.counts}
 	s.hosts = reporter{id: o.ID, name: o.Name, keys: seal.KeysOf(c), peers: o.Peers, store: s.store, records: &s.records, jobs: &s.jobs}
+	s.names = names{config: s.config, dir: o.Plugins.Dir, store: s.store, hosts: &s.hosts, owners: &s.Owners, leftover: o.Leftover}
 	s.ownership = ownership{config: s.config, owners: &s.Owners, store: s.store, contents: s.contents, files: &s.files}
 	s.judge = judge{log: s.log, store: s.store, claims: &s.claims, records: &s.records, counts: &s.counts, files: &s.files, jobs: &s.jobs,
 		hosts: &s.hosts}
 	s.watcher = watcher{log: s.log, jobs: &s.jobs, hosts: &s.hosts, judge: &s.judge}
 	s.chores = chores{log: s.log, store: s.store, history: &s.history, contents: s.contents, counts: &s.counts, jobs: &s.jobs,
-		publisher: &s.publisher}
+		publisher: &s.publisher, names: &s.names}
 }
 
 func (s *Shipper) readDisk(ctx context.Context, c *config.Config) (err error) {
 	if err := os.RemoveAll(s.uploads.dir); err != nil { // a crash may have left some
 		return err
 	}
-	if err := s.history.open(ctx, bucketIn(c, "files"), s.jobs.mark, s.log); err != nil || s.store == nil {
+	fileChanged := func(job string) {
+		s.gauges.note(s.history.get(job), false)
+		s.jobs.mark(job)
+	}
+	if err := s.history.open(ctx, bucketIn(c, "files"), fileChanged, s.log); err != nil {
 		return err
+	}
+	for _, r := range s.history.all() {
+		s.gauges.note(r, false)
+	}
+	if s.store == nil {
+		return nil
 	}
 	if err := s.jobs.readServed(ctx); err != nil {
 		return err
 	}
 	changed := func(r record.Record) {
 		s.Owners.note(r)
+		s.gauges.note(r, true)
 		s.jobs.mark(r.Job)
 	}
 	s.store.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: s.store.board, Keys: s.store.keys, Own: bucketIn(c, deployedDir),
-		Logger: s.log, Changed: changed, Restored: s.publisher.restoreLater})
+		Logger: s.log, Changed: changed, Restored: s.publisher.restoreLater, Lost: s.publisher.searchLater,
+		OtherKeyLives: s.hosts.otherKeyLives})
 	return err
 }
 
@@ -216,7 +240,13 @@ func (s *Shipper) Sync(ctx context.Context) error {
 		return nil
 	}
 	defer s.jobs.follow()
-	return s.store.catalog.Poll(ctx, true)
+	if err := s.store.catalog.Poll(ctx, true); err != nil {
+		return err
+	}
+	if err := s.names.announce(ctx); err != nil { // the chores try again
+		s.log.Debug("could not tell the other hosts the names of this one's own jobs", logkey.Error, err)
+	}
+	return nil
 }
 
 // Run keeps the handlers up to date until ctx ends.

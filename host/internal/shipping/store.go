@@ -32,10 +32,13 @@ type store struct {
 // newStore returns a store that has no catalog yet. own has the pieces on this host's disk.
 func newStore(c *config.Config, o Options, own *filebucket.Bucket) *store {
 	st := &store{keys: seal.KeysOf(c), board: o.Bucket(drivers.BucketOptions{Name: catalog.BucketName}), log: o.Plugins.Logger}
-	shared := o.Bucket(drivers.BucketOptions{Name: modules.BucketName, MaxBytes: cmp.Or(c.Store.HandlersMax, defaultRoom),
-		Expendable: true, LeaveRoom: true})
+	shared := o.Bucket(modulesBucket(c))
 	st.modules = modules.Store{Pieces: pieces.Source{Own: own, Shared: shared}, Board: st.board, Keys: st.keys, Needed: st.needed}
 	return st
+}
+
+func modulesBucket(c *config.Config) drivers.BucketOptions {
+	return drivers.BucketOptions{Name: modules.BucketName, MaxBytes: cmp.Or(c.Store.HandlersMax, defaultRoom), Expendable: true, LeaveRoom: true}
 }
 
 // poll reads the changes of other hosts.

@@ -36,6 +36,7 @@ type chores struct {
 	counts    *counting
 	jobs      *following
 	publisher *publisher
+	names     *names
 }
 
 // pacer keeps a chore that grows with the number of versions to a small share of the time.
@@ -57,11 +58,11 @@ func (c *chores) run(ctx context.Context) {
 	for clock.Sleep(ctx, every) {
 		if time.Since(collected) >= collectEvery {
 			collected = time.Now()
-			c.publisher.findLostModules(ctx)
+			c.publisher.searchLater()
 			c.publisher.collectLater()
 		}
-		err := errors.Join(c.publisher.tidy(ctx), c.counts.storeSomeUsage(ctx, int(every.Seconds())*countsPerSecond),
-			c.contents.sweep(ctx, c.neededOnDisk))
+		err := errors.Join(c.publisher.repair(ctx), c.publisher.tidy(ctx), c.names.announce(ctx),
+			c.counts.storeSomeUsage(ctx, int(every.Seconds())*countsPerSecond), c.contents.sweep(ctx, c.neededOnDisk))
 		if err != nil && !failed && ctx.Err() == nil {
 			c.log.Warn("could not tidy up the versions of handlers, trying again", logkey.Error, err)
 		}

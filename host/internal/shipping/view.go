@@ -110,6 +110,19 @@ func (s *Shipper) Canary(job string) *record.Canary {
 	return j.record.Running()
 }
 
+// WithCanaries returns the jobs that have a running canary, sorted. It does not use the store.
+func (s *Shipper) WithCanaries() (jobs []string) {
+	s.jobs.mu.Lock()
+	defer s.jobs.mu.Unlock()
+	for name, j := range s.jobs.all {
+		if j.record.Running() != nil {
+			jobs = append(jobs, name)
+		}
+	}
+	slices.Sort(jobs)
+	return jobs
+}
+
 // Trouble is something about deploys that a person should look at.
 type Trouble struct {
 	Job   string // "" if it concerns no single job
@@ -137,6 +150,7 @@ func (s *Shipper) Troubles() (all []Trouble) {
 	for _, t := range s.store.catalog.Troubles() {
 		all = append(all, Trouble{t.Job, t.Text, t.Since})
 	}
+	all = append(all, s.names.troubles()...)
 	for job, text := range s.Plugins.Ignored() {
 		all = append(all, Trouble{Job: job, Text: text})
 	}

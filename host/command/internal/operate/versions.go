@@ -23,18 +23,27 @@ import (
 
 // NewVersions returns the command `versions`.
 func NewVersions(g *cli.Globals) *cobra.Command {
-	return &cobra.Command{
+	var version, file string
+	c := &cobra.Command{
 		Use: "versions JOB", Short: "List the versions of a job's handler",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeJob(g),
 		Long: "List the kept versions of a job's handler, newest first, with their runs and failures. TOKEN is the name of the\n" +
 			"token that has deployed a version, or [file] for a file in the plug-in directory. Below the table are the\n" +
 			"handler's plan, earlier labels, the versions of sleeping durable messages, the latest canary, and the hosts\n" +
-			"that have not followed the last change.",
-		Example: "  guesthand versions resize",
+			"that have not followed the last change.\n\n" +
+			"--download writes the module of a version to JOB.wasm, and its sidecar to JOB.toml. It replaces no file, and needs\n" +
+			"the role deploy. It never writes secrets, so it leaves out a sidecar that grants access.",
+		Example: "  guesthand versions resize\n  guesthand versions resize --download 3 -o old/resize.wasm",
 		RunE: func(c *cobra.Command, args []string) error {
+			if version == "" && (file != "" || c.Flags().Changed("download")) {
+				return cli.Fail(cli.ExitUsage, "", errors.New("name a version with --download, by its number, a label or its digest"))
+			}
 			client, err := g.RunningHost(c.Context())
 			if err != nil {
 				return err
+			}
+			if version != "" {
+				return download(c.Context(), client, args[0], version, cmp.Or(file, args[0]+".wasm"), c.OutOrStdout(), g.JSON)
 			}
 			all, err := versionsOf(c.Context(), client, args[0])
 			if err != nil {
@@ -49,6 +58,9 @@ func NewVersions(g *cli.Globals) *cobra.Command {
 			return printVersions(c.OutOrStdout(), all)
 		},
 	}
+	c.Flags().StringVar(&version, "download", "", "download this `version`: a number, a label, or the beginning of a digest")
+	c.Flags().StringVarP(&file, "output", "o", "", "write the module to this `file` (default JOB.wasm)")
+	return c
 }
 
 func versionsOf(ctx context.Context, client *admin.Client, job string) (shipping.Versions, error) {

@@ -92,7 +92,8 @@ func unhandled(wk *worker.Worker) map[string]*Problem {
 	served := map[string]bool{}
 	add := func(queue, job string) *Problem {
 		if _, asked := served[job]; !asked {
-			if served[job] = wk.HasHandler(job); !served[job] {
+			withheld := wk.Withheld != nil && wk.Withheld(job) // that is a problem of its own, which a deploy must not cover up
+			if served[job] = withheld || wk.HasHandler(job); !served[job] {
 				missing[job] = new(New(NoHandler, queue, job, "there is no module for it in the plug-in directory", time.Time{}))
 			}
 		}

@@ -36,6 +36,9 @@ type poller struct {
 	sums    map[shard][sha256.Size]byte
 	swept   shard
 	sweptAt time.Time
+	// otherKeyLives is what Options.OtherKeyLives has said at askedAt.
+	otherKeyLives bool
+	askedAt       time.Time
 }
 
 // isTaken reports whether the host has dealt with exactly this value before.
@@ -49,7 +52,7 @@ func (p *poller) taken(v *value) {
 	if p.sums == nil {
 		p.sums = map[shard][sha256.Size]byte{}
 	}
-	if len(v.restored) == 0 {
+	if len(v.restored) == 0 && !v.undecided {
 		p.sums[v.shard] = sha256.Sum256(v.text)
 	}
 }

@@ -43,9 +43,10 @@ type value struct {
 	shard shard
 	text  []byte // nil if the store has no value
 	// These are set by take.
-	newer    map[string]error // the records that only a newer host can read
-	foreign  []string         // the jobs that this host must not serve, because it cannot authenticate their records
-	restored []entry          // the records of this host that have replaced wrong ones in Records
+	newer     map[string]error // the records that only a newer host can read
+	foreign   []string         // the jobs that this host must not serve, because it cannot authenticate their records
+	undecided bool             // the same value must be taken again later
+	restored  []entry          // the records of this host that have replaced wrong ones in Records
 }
 
 func (c *Catalog) fetch(ctx context.Context, s shard) (*value, error) {
@@ -152,7 +153,7 @@ func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble 
 		return c.takeNewer(ctx, v, there, own)
 	case err == nil && compare(there.Record, own.Record) == 0:
 		return Trouble{}
-	case sameValue && own.rekeyed: // the operator has changed the key, without old_keys
+	case sameValue && own.rekeyed && c.mayReseal(ctx, v): // the operator has changed the key, without old_keys
 		own.rekeyed = false
 		if own.sealed, err = c.o.Keys[0].Seal(nameOf(job), own.sealed.Value); err != nil {
 			return Trouble{Text: err.Error()}
@@ -160,7 +161,7 @@ func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble 
 		v.restore(own)
 		return Trouble{}
 	case own.rekeyed: // this host may come from another installation, whose code must not get into this store
-		if present {
+		if present && !sameValue {
 			v.foreign = append(v.foreign, job)
 		}
 		return Trouble{OtherKey: true, Text: "this host has a version that was deployed with another [store] key; " +
@@ -180,6 +181,17 @@ func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble 
 		wrong = "an older record than before"
 	}
 	return Trouble{Repaired: true, Text: "the store had " + wrong + "; the hosts keep their version, and write their record back"}
+}
+
+// mayReseal reports whether this host may put its key on records that it knows from its disk. If it had a wrong key, that would
+// lock out the hosts that have the right one.
+func (c *Catalog) mayReseal(ctx context.Context, v *value) bool {
+	if c.o.OtherKeyLives != nil && time.Since(c.poll.askedAt) > sweepEvery {
+		c.poll.otherKeyLives = c.o.OtherKeyLives(ctx)
+		c.poll.askedAt = time.Now()
+	}
+	v.undecided = c.poll.otherKeyLives
+	return !v.undecided
 }
 
 // isLaterWithOtherKey reports whether a record names a key that this host lacks, and claims not to be older than this host's.

@@ -58,13 +58,14 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 	d.shipper, err = shipping.Open(ctx, shipping.Options{Plugins: plugins, ID: s.Host.ID, Name: s.Name,
 		Peers:       func(ctx context.Context) ([]shipping.Peer, error) { return Peers(ctx, s) },
 		Bucket:      func(o drivers.BucketOptions) cas.ReadBucket { return s.Bucket(c.Store.Broker, o) },
-		ClearValues: d.clearValues})
+		ClearValues: d.clearValues, Leftover: d.leftover, Stores: s.Stores})
 	if err != nil {
 		return feature.Part{}, errors.Join(err, d.engine.Close(context.WithoutCancel(ctx)))
 	}
 	canaries := canary.Stage(&d.shipper.Canaries, canary.Options{LastVersion: s.Host.LastVersion, Resources: s.Host.Resources,
 		Hosts: func(queue string) int { return s.Peers.Of(queue).Size() }})
-	return feature.Part{Value: d.shipper, Stages: []stage.Stage{canaries, usage.Stage(&d.shipper.Usage)}, Entry: d.shipper.Peer(),
+	stages := []stage.Stage{canaries, usage.Stage(&d.shipper.Usage), d.shipper.Owners.Stage()}
+	return feature.Part{Value: d.shipper, Stages: stages, Entry: d.shipper.Peer(), Metrics: canaryMetric{d.shipper},
 		Run: d.shipper.Run, Reload: d.shipper.Reconfigure, Problems: d.problems, Close: d.close}, nil
 }
 

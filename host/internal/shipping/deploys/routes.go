@@ -1,6 +1,7 @@
 package deploys
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,13 +14,21 @@ import (
 	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
+const moduleType, sidecarType api.Media = "application/wasm", "application/toml"
+
 var routes = []api.Route{
 	{Pattern: "GET /v1/handlers/{job}/versions", Roles: api.Read | api.Deploy, Reach: api.ByJob, Handle: listVersions,
 		Operation: api.Operation{ID: "listVersions", Summary: "The versions of a handler, its canary, and how far each host has come",
 			Answer: shipping.Versions{}}},
+	{Pattern: "GET /v1/handlers/{job}/versions/{version}/module", Roles: api.Deploy, Reach: api.ByJob,
+		Handle:    downloading((*shipping.Shipper).Module, moduleType),
+		Operation: api.Operation{ID: "downloadModule", Summary: "The module of a version", Answer: moduleType}},
+	{Pattern: "GET /v1/handlers/{job}/versions/{version}/sidecar", Roles: api.Deploy, Reach: api.ByJob,
+		Handle:    downloading((*shipping.Shipper).Sidecar, sidecarType),
+		Operation: api.Operation{ID: "downloadSidecar", Summary: "The sidecar of a version, unless it grants access", Answer: sidecarType}},
 	{Pattern: "PUT /v1/handlers/{job}", Roles: api.Deploy, Reach: api.ByJob, Handle: putModule,
 		Operation: api.Operation{ID: "deploy", Summary: "Deploy a module; the host loads it after the answer",
-			Answer: struct{}{}, Body: api.Media("application/wasm"), Status: http.StatusAccepted}},
+			Answer: struct{}{}, Body: moduleType, Status: http.StatusAccepted}},
 	{Pattern: "POST /v1/handlers/{job}/versions", Roles: api.Deploy, Reach: api.ByJob, Handle: changing(addVersion),
 		Operation: api.Operation{ID: "addVersion", Summary: "Deploy a version, or begin a canary; the module must be the last part",
 			Answer: shipping.Change{}, Body: api.FileForm{SidecarPart, SecretsPart, ModulePart},
@@ -122,6 +131,22 @@ func beginChange(r *api.Request) (job string, err error) {
 	// This fails only if the connection is closed or has no deadlines.
 	_ = http.NewResponseController(r.Writer).SetWriteDeadline(time.Now().Add(changeBudget))
 	return job, nil
+}
+
+// downloading returns the handler of a route that answers with a file of a version. A caller may read what it may replace.
+func downloading(read func(*shipping.Shipper, context.Context, string, string) ([]byte, error), kind api.Media) func(*api.Request) (any, error) {
+	return func(r *api.Request) (any, error) {
+		job, err := beginChange(r)
+		if err != nil {
+			return nil, err
+		}
+		shipper, err := shipperOf(r)
+		if err != nil {
+			return nil, err
+		}
+		content, err := read(shipper, r.Context(), job, r.PathValue("version"))
+		return api.File{Type: kind, Content: content}, err
+	}
 }
 
 // changer carries out a request that changes the handler of a job.

@@ -153,6 +153,25 @@ func (s Source) Keys(ctx context.Context, ids []string) (map[string]bool, error)
 	return keys, nil
 }
 
+// Stored returns the keys of all pieces in a bucket. The error is drivers.ErrUnsupported if the bucket cannot list them.
+func Stored(ctx context.Context, b drivers.Bucket) (map[string]bool, error) {
+	lister, ok := b.(drivers.KeyLister)
+	if !ok {
+		return nil, drivers.ErrUnsupported
+	}
+	all := map[string]bool{}
+	for after := ""; ; {
+		keys, next, err := lister.ListKeys(ctx, nil, after, 0)
+		for _, key := range keys {
+			all[string(key)] = true
+		}
+		if err != nil || next == "" {
+			return all, err
+		}
+		after = next
+	}
+}
+
 func (s Source) piece(ctx context.Context, z *codec, key string) ([]byte, error) {
 	piece, _, err := z.get(ctx, s.Own, key)
 	if !errors.Is(err, ErrMissing) || s.Shared == nil {

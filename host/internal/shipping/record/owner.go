@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+	"time"
 )
 
 // Owner is what a job of a plan has beside its versions. So no rollback changes any of it.
@@ -13,6 +14,8 @@ type Owner struct {
 	ID       string `json:"id"`
 	Plan     string `json:"plan"`
 	Customer string `json:"customer"`
+	// Since is when the customer has taken the job's name after another customer, or zero.
+	Since time.Time `json:"since,omitzero"`
 	// Secrets has encrypted values by name. Copies of a record share the map, so replace it instead of changing it.
 	Secrets map[string][]byte `json:"secrets,omitempty"`
 }
@@ -23,7 +26,7 @@ func (o Owner) Exists() bool { return o.ID != "" }
 // Bucket returns the name of the bucket with the handler's stored values.
 func (o Owner) Bucket() string { return "plan-" + o.ID }
 
-// Equal reports whether two owners are the same in all fields.
+// Equal reports whether two owners are the same. Since follows from ID.
 func (o Owner) Equal(other Owner) bool {
 	return o.ID == other.ID && o.Plan == other.Plan && o.Customer == other.Customer && maps.EqualFunc(o.Secrets, other.Secrets, bytes.Equal)
 }

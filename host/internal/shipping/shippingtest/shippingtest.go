@@ -137,3 +137,13 @@ func (b *Bucket) Delete(ctx context.Context, key []byte) error {
 		return nil
 	})
 }
+
+// ListKeys implements drivers.KeyLister, with one page.
+func (b *Bucket) ListKeys(ctx context.Context, prefix []byte, _ string, _ int) (keys [][]byte, next string, err error) {
+	for key := range b.Snapshot() {
+		if bytes.HasPrefix([]byte(key), prefix) {
+			keys = append(keys, []byte(key))
+		}
+	}
+	return keys, "", ctx.Err()
+}

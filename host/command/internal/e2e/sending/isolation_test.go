@@ -177,7 +177,8 @@ var isolationRequests = []string{
 	"POST /v1/schedules/OTHER/run", "POST /v1/reload", "PUT /v1/handlers/OTHER",
 	"GET /v1/handlers/mine/versions", "GET /v1/handlers/OTHER/versions", "POST /v1/handlers/OTHER/versions", "POST /v1/handlers/OTHER/rollback",
 	"POST /v1/handlers/OTHER/canary/accept", "POST /v1/handlers/OTHER/canary/reject", "DELETE /v1/handlers/OTHER",
-	"POST /v1/handlers/OTHER/secrets",
+	"POST /v1/handlers/OTHER/secrets", "GET /v1/handlers/OTHER/versions/1/module", "GET /v1/handlers/OTHER/versions/1/sidecar",
+	"POST /v1/rekey",
 }
 
 // A limited token gets no byte of the names and data of others, cannot tell which names they have, and changes nothing of theirs.

@@ -1,0 +1,67 @@
+package deploys
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// A search reads at most searchedPages pages of each list, with pageSize entries.
+const searchedPages, pageSize = 100, 100
+
+// leftover implements shipping.Options.Leftover.
+func (d *deploys) leftover(ctx context.Context, job string) (string, error) {
+	queues := d.site.Config().Queues
+	for _, name := range slices.Sorted(maps.Keys(queues)) {
+		settings := queues[name]
+		if jobs := settings.Handlers(); jobs != nil && !slices.Contains(jobs, job) {
+			continue
+		}
+		q, err := d.site.Queue(ctx, name)
+		if err != nil {
+			return "", err
+		}
+		isOwn := func(named string) bool { return settings.Route(named) == job }
+		// A waiting message of a removed job soon becomes a dead letter, so those are read last.
+		for _, delayed := range []bool{true, false} {
+			if found, err := hasWaiting(ctx, q, delayed, isOwn); found || (err != nil && !errors.Is(err, drivers.ErrUnsupported)) {
+				return "waiting messages in queue " + name, err
+			}
+		}
+		if found, err := hasDead(ctx, q, isOwn); found || (err != nil && !errors.Is(err, drivers.ErrUnsupported)) {
+			return "dead letters in queue " + name, err
+		}
+	}
+	return "", nil
+}
+
+func hasWaiting(ctx context.Context, q drivers.Queue, delayed bool, isOwn func(job string) bool) (bool, error) {
+	lister, ok := q.(drivers.Lister)
+	after := ""
+	for n := 0; ok && n < searchedPages; n++ {
+		page, err := lister.ListWaiting(ctx, drivers.ListOptions{Delayed: delayed, After: after, Limit: pageSize})
+		found := slices.ContainsFunc(page.Messages, func(m drivers.Listed) bool { return isOwn(m.Job) })
+		if found || err != nil || page.Next == "" {
+			return found, err
+		}
+		after = page.Next
+	}
+	return false, nil
+}
+
+func hasDead(ctx context.Context, q drivers.Queue, isOwn func(job string) bool) (bool, error) {
+	dead, ok := q.(drivers.DeadLetters)
+	after := ""
+	for n := 0; ok && n < searchedPages; n++ {
+		letters, err := dead.ListDead(ctx, after, pageSize)
+		found := slices.ContainsFunc(letters, func(l drivers.DeadLetter) bool { return isOwn(l.Job) })
+		if found || err != nil || len(letters) == 0 {
+			return found, err
+		}
+		after = letters[len(letters)-1].Entry
+	}
+	return false, nil
+}
