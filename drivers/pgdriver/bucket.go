@@ -113,6 +113,7 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 	case answer == 0:
 		return drivers.ErrExists
 	case answer < 0:
+		b.d.refused.Store(true)
 		return drivers.ErrQuota
 	}
 	return nil

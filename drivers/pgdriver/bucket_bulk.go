@@ -51,6 +51,7 @@ func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 			case err != nil:
 				errs[place] = b.d.wrap("write to bucket "+b.o.Name, err)
 			case answers[i] < 0:
+				b.d.refused.Store(true)
 				errs[place] = drivers.ErrQuota
 			}
 		}
@@ -60,13 +61,15 @@ func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 
 var _ drivers.Clearer = (*bucket)(nil)
 
-// Clear implements drivers.Clearer. It deletes in steps, between which other hosts can write.
+// Clear implements drivers.Clearer. It deletes in steps, between which other hosts can write. Then it deletes the
+// bucket's row, which the next write creates again.
 func (b *bucket) Clear(ctx context.Context) error {
 	last := []byte{}
 	for {
 		err := b.row(ctx, b.d.sql.kvClear, []any{b.o.Name, last, bulkWrites}, &last)
 		if errors.Is(err, pgx.ErrNoRows) {
-			return nil
+			_, err = b.d.exec(ctx, b.d.sql.kvForget, b.o.Name)
+			return b.d.wrap("clear bucket "+b.o.Name, err)
 		}
 		if err != nil {
 			return b.d.wrap("clear bucket "+b.o.Name, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 
 	"github.com/guesthand/guesthand/drivers"
 )
@@ -27,6 +28,7 @@ func (q *queue) Describe(ctx context.Context, priorities map[string]string) erro
 		}
 		return nil
 	}
+	q.described.Store(new(maps.Clone(priorities)))
 	if err := q.describe(ctx, priorities); err != nil {
 		return q.d.wrap("store the name and the priorities of queue "+q.o.Name+" for send_tx", err)
 	}

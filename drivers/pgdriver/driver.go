@@ -139,6 +139,10 @@ type Driver struct {
 	working  sync.WaitGroup
 	maintain chan struct{} // wakes the maintenance
 	expired  bool          // there may be expired rows; only the maintenance uses it
+	missing  time.Time     // since when the schema is gone; only the maintenance uses it
+	// refused is set when a bucket was full. Each refusal passes over the expired values of all other buckets, so the
+	// next round deletes them.
+	refused atomic.Bool
 }
 
 var (

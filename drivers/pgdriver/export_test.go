@@ -1,7 +1,10 @@
 package pgdriver
 
 import (
+	"fmt"
 	"io/fs"
+	"reflect"
+	"strings"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -48,4 +51,30 @@ func AsCommand(o Options) Options {
 func WithPatience(o Options, patience time.Duration) Options {
 	o.patience = patience
 	return o
+}
+
+// Statements returns the statement that sets up a session, and the driver's statements by name.
+func Statements() (settings string, all map[string]string) {
+	all = map[string]string{}
+	var collect func(name string, v reflect.Value)
+	collect = func(name string, v reflect.Value) {
+		switch v.Kind() {
+		case reflect.String:
+			if !strings.HasPrefix(v.String(), "VACUUM") && !strings.HasPrefix(name, "bound") {
+				all[name] = v.String()
+			}
+		case reflect.Array:
+			for i := range v.Len() {
+				collect(fmt.Sprint(name, i), v.Index(i))
+			}
+		case reflect.Struct:
+			for i := range v.NumField() {
+				if field := v.Type().Field(i).Name; field != "beforeSubqueues" {
+					collect(field, v.Field(i))
+				}
+			}
+		}
+	}
+	collect("", reflect.ValueOf(newStatements(defaultSchema)))
+	return Options{}.withDefaults().settingsSQL(false), all
 }

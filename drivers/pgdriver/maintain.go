@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -29,7 +30,14 @@ func (d *Driver) maintenance() {
 	var swept time.Time
 	for {
 		full := time.Since(swept) >= sweepEvery
-		if err := d.maintainOnce(ctx, full); err != nil {
+		err := d.maintainOnce(ctx, full)
+		if noTable(err) {
+			swept = time.Time{}
+			err = errors.Join(err, d.recreate(ctx))
+		} else {
+			d.missing = time.Time{}
+		}
+		if err != nil {
 			d.log.Debug("maintenance failed, trying again", slog.Any("error", err))
 		} else if full {
 			swept = time.Now()
@@ -79,10 +87,15 @@ func (d *Driver) maintainOnce(ctx context.Context, full bool) error {
 		if err := d.putBack(ctx, d.sql.sweep); err != nil {
 			return err
 		}
+		for _, q := range d.queues.All() {
+			if err := q.register(ctx); err != nil {
+				q.log.Warn("could not make sure that the table queues has this queue, which send_tx needs", slog.Any("error", err))
+			}
+		}
 		d.fillReserve(ctx)
 		d.expired = true
 	}
-	if !d.expired {
+	if refused := d.refused.Swap(false); !d.expired && !refused {
 		return nil
 	}
 	more, err := d.expire(ctx)

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
@@ -40,6 +42,8 @@ type queue struct {
 	info   drivers.Info
 	wake   chan struct{} // wakes a waiting Receive
 	woken  atomic.Bool   // signal was called since the last claim from the front of the queue
+
+	described atomic.Pointer[map[string]string] // the priorities of the last Describe
 
 	dead     deadLetters
 	finder   finder
@@ -87,6 +91,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		dead: deadLetters{scope: sc}, holdings: holdings{lease: o.Lease, held: map[int64]*token{}},
 		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: MaxPayload, DeadMax: o.DeadMax},
 	}
+	q.intake.looked = time.Now()
 	q.finder = finder{scope: sc, rows: q.rows}
 	q.Finder = q.Narrow(nil)
 	if err := q.setup(ctx); err != nil {
@@ -133,9 +138,10 @@ const (
 type token struct {
 	q         *queue
 	entry     int64
-	claims    int32     // identifies this delivery of the message
-	due       time.Time // run_at
-	notBefore time.Time // from the header Guesthand-Not-Before
+	claims    int32              // identifies this delivery of the message
+	due       time.Time          // run_at
+	enqueued  pgtype.Timestamptz // tells the message from a later one with the same entry
+	notBefore time.Time          // from the header Guesthand-Not-Before
 	id, job   string
 	state     atomic.Uint32
 	until     atomic.Int64 // when the lease ends without another renewal, Unix ns

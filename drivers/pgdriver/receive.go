@@ -26,6 +26,9 @@ const (
 	answerGrace = time.Second
 	// frontEvery is how often at least a claim starts at the front of the queue.
 	frontEvery = time.Second
+	// lookEvery is how often a queue looks for messages that it holds without knowing. A restored database has those that the
+	// worker held at the time of the backup, and no other worker gets them while this one is alive.
+	lookEvery = 10 * time.Second
 )
 
 // intake is the state of Receive and ReceiveFrom.
@@ -36,6 +39,7 @@ type intake struct {
 	leased time.Time // when the worker's lease ends
 	// unsure is set after a claim that got no answer. Until then the claimed messages may still appear.
 	unsure time.Time
+	looked time.Time // when a search for such messages last found none
 	// from is the run_at at which the next claim of a level starts; zero means the front of the queue. If there is a lot of
 	// work, starting there would read all finished rows that vacuum has not removed yet. front is when all were last
 	// set to zero.
@@ -116,13 +120,14 @@ func (q *queue) take(ctx context.Context, max int) ([]*drivers.Delivery, error) 
 	if err := q.touch(ctx); err != nil {
 		return nil, err
 	}
-	if unsure := q.intake.unsure; !unsure.IsZero() {
+	if unsure := q.intake.unsure; !unsure.IsZero() || time.Since(q.intake.looked) > lookEvery {
 		over := time.Now().After(unsure)
 		ds, err := q.rows(ctx, q.d.sql.missed, q.worker, q.holdings.heldEntries(), max)
 		if err != nil || len(ds) > 0 {
 			q.holdings.hold(ds)
 			return ds, err
 		}
+		q.intake.looked = time.Now()
 		// The search ends only with a query that was sent after that time. The server may have been away for longer,
 		// and no other worker gets these messages while this one is alive.
 		if over {
@@ -219,8 +224,11 @@ func (q *queue) delivery(rows pgx.Rows, begun time.Time, more ...any) (*drivers.
 	var stalled bool
 	var size int
 	err := rows.Scan(append([]any{&t.entry, &t.claims, &size, &d.Payload, &headers, &d.Job, &id,
-		(*moment)(&d.EnqueuedAt), (*moment)(&t.due),
+		&t.enqueued, (*moment)(&t.due),
 		&c[0], &c[1], &c[2], &c[3], &c[4], &c[5], &stalled, &d.Carry.State, &errs}, more...)...)
+	if err == nil {
+		err = (*moment)(&d.EnqueuedAt).ScanTimestamptz(t.enqueued)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,8 @@ const directKey = "direct"
 // settingsSQL returns the statement that applies the driver's settings, to one transaction or to the session.
 //
 // The server gives up a statement a little before we do, so that we usually get its error instead of silence. The
-// planner must use the indexes: a queue's table changes so fast that its statistics are always out of date. Writers
+// planner must use the indexes: a queue's table changes so fast that its statistics are always out of date. They must not
+// decide either whether a statement is planned again for each call, or runs in several processes. Writers
 // wait for each other's locks and must then see each other's rows, whatever the database's defaults are.
 func (o Options) settingsSQL(local bool) string {
 	limit := strconv.FormatInt(max(1, (o.AnswerTimeout*9/10).Milliseconds()), 10)
@@ -29,6 +30,7 @@ func (o Options) settingsSQL(local bool) string {
 		{"enable_indexscan", "on"}, {"enable_tidscan", "on"}, {"enable_nestloop", "on"},
 		{"jit", "off"}, {"enable_seqscan", "off"}, {"enable_bitmapscan", "off"},
 		{"enable_hashjoin", "off"}, {"enable_sort", "off"}, {"enable_mergejoin", "off"},
+		{"enable_incremental_sort", "off"}, {"max_parallel_workers_per_gather", "0"}, {"plan_cache_mode", "force_generic_plan"},
 	} {
 		calls = append(calls, fmt.Sprintf("set_config('%s', '%s', %t)", s[0], s[1], local))
 	}

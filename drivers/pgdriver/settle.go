@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/guesthand/guesthand/drivers"
 )
@@ -81,6 +82,7 @@ type group struct {
 	places  []int // in the caller's slice
 	entries []int64
 	claims  []int32
+	sent    []pgtype.Timestamptz
 	tallies tallies
 	delays  []int64
 	states  [][]byte
@@ -181,6 +183,7 @@ func (q *queue) add(g *group, s drivers.Settlement) error {
 		g.tallies.add(s.Carry.Tally)
 	}
 	g.entries, g.claims = append(g.entries, t.entry), append(g.claims, t.claims)
+	g.sent = append(g.sent, t.enqueued)
 	switch s.Verdict {
 	case drivers.Requeue:
 		g.delays, g.states = append(g.delays, ceilMicro(s.Delay)), append(g.states, s.Carry.State)
@@ -214,12 +217,12 @@ func (g *group) args(s statements, worker int64) []any {
 	switch g.sql {
 	case s.requeue, s.requeueDeferred:
 		return []any{worker, g.entries, g.claims, g.delays, c[0], c[1], c[2], c[3], c[4], c[5], g.states, g.errors,
-			g.aside}
+			g.aside, g.sent}
 	case s.bury:
 		return []any{worker, g.entries, g.claims, g.fates, c[0], c[1], c[2], c[3], c[4], c[5], g.errors,
-			g.reasons, g.outcome, g.causes, g.digests, g.workers, g.died, g.ids, g.jobs}
+			g.reasons, g.outcome, g.causes, g.digests, g.workers, g.died, g.ids, g.jobs, g.sent}
 	}
-	return []any{worker, g.entries, g.claims}
+	return []any{worker, g.entries, g.claims, g.sent}
 }
 
 // carryOut runs a group's statement and sets the result of each settlement.

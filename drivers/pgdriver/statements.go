@@ -7,6 +7,17 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
+// A queue's tables change so fast that their statistics are always wrong. So each statement leaves the planner only one way to
+// read a table. session.go forbids all plans but nested loops over indexes, and these forms rule out the other indexes:
+//
+//   - (condition) IS TRUE hides a condition, which could lead to another index.
+//   - In a join, column = ANY (ARRAY[value]) is an equality that can only be looked up for each value. With a plain =, the
+//     planner may read a whole index instead, and compare each row with all values.
+//   - ORDER BY ignores a column that is compared with a plain =, but not one with ANY. So the order can demand the index that
+//     begins with that column.
+//
+// TestPlansIgnoreStatistics checks all statements.
+
 // statements has the SQL texts for one schema.
 type statements struct {
 	hasQueue, makeQueue                       string
@@ -24,7 +35,8 @@ type statements struct {
 	expireKeys, expireReplies, expiredBuckets string
 	kvGet, kvTimeLeft, kvPut, kvReplace       string
 	kvClear, kvVacuum, kvList, kvExists       string
-	kvDelete, kvPurge, kvWrite, kvSize        string
+	kvSize, kvForget                          string
+	kvDelete, kvPurge, kvWrite                string
 
 	claimLevel        [drivers.Levels]string
 	claimAny, nextAny string // for a schema without priorities
@@ -62,6 +74,17 @@ const letter = `d.entry, d.id, d.job, CASE WHEN octet_length(d.payload) > {max} 
 	d.headers::text, d.enqueued_at, d.died_at, d.failures, d.delays,
 	d.stalls, d.interruptions, d.unrouted, d.prior, d.errors::text, d.reason, d.outcome, d.cause, d.digest, d.worker`
 
+// theLetter finds the dead letter $2 of the queue $1. The order rules out dead_letters_queue, which has entry as its last column.
+const theLetter = `ctid = (SELECT ctid FROM guesthand.dead_letters WHERE entry = ANY (ARRAY[$2::bigint]) ORDER BY entry LIMIT 1)
+	AND (queue = $1 AND state = 'dead') IS TRUE`
+
+// isHeld joins the messages m with the deliveries s that the worker $1 still holds. isSettled also compares the time of the send:
+// after a restore, a new message can have the number of a delivery from before, and the same worker.
+const (
+	isHeld    = `m.entry = ANY (ARRAY[s.entry]) AND (m.claims = s.claims AND m.worker = $1) IS TRUE`
+	isSettled = isHeld + ` AND m.enqueued_at = s.enqueued`
+)
+
 // claimWhere returns the statement that takes the due messages m that meet a condition.
 // $3 is the lease, $4 the number of messages, $5 the run_at to start at, $6 the number of bytes.
 //
@@ -82,7 +105,8 @@ func claimWhere(condition string) string {
 		SELECT entry, sum(size) OVER (ORDER BY run_at, entry) - size AS earlier FROM due
 	) AS sized WHERE earlier < $6::bigint
 )
-UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1 FROM fit WHERE m.entry = fit.entry RETURNING {returned}`
+UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1
+WHERE m.entry = ANY (ARRAY(SELECT entry FROM fit)) RETURNING {returned}`
 }
 
 // next returns the ms until a message is due; a second column must follow. It could use min(run_at), but with outdated
@@ -95,9 +119,9 @@ const requeue = `UPDATE guesthand.messages m SET worker = NULL, settled = m.clai
 	run_at = now() + s.delay * interval '1 microsecond', failures = s.failures, delays = s.delays, stalls = s.stalls,
 	interruptions = s.interruptions, unrouted = s.unrouted, prior = s.prior, handler_state = s.state, errors = s.errors::json
 FROM unnest($2::bigint[], $3::integer[], $4::bigint[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
-	$9::integer[], $10::integer[], $11::bytea[], $12::text[], $13::text[])
-	AS s(entry, claims, delay, failures, delays, stalls, interruptions, unrouted, prior, state, errors, subqueue)
-WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry, m.claims`
+	$9::integer[], $10::integer[], $11::bytea[], $12::text[], $13::text[], $14::timestamptz[])
+	AS s(entry, claims, delay, failures, delays, stalls, interruptions, unrouted, prior, state, errors, subqueue, enqueued)
+WHERE {settled} RETURNING m.entry, m.claims`
 
 // send stores messages in the order of the arrays. Messages with a known key are dropped by a trigger.
 const send = `INSERT INTO guesthand.messages (queue, job, payload, headers, id, key, run_at, subqueue)
@@ -112,25 +136,28 @@ const (
 
 // notFormerKey leaves out messages whose key was stored under version 1 of the schema, which knew neither job nor id.
 // The trigger does the same, but not in a schema that an earlier guesthand has updated.
-const notFormerKey = ` WHERE NOT EXISTS (SELECT FROM guesthand.keys k
-	WHERE k.queue = $1 AND k.job = '' AND k.key = s.key AND k.id = '' AND k.expires_at >= now())`
+const notFormerKey = ` WHERE (SELECT k.id = '' AND k.expires_at >= now() FROM guesthand.keys k
+	WHERE k.queue = $1 AND k.job = '' AND k.key = s.key) IS NOT TRUE`
 
 const counts = `SELECT (SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL)
 		+ aside.messages,
-	(SELECT count(*) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1),
+	running.messages,
 	(SELECT count(*) FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL AND run_at > now()),
-	(SELECT count(*) FROM guesthand.dead_letters WHERE queue = $1 AND state = 'dead'),
+	(SELECT count(*) FROM (
+		SELECT FROM guesthand.dead_letters WHERE queue = ANY (ARRAY[$1::text]) AND state = 'dead' ORDER BY queue, entry
+	) AS dead),
 	least(aside.oldest, (
 		SELECT min(enqueued_at) FROM (
 			SELECT enqueued_at FROM guesthand.messages WHERE queue = $1 AND worker IS NULL AND subqueue IS NULL
 			ORDER BY run_at, entry LIMIT 100
 		) AS waiting
-	), (
-		SELECT min(m.enqueued_at) FROM guesthand.messages m JOIN guesthand.workers w ON w.worker = m.worker WHERE w.queue = $1
-	))
+	), running.oldest)
 FROM (
 	SELECT count(*) AS messages, min(enqueued_at) AS oldest FROM guesthand.messages WHERE queue = $1 AND subqueue IS NOT NULL
-) AS aside`
+) AS aside, (
+	SELECT count(*) AS messages, min(enqueued_at) AS oldest FROM guesthand.messages
+	WHERE worker = ANY (ARRAY(SELECT worker FROM guesthand.workers WHERE queue = $1))
+) AS running`
 
 // noSubqueues rewrites statements for a schema without the column subqueue.
 var noSubqueues = strings.NewReplacer("m.subqueue IS NULL", "true", "subqueue IS NULL", "true", "subqueue IS NOT NULL", "false",
@@ -138,13 +165,13 @@ var noSubqueues = strings.NewReplacer("m.subqueue IS NULL", "true", "subqueue IS
 
 func newStatements(schema string) statements {
 	s := func(sql string) string {
-		sql = strings.NewReplacer("{returned}", returned, "{letter}", letter, "{listed}", listed).Replace(sql)
+		sql = strings.NewReplacer("{returned}", returned, "{letter}", letter, "{listed}", listed, "{held}", isHeld, "{settled}", isSettled).Replace(sql)
 		sql = strings.ReplaceAll(sql, "{cut}", strconv.Itoa(drivers.MaxListedPayload))
 		return inSchema(strings.ReplaceAll(sql, "{max}", strconv.Itoa(MaxPayload)), schema)
 	}
 	return statements{
 		hasQueue:  s(`SELECT EXISTS (SELECT FROM guesthand.queues WHERE queue = $1)`),
-		makeQueue: s(`INSERT INTO guesthand.queues (queue) VALUES ($1) ON CONFLICT DO NOTHING`),
+		makeQueue: s(`INSERT INTO guesthand.queues (queue) VALUES ($1) ON CONFLICT (queue) DO NOTHING`),
 
 		// Creates or extends a worker's lease, to $4 microseconds from now.
 		touch: s(`INSERT INTO guesthand.workers AS w (worker, name, queue, expires_at)
@@ -178,7 +205,7 @@ ON CONFLICT (worker) DO UPDATE SET expires_at = excluded.expires_at WHERE w.expi
 	)
 )
 UPDATE guesthand.messages m SET worker = $1, claims = m.claims + 1, subqueue = NULL
-FROM due WHERE m.entry = due.entry AND due.earlier < $6::bigint RETURNING {returned}, due.subqueue`),
+FROM due WHERE m.entry = ANY (ARRAY[due.entry]) AND due.earlier < $6::bigint RETURNING {returned}, due.subqueue`),
 		// Jumps from one subqueue to the next in the index. DISTINCT would read all of their messages.
 		subqueues: s(`WITH RECURSIVE found(subqueue) AS (
 	SELECT ''::text UNION ALL SELECT (
@@ -186,9 +213,9 @@ FROM due WHERE m.entry = due.entry AND due.earlier < $6::bigint RETURNING {retur
 	) FROM found f WHERE f.subqueue IS NOT NULL
 )
 SELECT subqueue FROM found WHERE subqueue > ''`),
-		// Messages that we hold without knowing, because the answer to a claim was lost. $2 is the known ones.
+		// Messages that we hold without knowing, because the answer to a claim was lost, or after a restore. $2 is the known ones.
 		missed: s(`SELECT {returned} FROM guesthand.messages m
-WHERE m.worker = $1 AND m.entry <> ALL ($2::bigint[]) LIMIT $3`),
+WHERE m.worker = $1 AND m.entry NOT IN (SELECT unnest($2::bigint[])) LIMIT $3`),
 		next:    s(next + hasLevels("$1")),
 		nextAny: s(next + "false"),
 		renew: s(`WITH alive AS (
@@ -196,29 +223,27 @@ WHERE m.worker = $1 AND m.entry <> ALL ($2::bigint[]) LIMIT $3`),
 	WHERE worker = $1 RETURNING worker
 )
 SELECT m.entry, m.claims FROM alive, unnest($3::bigint[], $4::integer[]) AS s(entry, claims)
-JOIN guesthand.messages m ON m.entry = s.entry AND m.claims = s.claims WHERE m.worker = $1`),
+JOIN guesthand.messages m ON {held}`),
 
-		ack: s(`DELETE FROM guesthand.messages m USING unnest($2::bigint[], $3::integer[]) AS s(entry, claims)
-WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.entry, m.claims`),
+		ack: s(`DELETE FROM guesthand.messages m USING unnest($2::bigint[], $3::integer[], $4::timestamptz[]) AS s(entry, claims, enqueued)
+WHERE {settled} RETURNING m.entry, m.claims`),
 		requeue:         s(requeue),
 		requeueDeferred: s(strings.Replace(requeue, "SET ", "SET deferred = m.claims, ", 1)),
-		bury: s(`WITH s AS MATERIALIZED (
-	SELECT * FROM unnest($2::bigint[], $3::integer[], $4::text[], $5::integer[], $6::integer[], $7::integer[], $8::integer[],
-		$9::integer[], $10::integer[], $11::text[], $12::text[], $13::text[], $14::text[], $15::text[], $16::text[],
-		$17::timestamptz[], $18::text[], $19::text[])
+		bury: s(`WITH gone AS (
+	DELETE FROM guesthand.messages m USING unnest($2::bigint[], $3::integer[], $4::text[], $5::integer[], $6::integer[],
+		$7::integer[], $8::integer[], $9::integer[], $10::integer[], $11::text[], $12::text[], $13::text[], $14::text[],
+		$15::text[], $16::text[], $17::timestamptz[], $18::text[], $19::text[], $20::timestamptz[])
 	AS s(entry, claims, fate, failures, delays, stalls, interruptions, unrouted, prior, errors, reason, outcome, cause,
-		digest, worker, died_at, id, job)
-), gone AS (
-	DELETE FROM guesthand.messages m USING s
-	WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1 RETURNING m.*
+		digest, worker, died_at, id, job, enqueued)
+	WHERE {settled} RETURNING s.*, m.queue, m.payload, m.body, m.headers
 )
 INSERT INTO guesthand.dead_letters (state, queue, job, payload,
 	headers, id, message, claims, enqueued_at, died_at, failures, delays, stalls,
 	interruptions, unrouted, prior, errors, reason, outcome, cause, digest, worker)
-SELECT s.fate, g.queue, s.job, CASE WHEN g.body IS NULL THEN g.payload ELSE convert_to(g.body, 'UTF8') END,
-	g.headers, s.id, g.entry, g.claims, g.enqueued_at, s.died_at, s.failures, s.delays, s.stalls,
-	s.interruptions, s.unrouted, s.prior, s.errors::json, s.reason, s.outcome, s.cause, s.digest, s.worker
-FROM gone g JOIN s ON s.entry = g.entry AND s.claims = g.claims RETURNING message, claims`),
+SELECT fate, queue, job, CASE WHEN body IS NULL THEN payload ELSE convert_to(body, 'UTF8') END,
+	headers, id, entry, claims, enqueued, died_at, failures, delays, stalls,
+	interruptions, unrouted, prior, errors::json, reason, outcome, cause, digest, worker
+FROM gone RETURNING message, claims`),
 		// How a delivery was settled: whether its message still exists, whether a settlement put it back, and the state
 		// of its row in dead_letters.
 		fate: s(`SELECT EXISTS (SELECT FROM guesthand.messages m WHERE m.entry = $1),
@@ -226,20 +251,19 @@ FROM gone g JOIN s ON s.entry = g.entry AND s.claims = g.claims RETURNING messag
 	coalesce((SELECT d.state FROM guesthand.dead_letters d WHERE d.message = $1 AND d.claims = $2), '')`),
 
 		release: s(`UPDATE guesthand.messages m SET worker = NULL, stalls = m.stalls + 1, stalled = true
-FROM unnest($2::bigint[], $3::integer[]) AS s(entry, claims)
-WHERE m.entry = s.entry AND m.claims = s.claims AND m.worker = $1`),
+FROM unnest($2::bigint[], $3::integer[]) AS s(entry, claims) WHERE {held}`),
 		leave: s(`WITH gone AS (DELETE FROM guesthand.workers WHERE worker = $1)
 UPDATE guesthand.messages SET worker = NULL, stalled = false WHERE worker = $1`),
 		reclaim: s(`WITH gone AS (
 	DELETE FROM guesthand.workers WHERE expires_at < now() RETURNING worker
 ), back AS (
 	UPDATE guesthand.messages m SET worker = NULL, stalls = m.stalls + 1, stalled = true
-	FROM gone WHERE m.worker = gone.worker RETURNING m.queue
+	WHERE m.worker = ANY (ARRAY(SELECT worker FROM gone)) RETURNING m.queue
 )
 SELECT queue, count(*) FROM back GROUP BY queue`),
 		sweep: s(`WITH back AS (
 	UPDATE guesthand.messages m SET worker = NULL, stalls = m.stalls + 1, stalled = true
-	WHERE m.worker IS NOT NULL AND NOT EXISTS (SELECT FROM guesthand.workers w WHERE w.worker = m.worker)
+	WHERE m.worker IS NOT NULL AND (SELECT true FROM guesthand.workers w WHERE w.worker = m.worker) IS NULL
 	RETURNING m.queue
 )
 SELECT queue, count(*) FROM back GROUP BY queue`),
@@ -258,22 +282,23 @@ SELECT queue, count(*) FROM back GROUP BY queue`),
 			listReady:   s(noSubqueues.Replace(listReady)),
 			listDelayed: s(noSubqueues.Replace(listDelayed)),
 		},
-		firstOfKey: s(`SELECT k.job, k.key, k.id
-FROM guesthand.keys k JOIN unnest($2::text[], $3::text[]) AS s(job, key) USING (job, key) WHERE k.queue = $1`),
+		firstOfKey: s(`SELECT k.job, k.key, k.id FROM unnest($2::text[], $3::text[]) AS s(job, key), LATERAL (
+	SELECT job, key, id FROM guesthand.keys WHERE queue = $1 AND job = s.job AND key = s.key OFFSET 0
+) AS k`),
 		notify: `SELECT pg_notify($1, q) FROM unnest($2::text[]) AS q`,
 
 		listDead: s(`SELECT {letter} FROM guesthand.dead_letters d
-WHERE d.queue = $1 AND d.state = 'dead' AND d.entry > $2 ORDER BY d.entry LIMIT $3`),
-		getDead: s(`SELECT {letter} FROM guesthand.dead_letters d
-WHERE d.queue = $1 AND d.state = 'dead' AND d.entry = $2`),
-		getDeadID: s(`SELECT {letter} FROM guesthand.dead_letters d
-WHERE d.queue = $1 AND d.state = 'dead' AND d.id = $2 ORDER BY d.entry LIMIT $3`),
+WHERE d.queue = ANY (ARRAY[$1::text]) AND d.state = 'dead' AND d.entry > $2 ORDER BY d.queue, d.entry LIMIT $3`),
+		getDead: s(`SELECT {letter} FROM guesthand.dead_letters d WHERE ` + theLetter),
+		getDeadID: s(`SELECT {letter} FROM (
+	SELECT * FROM guesthand.dead_letters WHERE queue = ANY (ARRAY[$1::text]) AND id BETWEEN $2 AND $2 ORDER BY queue, id OFFSET 0
+) AS d WHERE d.state = 'dead' ORDER BY d.entry LIMIT $3`),
 		replay: s(`WITH gone AS (
-	DELETE FROM guesthand.dead_letters WHERE queue = $1 AND entry = $2 AND state = 'dead' RETURNING *
+	DELETE FROM guesthand.dead_letters WHERE ` + theLetter + ` RETURNING *
 )
 INSERT INTO guesthand.messages (queue, job, payload, headers, id, claims, settled, prior)
 SELECT g.queue, g.job, g.payload, $3::jsonb || CASE WHEN g.id = g.message::text THEN $5::jsonb ELSE '{}' END, g.id, 1, 1, $4 FROM gone g`),
-		drop: s(`DELETE FROM guesthand.dead_letters WHERE queue = $1 AND entry = $2 AND state = 'dead'`),
+		drop: s(`DELETE FROM guesthand.dead_letters WHERE ` + theLetter),
 		boundMax: s(`DELETE FROM guesthand.dead_letters WHERE entry = ANY (ARRAY(
 	SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 AND entry <= (
 		SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 ORDER BY entry DESC OFFSET $3 LIMIT 1
@@ -287,11 +312,13 @@ SELECT g.queue, g.job, g.payload, $3::jsonb || CASE WHEN g.id = g.message::text 
 	VALUES ($1, $2, $3, $4, now() + $5::bigint * interval '1 microsecond')
 )
 SELECT pg_notify($6, $1)`),
-		trimReplies: s(`DELETE FROM guesthand.replies WHERE address = $1 AND entry <= (
-	SELECT entry FROM guesthand.replies WHERE address = $1 ORDER BY entry DESC OFFSET $2 LIMIT 1)`),
+		trimReplies: s(`DELETE FROM guesthand.replies WHERE ctid = ANY (ARRAY(
+	SELECT ctid FROM guesthand.replies WHERE address = ANY (ARRAY[$1::text]) ORDER BY address DESC, entry DESC OFFSET $2))`),
 
-		nextReply:   s(`SELECT entry, id, outcome, payload FROM guesthand.replies WHERE address = $1 ORDER BY entry LIMIT 1`),
-		takeReply:   s(`DELETE FROM guesthand.replies WHERE entry = $1`),
+		nextReply: s(`SELECT entry, id, outcome, payload FROM guesthand.replies
+WHERE address = ANY (ARRAY[$1::text]) ORDER BY address, entry LIMIT 1`),
+		takeReply: s(`DELETE FROM guesthand.replies
+WHERE ctid = (SELECT ctid FROM guesthand.replies WHERE entry = ANY (ARRAY[$1::bigint]) ORDER BY entry LIMIT 1)`),
 		dropReplies: s(`DELETE FROM guesthand.replies WHERE address = $1`),
 
 		// Reads the next $4 waiting messages after entry $3. It returns the last one, to continue from there, and all
@@ -351,7 +378,7 @@ FROM unnest($2::bytea[], $3::bytea[], $4::bigint[]) AS w (key, value, ttl)`),
 	SELECT key FROM guesthand.bucket_values WHERE bucket = $1 AND key > $2 ORDER BY key LIMIT $3
 ), gone AS (
 	DELETE FROM guesthand.bucket_values v WHERE (SELECT true FROM guesthand.buckets WHERE bucket = $1 FOR UPDATE)
-		AND v.bucket = $1 AND v.key = ANY (ARRAY(SELECT key FROM step))
+		AND v.bucket = $1 AND v.key > $2 AND v.key <= (SELECT key FROM step ORDER BY key DESC LIMIT 1)
 	RETURNING octet_length(v.key) + octet_length(v.value) AS size
 ), freed AS (
 	UPDATE guesthand.buckets b SET keys = b.keys - t.keys, bytes = b.bytes - t.bytes
@@ -363,6 +390,7 @@ SELECT key FROM step ORDER BY key DESC LIMIT 1`),
 WHERE bucket = $1 AND key >= $2 AND key <= $3 ORDER BY key LIMIT $4`),
 		kvExists: s(`SELECT FROM guesthand.buckets WHERE bucket = $1`),
 		kvSize:   s(`SELECT keys, bytes FROM guesthand.buckets WHERE bucket = $1`),
+		kvForget: s(`DELETE FROM guesthand.buckets WHERE bucket = $1 AND keys = 0`),
 		kvVacuum: s(`VACUUM (SKIP_LOCKED) guesthand.bucket_values`),
 		// Deletes the bucket's values among the $2 that expired first. It locks the bucket's row first, as every write
 		// does, and then checks each value again. coalesce keeps the planner from using the index for that check.
