@@ -21,8 +21,8 @@ type BulkWriter interface {
 
 // Clearer is implemented by buckets that can delete all their values.
 type Clearer interface {
-	// Clear deletes all values, and frees their share of the quota. The bucket stays usable, also for other hosts that have it
-	// open. A value that is written meanwhile may stay. After an error, some values may be left.
+	// Clear deletes all values, and what else the broker has for the bucket. The bucket stays usable, also for other hosts that
+	// have it open. A write that is made meanwhile may stay, or fail. After an error, some values may be left.
 	Clear(ctx context.Context) error
 }
 

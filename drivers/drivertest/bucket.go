@@ -75,6 +75,7 @@ var bucketCases = []struct {
 	{"MaxKeys", bucketMaxKeys},
 	{"MaxBytes", bucketMaxBytes},
 	{"ExpiredFreesQuota", bucketExpiredFrees},
+	{"FullAtOnce", bucketFullAtOnce},
 	{"QuotaRaised", bucketQuotaRaised},
 	{"Size", bucketSize},
 	{"TooLarge", bucketTooLarge},

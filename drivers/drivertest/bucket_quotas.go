@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -100,6 +102,28 @@ func bucketExpiredFrees(s *bucketSuite) {
 		return err == nil
 	})
 	s.get(b, "b", "v")
+}
+
+// bucketFullAtOnce: concurrent writes of one host fill a bucket exactly, and can replace its values afterwards.
+func bucketFullAtOnce(s *bucketSuite) {
+	const n = 40
+	b := s.open(s.kv, drivers.BucketOptions{MaxKeys: n})
+	for range 2 {
+		var stored atomic.Int32
+		var writes sync.WaitGroup
+		for i := range 2 * n {
+			writes.Go(func() {
+				if err := b.Put(s.ctx, fmt.Append(nil, i), []byte("v"), time.Hour); err == nil {
+					stored.Add(1)
+				} else if !errors.Is(err, drivers.ErrQuota) {
+					s.Errorf("put %d: %v", i, err)
+				}
+			})
+		}
+		if writes.Wait(); stored.Load() != n {
+			s.Fatalf("%d of %d writes have succeeded, want %d", stored.Load(), 2*n, n)
+		}
+	}
 }
 
 // bucketQuotaRaised: the latest opening sets the quota.

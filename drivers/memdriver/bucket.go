@@ -2,6 +2,7 @@ package memdriver
 
 import (
 	"bytes"
+	"container/heap"
 	"context"
 	"fmt"
 	"slices"
@@ -51,6 +52,7 @@ func (b *broker) bucket(o drivers.BucketOptions) *bucket {
 type bucket struct {
 	mu       sync.Mutex
 	values   map[string]entry
+	expiring expiries
 	bytes    int64
 	maxKeys  int
 	maxBytes int64
@@ -58,10 +60,39 @@ type bucket struct {
 
 type entry struct {
 	value   []byte
-	expires time.Time // zero: never
+	expires *expiry // nil: never
 }
 
-func (e entry) expired(now time.Time) bool { return !e.expires.IsZero() && !now.Before(e.expires) }
+func (e entry) expired(now time.Time) bool { return e.expires != nil && !now.Before(e.expires.at) }
+
+// expiries is a heap of the values with a ttl. Through it, a full bucket finds expired values without reading the others.
+type expiries []*expiry
+
+type expiry struct {
+	at    time.Time
+	key   string
+	place int // in the heap
+}
+
+func (h expiries) Len() int           { return len(h) }
+func (h expiries) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
+
+func (h expiries) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].place, h[j].place = i, j
+}
+
+func (h *expiries) Push(x any) {
+	x.(*expiry).place = len(*h)
+	*h = append(*h, x.(*expiry))
+}
+
+func (h *expiries) Pop() any {
+	n := len(*h) - 1
+	last := (*h)[n]
+	*h = slices.Delete(*h, n, n+1)
+	return last
+}
 
 func size(key string, e entry) int64 { return int64(len(key) + len(e.value)) }
 
@@ -78,25 +109,29 @@ func (b *bucket) find(key string, now time.Time) (entry, bool) {
 func (b *bucket) remove(key string, e entry) {
 	b.bytes -= size(key, e)
 	delete(b.values, key)
+	if e.expires != nil {
+		heap.Remove(&b.expiring, e.expires.place)
+	}
 }
 
 // store stores a value if it fits into the quota. The caller holds b.mu.
 func (b *bucket) store(key string, e entry, now time.Time) error {
-	if !b.fits(key, e) {
-		for k, old := range b.values {
-			if old.expired(now) {
-				b.remove(k, old)
-			}
-		}
-		if !b.fits(key, e) {
+	for !b.fits(key, e) {
+		if len(b.expiring) == 0 || now.Before(b.expiring[0].at) {
 			return drivers.ErrQuota
 		}
+		oldest := b.expiring[0].key
+		b.remove(oldest, b.values[oldest])
 	}
 	if old, ok := b.values[key]; ok {
 		b.remove(key, old)
 	}
 	b.values[key] = e
 	b.bytes += size(key, e)
+	if e.expires != nil {
+		e.expires.key = key
+		heap.Push(&b.expiring, e.expires)
+	}
 	return nil
 }
 
@@ -130,7 +165,7 @@ func (h *bucketHandle) entry(value []byte, ttl time.Duration, now time.Time) (en
 	}
 	e := entry{value: bytes.Clone(value)}
 	if ttl > 0 {
-		e.expires = now.Add(ttl)
+		e.expires = &expiry{at: now.Add(ttl)}
 	}
 	return e, nil
 }
@@ -237,6 +272,7 @@ func (h *bucketHandle) Clear(ctx context.Context) error {
 	h.b.mu.Lock()
 	defer h.b.mu.Unlock()
 	h.b.values = map[string]entry{}
+	h.b.expiring = nil
 	h.b.bytes = 0
 	return nil
 }

@@ -95,8 +95,9 @@ type bucket struct {
 	replicated atomic.Bool
 	// ttl is true if the server removes expired values by itself.
 	ttl atomic.Bool
-	// swept is when sweep last ran, Unix ns.
-	swept atomic.Int64
+	// swept is when a sweep last reached the end of the stream, Unix ns. sweepAfter is the sequence at which it goes on.
+	swept      atomic.Int64
+	sweepAfter atomic.Uint64
 }
 
 func (b *bucket) streamConfig() jetstream.StreamConfig {
@@ -348,15 +349,24 @@ func (b *bucket) writeOnce(ctx context.Context, subject string, value []byte, tt
 
 var _ drivers.Clearer = (*bucket)(nil)
 
-// Clear implements drivers.Clearer.
+// Clear implements drivers.Clearer. It also deletes a stream that guesthand created, because an account may have only so many.
+// The next call that needs the stream creates it again.
 func (b *bucket) Clear(ctx context.Context) error {
-	return b.doOn(ctx, "clear", b.prefix+">", func(all string) error {
+	err := b.doOn(ctx, "clear", b.prefix+">", func(all string) error {
 		request := map[string]string{} // without a filter, the server drops whole files and reads no message
 		if !b.own.Load() {             // the stream may have other subjects too
 			request["filter"] = all
 		}
 		return b.d.api(ctx, "STREAM.PURGE."+b.stream, request, nil)
 	})
+	if err != nil || !b.own.Load() {
+		return err
+	}
+	ctx, done := b.d.boundRequest(ctx)
+	if err := done(b.d.js.DeleteStream(ctx, b.stream)); err != nil && !streamGone(err) {
+		b.log.Warn("the values are deleted, but their empty stream stays", slog.Any("error", b.d.withDenial(err)))
+	}
+	return nil
 }
 
 // Error codes for a full stream, and for a message over a stream's own size limit.
@@ -382,33 +392,35 @@ func quotaError(err error) error {
 	return err
 }
 
-// sweepEvery is the least time between two sweeps of a full bucket.
-const sweepEvery = 10 * time.Second
+const (
+	// sweepEvery is the least time between two passes through a full bucket.
+	sweepEvery = 10 * time.Second
+	// sweepStep is how many values one refused write reads, so that its cost does not grow with the bucket.
+	sweepStep = 32
+)
 
 // sweep removes expired values on servers that are too old to remove them. It reports whether it removed any value.
-func (b *bucket) sweep(ctx context.Context) bool {
-	last := b.swept.Load()
-	now := time.Now().UnixNano()
-	if now-last < int64(sweepEvery) || !b.swept.CompareAndSwap(last, now) {
+func (b *bucket) sweep(ctx context.Context) (removed bool) {
+	if time.Since(time.Unix(0, b.swept.Load())) < sweepEvery {
 		return false
 	}
-	swept := 0
-	for seq := uint64(1); ; seq++ {
-		m, err := b.d.rawMessage(ctx, b.stream, getRequest{Seq: seq, NextFor: b.prefix + ">"})
+	for range sweepStep {
+		m, err := b.d.rawMessage(ctx, b.stream, getRequest{Seq: b.sweepAfter.Load() + 1, NextFor: b.prefix + ">"})
 		if err != nil {
 			if !isAPIError(err, codeNoMessage) {
 				b.log.Warn("could not remove expired values from a full bucket", slog.Any("error", err))
 			}
-			return swept > 0
+			b.swept.Store(time.Now().UnixNano())
+			b.sweepAfter.Store(0)
+			break
 		}
-		seq = m.Seq
-		s := (&stored{expires: b.skew.own(expiry(m.Header))})
-		if s.expired() {
-			if removed, err := b.d.purge(ctx, b.stream, m.Subject, seq); err == nil && removed {
-				swept++
-			}
+		b.sweepAfter.Store(m.Seq)
+		if s := (&stored{expires: b.skew.own(expiry(m.Header))}); s.expired() {
+			purged, err := b.d.purge(ctx, b.stream, m.Subject, m.Seq)
+			removed = removed || (purged && err == nil)
 		}
 	}
+	return removed
 }
 
 // escapeKey encodes a key as one token of a subject that NATS' own tools accept. Bytes other than letters, digits,

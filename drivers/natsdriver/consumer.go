@@ -20,7 +20,6 @@ type consumerSetup struct {
 	lease   *lease
 	tally   *tally
 	session *session // nil without a journal
-	acked   *ackedSet
 	pump    *pump
 }
 
@@ -80,7 +79,8 @@ func (cs *consumerSetup) setupConsumer(ctx context.Context, opening bool) error 
 	if err != nil {
 		return fmt.Errorf("stream %s: %w", cs.n.stream, err)
 	}
-	if !created && opening && isAhead(info, sinfo) {
+	// While a cluster runs, the stream's figures may only lag behind.
+	if !created && (opening || !clustered(sinfo)) && isAhead(info, sinfo) {
 		return cs.replaceStuckConsumer(ctx, stream)
 	}
 	if err := cs.streams.setAnchor(ctx, sinfo); err != nil {
@@ -221,10 +221,6 @@ func (cs *consumerSetup) markBirth(ctx context.Context, c *jetstream.ConsumerInf
 		if err := cs.session.journal.Recovered(); err != nil {
 			return fmt.Errorf("journal of started messages: %w", err)
 		}
-	}
-	old := cs.inc.Load()
-	if old == nil || old.stream != b.Stream {
-		cs.acked.reset(b.Stream)
 	}
 	cs.inc.Store(&incarnation{stream: b.Stream, consumer: b.Consumer, birth: b.Seq, server: server})
 	cs.lease.adopt(c.Config)

@@ -39,6 +39,9 @@ func (se *settler) deadLetter(ctx context.Context, t *token, s *drivers.Settleme
 			err = se.dead.store(ctx, se.inc.Load().stream, t, s)
 		}
 	}
+	if errors.Is(err, errDeadSubjectTaken) { // the stream was restored from a backup that is older than the dead letters
+		err = se.dead.store(ctx, t.stamp, t, s)
+	}
 	if err != nil {
 		return err
 	}

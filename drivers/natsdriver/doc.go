@@ -36,6 +36,8 @@
 // driver noticed trouble at the broker at that time. Messages whose tallies cannot be read wait in the driver, which
 // renews their leases and requests no others.
 //
+// A restored stream repeats its sequences: see rewind.go.
+//
 // # Clusters
 //
 // A stream or consumer whose leader has died does not answer until there is a new one. So each request has a short

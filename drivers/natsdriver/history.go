@@ -36,10 +36,8 @@ const (
 // inspect reads a message's tally, fills in the delivery's carry and stalls, and decides what to do with the message.
 // notBefore is the not-before time that the producer has set.
 func (hi *history) inspect(ctx context.Context, t *token, notBefore int64) (itemState, error) {
-	if hi.acked.has(t.seq) {
-		if again, err := hi.ackAgain(ctx, t); again || err != nil {
-			return finished, err
-		}
+	if hi.acked.has(t) {
+		return finished, hi.ackAgain(ctx, t)
 	}
 	rec, rev, err := hi.tally.get(ctx, hi.tally.key(t.seq, t.stamp))
 	if err != nil {
@@ -144,30 +142,20 @@ func (hi *history) putBackEarly(ctx context.Context, t *token) error {
 	return hi.d.putBack(ctx, t.reply, time.Until(due))
 }
 
-// ackAgain repeats an acknowledgement that the server has lost. It returns false if the stream was deleted and created
-// again, so that the acknowledged sequence was another message's.
-func (hi *history) ackAgain(ctx context.Context, t *token) (bool, error) {
-	s, err := hi.d.stream(ctx, hi.n.stream)
-	if err != nil {
-		return false, fmt.Errorf("stream %s: %w", hi.n.stream, err)
-	}
-	made := s.CachedInfo().Created.UnixNano()
-	if made != hi.inc.Load().stream {
-		hi.acked.reset(made)
-		return false, nil
-	}
+// ackAgain repeats an acknowledgement that the server has lost.
+func (hi *history) ackAgain(ctx context.Context, t *token) error {
 	if _, err := hi.d.request(ctx, t.reply, ackBody); err != nil {
-		return false, fmt.Errorf("acknowledge again: %w", err)
+		return fmt.Errorf("acknowledge again: %w", err)
 	}
 	hi.log.Debug("repeated an acknowledgement that the server had lost", slog.String("id", t.d.ID))
-	return true, nil
+	return nil
 }
 
 // readyWithoutTally marks an item as ready and returns true if the index shows that the message has no tally. In any
 // case, it marks earlier deliveries of the same message as lost.
 func (hi *history) readyWithoutTally(it *item, o *tallyIndex) bool {
 	hi.inFlight.markLost(&it.t)
-	if !it.first() || !o.lacks(it.t.seq) || hi.acked.has(it.t.seq) {
+	if !it.first() || !o.lacks(it.t.seq) || hi.acked.has(&it.t) {
 		return false
 	}
 	if hi.session != nil {

@@ -254,9 +254,14 @@ const disturbanceNotice = pullExpiry + pullGrace
 // disturbedSince reports whether the server, the consumer or the connection had trouble at the time t or later. If so,
 // a delivery may have been lost before it reached a worker.
 func (p *pump) disturbedSince(t time.Time) bool {
+	return p.calmSince().After(t.Add(-disturbanceNotice))
+}
+
+// calmSince returns when the pump last noticed trouble.
+func (p *pump) calmSince() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.disturbed.After(t.Add(-disturbanceNotice))
+	return p.disturbed
 }
 
 func (p *pump) verifyLater() {

@@ -121,7 +121,7 @@ func compose(sc *scope, session *session) *queue {
 	q.streams = &streamSetup{scope: sc, auditor: q.auditor, tally: q.tally,
 		maxPayload: payloadRoom(int(sc.d.nc.MaxPayload())), hasPriorities: sc.mayHaveLevels()}
 	q.consumer = &consumerSetup{scope: sc, streams: q.streams, auditor: q.auditor, lease: q.lease, tally: q.tally,
-		session: session, acked: acked, pump: q.pump}
+		session: session, pump: q.pump}
 
 	decoder := &decoder{scope: sc, inFlight: q.inFlight, tally: q.tally, former: former}
 	history := &history{scope: sc, tally: q.tally, session: session, acked: acked, inFlight: q.inFlight,

@@ -28,6 +28,8 @@ type quota struct {
 		keys, bytes atomic.Int64
 		until       time.Time
 	}
+	free     room      // the server's last answer
+	measured time.Time // when it was asked for
 }
 
 const (
@@ -57,6 +59,8 @@ func (q *quota) take(size int64) bool {
 // room is the free space of a bucket.
 type room struct{ keys, bytes int64 }
 
+func (r room) takes(size int64) bool { return r.keys >= 1 && r.bytes >= size }
+
 // give sets the grant to half of the space that remains after a message of the given size. The caller holds q.mu for
 // writing.
 func (q *quota) give(r room, size int64) {
@@ -71,27 +75,47 @@ func (b *bucket) publish(ctx context.Context, m *nats.Msg) error {
 	if !b.own.Load() || q.keys == 0 && q.bytes == 0 {
 		return b.store(ctx, m)
 	}
-	size := int64(msgSize(m) + len(m.Subject))
-	q.mu.RLock()
-	if q.take(size) {
-		defer q.mu.RUnlock()
-		return b.store(ctx, m)
+	size, began := int64(msgSize(m)+len(m.Subject)), time.Now()
+	if done, err := b.publishBesideOthers(ctx, m, size, began); done {
+		return err
 	}
-	q.mu.RUnlock()
 	q.mu.Lock()
+	if q.measured.After(began) { // concurrent writes share one question, or they would take turns near the quota
+		q.mu.Unlock()
+		if done, err := b.publishBesideOthers(ctx, m, size, began); done {
+			return err
+		}
+		q.mu.Lock()
+	}
 	defer q.mu.Unlock()
+	asked := time.Now()
 	r, err := b.room(ctx)
 	if err != nil {
 		return err
 	}
-	if r.keys < 1 || r.bytes < size {
-		if err := b.replaces(ctx, m, r); err != nil {
-			return err
-		}
-	} else {
+	q.free, q.measured = r, asked
+	if r.takes(size) {
 		q.give(r, size)
+	} else if _, err := b.replaces(ctx, m, r); err != nil {
+		return err
 	}
 	return b.store(ctx, m)
+}
+
+// publishBesideOthers decides about a write if the grant covers it, or if the bucket was found full since the write began.
+func (b *bucket) publishBesideOthers(ctx context.Context, m *nats.Msg, size int64, began time.Time) (done bool, err error) {
+	q := b.quota
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	if !q.take(size) {
+		if !q.measured.After(began) || q.free.takes(size) {
+			return false, nil
+		}
+		if grows, err := b.replaces(ctx, m, q.free); grows || err != nil {
+			return err != nil, err
+		}
+	}
+	return true, b.store(ctx, m)
 }
 
 // room asks the server for the free space.
@@ -112,20 +136,20 @@ func (b *bucket) room(ctx context.Context) (room, error) {
 	return r, nil
 }
 
-// replaces decides about a write to a full bucket. It returns nil if the new value replaces an old value, and the
+// replaces decides about a write to a full bucket. It returns no error if the new value replaces an old value, and the
 // growth fits into the free bytes.
-func (b *bucket) replaces(ctx context.Context, m *nats.Msg, r room) error {
+func (b *bucket) replaces(ctx context.Context, m *nats.Msg, r room) (grows bool, err error) {
 	old, err := b.find(ctx, m.Subject)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if old != nil && slices.Equal(m.Header[headerExpectSubjectSeq], []string{"0"}) {
-		return nil // the server will refuse to create an existing key, whatever the size
+		return false, nil // the server will refuse to create an existing key, whatever the size
 	}
 	if old == nil || int64(len(m.Data)-len(old.value)) > max(0, r.bytes) {
-		return fmt.Errorf("%w: at most %d keys and %d bytes", drivers.ErrQuota, b.o.MaxKeys, b.o.MaxBytes)
+		return false, fmt.Errorf("%w: at most %d keys and %d bytes", drivers.ErrQuota, b.o.MaxKeys, b.o.MaxBytes)
 	}
-	return nil
+	return len(m.Data) > len(old.value), nil
 }
 
 var _ drivers.Sizer = (*bucket)(nil)

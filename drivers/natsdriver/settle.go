@@ -70,6 +70,10 @@ func (se *settler) renew(ctx context.Context, d *drivers.Delivery) error {
 func (se *settler) settles(s drivers.Settlement) bool { return se.inFlight.handedOut(s.Delivery) }
 
 func (se *settler) settle(ctx context.Context, ss []drivers.Settlement) []error {
+	return se.ifCurrent(ctx, ss, se.settleCurrent)
+}
+
+func (se *settler) settleCurrent(ctx context.Context, ss []drivers.Settlement) []error {
 	se.mu.RLock()
 	defer se.mu.RUnlock()
 	errs := make([]error, len(ss))

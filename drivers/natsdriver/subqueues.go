@@ -153,13 +153,15 @@ func (s *subqueues) checkConsumer(ctx context.Context, name string, r *reader) e
 
 // settleCopies settles deliveries that came from subqueues.
 func (s *subqueues) settleCopies(ctx context.Context, ss []drivers.Settlement) []error {
-	return partition(ctx, ss, toSubqueue, s.returnInOrder, s.settleAndDelete)
+	return s.settler.ifCurrent(ctx, ss, func(ctx context.Context, ss []drivers.Settlement) []error {
+		return partition(ctx, ss, toSubqueue, s.returnInOrder, s.settleAndDelete)
+	})
 }
 
 // returnInOrder puts messages back one after the other, because the server hands them out again in that order.
 func (s *subqueues) returnInOrder(ctx context.Context, ss []drivers.Settlement) (errs []error) {
 	for one := range slices.Chunk(ss, 1) {
-		errs = append(errs, s.settler.settle(ctx, one)...)
+		errs = append(errs, s.settler.settleCurrent(ctx, one)...)
 	}
 	return errs
 }
@@ -173,7 +175,7 @@ func (s *subqueues) settleAndDelete(ctx context.Context, ss []drivers.Settlement
 		t := ss[i].Delivery.Token.(*token)
 		deleted[i] = ss[i].Verdict == drivers.Ack && t.state.Load() == tokenOpen && s.deleteCopy(ctx, t) == nil
 	})
-	errs := s.settler.settle(ctx, ss)
+	errs := s.settler.settleCurrent(ctx, ss)
 	forEach(len(ss), func(i int) {
 		if !deleted[i] && errs[i] == nil && ss[i].Verdict != drivers.Requeue {
 			errs[i] = s.deleteCopy(ctx, ss[i].Delivery.Token.(*token))

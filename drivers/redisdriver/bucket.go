@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -28,6 +29,7 @@ type bucket struct {
 	o     drivers.BucketOptions
 	keys  []string
 	guard headroom.Guard // for LeaveRoom
+	used  atomic.Bool    // a value was stored, or all were deleted
 }
 
 // OpenBucket implements drivers.KeyValue. It stores nothing.
@@ -163,6 +165,8 @@ func (b *bucket) store(ctx context.Context, key, value []byte, ttl time.Duration
 	case n < 0:
 		return drivers.ErrQuota
 	}
+	b.used.Store(true)
+	b.d.purger.buckets.Store(b.o.Name, b)
 	return nil
 }
 
@@ -186,6 +190,7 @@ var _ drivers.Clearer = (*bucket)(nil)
 
 // Clear implements drivers.Clearer.
 func (b *bucket) Clear(ctx context.Context) error {
+	b.used.Store(true)
 	c := &call{script: kvClearScript, keys: b.keys}
 	b.d.run(ctx, c)
 	return b.d.wrap("clear bucket "+b.o.Name, c.cmd.Err())

@@ -11,7 +11,7 @@ import (
 const purgeStep = 1000
 
 // purger deletes the expired values of the buckets that the driver has opened. Writes do that too, but they may stop,
-// and a full server refuses them.
+// and a full server refuses them. It forgets a bucket that has become empty, until the next write.
 type purger struct {
 	started sync.Once
 	buckets sync.Map // from name to *bucket
@@ -44,6 +44,9 @@ func (d *Driver) purgeOnce() (more bool) {
 		n, err := c.cmd.Int64()
 		if err != nil {
 			d.log.Debug("could not delete expired values, trying again", slog.Any("bucket", name), slog.Any("error", err))
+		}
+		if n < 0 && b.(*bucket).used.Load() { // such as the bucket of a removed handler
+			d.purger.buckets.Delete(name)
 		}
 		more = more || n == purgeStep
 	}
