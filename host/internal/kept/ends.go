@@ -103,8 +103,17 @@ func (s *Store) appendEnd(entries []entry, e End) []entry {
 
 // End returns how a message ended, or nil if it has not, or if that is no longer kept.
 func (s *Store) End(ctx context.Context, r Ref) (*End, error) {
+	end, err := s.stored(ctx, r)
+	if end != nil && s.waiters.held(r.key()) {
+		return nil, nil
+	}
+	return end, err
+}
+
+// stored is End, also before the message's settlement.
+func (s *Store) stored(ctx context.Context, r Ref) (*End, error) {
 	value, err := s.get(ctx, r.key())
-	if value == nil || s.waiters.held(r.key()) {
+	if value == nil {
 		return nil, err
 	}
 	text, result, _ := bytes.Cut(value, []byte("\n"))

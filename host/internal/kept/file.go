@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -29,11 +30,16 @@ CREATE INDEX IF NOT EXISTS entries_owed ON entries (owed) WHERE owed IS NOT NULL
 CREATE INDEX IF NOT EXISTS entries_expires ON entries (expires);
 PRAGMA user_version = 1`
 
+const usedBytes = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count(), pragma_freelist_count(), pragma_page_size()"
+
 // maxOwed is the most bytes that are copied to the store in one step.
 const maxOwed = 16 << 20
 
 // File has entries in an SQLite database, which a host shares with the commands on its machine.
 type File struct {
+	// Gauge counts the entries that the file drops early. It may be set before the first write.
+	Gauge *fill.Gauge
+
 	path   string
 	max    int64
 	create bool
@@ -196,14 +202,32 @@ func (f *File) trim(ctx context.Context, tx *sql.Tx, written int) error {
 		time.Now().UnixMilli(), 1000+written)
 	for step := 1; err == nil; step = min(2*step, 1000) {
 		var used int64
-		err = tx.QueryRowContext(ctx, "SELECT (page_count - freelist_count) * page_size "+
-			"FROM pragma_page_count(), pragma_freelist_count(), pragma_page_size()").Scan(&used)
-		if err != nil || used <= f.max {
+		if err = tx.QueryRowContext(ctx, usedBytes).Scan(&used); err != nil || used <= f.max {
 			break
 		}
-		_, err = tx.ExecContext(ctx, "DELETE FROM entries WHERE rowid IN (SELECT rowid FROM entries ORDER BY rowid LIMIT ?)", step)
+		err = f.dropOldest(ctx, tx, step)
 	}
 	return err
+}
+
+func (f *File) dropOldest(ctx context.Context, tx *sql.Tx, n int) error {
+	result, err := tx.ExecContext(ctx, "DELETE FROM entries WHERE rowid IN (SELECT rowid FROM entries ORDER BY rowid LIMIT ?)", n)
+	if err != nil {
+		return err
+	}
+	dropped, err := result.RowsAffected()
+	f.Gauge.Dropped(int(dropped))
+	return err
+}
+
+// Size returns how full the file is. It does not count the entries, which would read all of them.
+func (f *File) Size(ctx context.Context) (drivers.BucketSize, error) {
+	size := drivers.BucketSize{MaxBytes: f.max}
+	db, err := f.open(ctx, false)
+	if db != nil {
+		err = db.QueryRowContext(ctx, usedBytes).Scan(&size.Bytes)
+	}
+	return size, err
 }
 
 func change(ctx context.Context, db *sql.DB, do func(*sql.Tx) error) error {
@@ -244,6 +268,14 @@ func (f *File) owed(ctx context.Context, store string, most int) (entries []entr
 		size += len(e.value)
 	}
 	return entries, rows.Err()
+}
+
+func (f *File) countOwed(ctx context.Context, store string) (n int, err error) {
+	db, err := f.open(ctx, false)
+	if db != nil {
+		err = db.QueryRowContext(ctx, "SELECT count(*) FROM entries WHERE owed = ?", store).Scan(&n)
+	}
+	return n, err
 }
 
 // remove deletes entries, unless they were written again with another value.

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -48,6 +49,7 @@ type Options struct {
 	// nil if no other host can read the store.
 	Broker           string
 	Bucket, Existing drivers.Bucket
+	Gauge            *fill.Gauge // counts the losses of the bucket
 	Logger           *slog.Logger
 }
 
@@ -188,6 +190,14 @@ type Outage struct {
 
 // Outage returns nil unless entries stay in this host's file because the store does not take them.
 func (s *Store) Outage() *Outage { return s.outage.Load() }
+
+// Unkept returns how many entries are in this host's file because the store has not taken them.
+func (s *Store) Unkept(ctx context.Context) (int, error) {
+	if !s.away.Load() {
+		return 0, nil
+	}
+	return s.o.File.countOwed(ctx, s.o.Broker)
+}
 
 func (s *Store) noteOutage(err error) {
 	since := time.Now().UTC()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -18,7 +17,9 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
 	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
@@ -89,14 +90,18 @@ func check(t *testing.T, err error) {
 // host is a running Store.
 type host struct {
 	*kept.Store
-	t    *testing.T
-	stop func()
+	t     *testing.T
+	stop  func()
+	log   *stagetest.Log
+	board *fill.Board
 }
 
 // start starts a host with its data in dir. shared may be nil.
 func start(t *testing.T, dir string, shared *store) host {
+	log, board := &stagetest.Log{}, &fill.Board{}
 	o := kept.Options{Keep: keep, Max: most, File: kept.NewFile(filepath.Join(dir, "results.db"), most, true), Broker: "b",
-		Logger: slog.New(slog.DiscardHandler)}
+		Logger: log.Logger(), Gauge: board.Add(fill.Store{Place: "b"})}
+	o.File.Gauge = board.Add(fill.Store{})
 	if shared != nil {
 		o.Bucket, o.Existing = shared, shared
 	}
@@ -112,7 +117,7 @@ func start(t *testing.T, dir string, shared *store) host {
 	})
 	t.Cleanup(stop)
 	synctest.Wait()
-	return host{s, t, stop}
+	return host{s, t, stop, log, board}
 }
 
 // inBothPlaces runs a test with the file alone, and with a store.

@@ -15,7 +15,8 @@ import (
 )
 
 // The log is a sequence of numbered pages without gaps. A host takes the next number by creating that page. The key head
-// then gets the following number, as a hint where to go on. Pages expire or are dropped from the beginning.
+// then gets the following number, as a hint where to go on. Pages expire or are dropped from the beginning, and the key
+// tail is the same hint for that end. Both are in the bucket, so they are still right when the broker is restored from a backup.
 
 const (
 	pageEntries = 512
@@ -24,7 +25,7 @@ const (
 	pageEvery = 100 * time.Millisecond
 )
 
-var headKey = []byte("head")
+var headKey, tailKey = []byte("head"), []byte("tail")
 
 func pageKey(n uint64) []byte { return strconv.AppendUint([]byte("page-"), n, 10) }
 
@@ -34,18 +35,31 @@ type listed struct {
 	sum uint32
 }
 
-// head returns about the number of the next page. It may be a little low.
-func (b *shared) head(ctx context.Context) (uint64, error) {
+// hint returns about the number of the next page for headKey, and of the first page for tailKey. It may be low.
+func (b *shared) hint(ctx context.Context, key []byte) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTime)
 	defer cancel()
-	value, err := b.read(ctx, headKey)
+	value, err := b.read(ctx, key)
 	if value == nil {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("the key head of bucket %s is damaged; delete it", BucketName)
+		return 0, fmt.Errorf("the key %s of bucket %s is damaged; delete it", key, BucketName)
 	}
 	return binary.BigEndian.Uint64(value), nil
+}
+
+func (b *shared) setHint(ctx context.Context, key []byte, page uint64) error {
+	return b.bucket.Put(ctx, key, binary.BigEndian.AppendUint64(nil, page), 0)
+}
+
+// rewound reports whether the log has lost its end, although this host has seen the page before next.
+func (b *shared) rewound(ctx context.Context, head, next uint64) (bool, error) {
+	if head >= next {
+		return false, nil
+	}
+	last, err := b.page(ctx, next-1)
+	return last == nil && err == nil, err
 }
 
 // page returns nil if there is no such page.
@@ -112,22 +126,32 @@ func (b *shared) append(ctx context.Context, entries []listed) error {
 	for _, e := range entries {
 		page = binary.BigEndian.AppendUint32(append(page, e.key[:]...), e.sum)
 	}
-	head, err := b.head(ctx)
-	if err != nil {
+	if err := b.findEnd(ctx); err != nil {
 		return err
 	}
-	if head == 0 { // the bucket is new, or was emptied
-		b.next, b.first = 0, 0
-	}
-	b.next = max(b.next, head)
 	for taken := true; taken; {
-		err = b.withRoom(ctx, &entries, len(page), func() error { return b.bucket.Create(ctx, pageKey(b.next), page, b.keep) })
+		err := b.withRoom(ctx, &entries, len(page), func() error { return b.bucket.Create(ctx, pageKey(b.next), page, b.keep) })
 		if taken = errors.Is(err, drivers.ErrExists); err != nil && !taken {
 			return err
 		}
 		b.next++
 	}
-	return b.withRoom(ctx, &entries, 8, func() error { return b.bucket.Put(ctx, headKey, binary.BigEndian.AppendUint64(nil, b.next), 0) })
+	return b.withRoom(ctx, &entries, 8, func() error { return b.setHint(ctx, headKey, b.next) })
+}
+
+// findEnd sets next. After a restore, this host's own number would leave a gap, behind which no search finds the older pages.
+func (b *shared) findEnd(ctx context.Context) error {
+	head, err := b.hint(ctx, headKey)
+	if err != nil {
+		return err
+	}
+	rewound, err := b.rewound(ctx, head, b.next)
+	if rewound {
+		b.log.Warn("the store has lost its newest results, so the broker was probably restored or emptied; new results are kept")
+		b.next = head
+	}
+	b.next = max(b.next, head)
+	return err
 }
 
 // withRoom repeats a write to the log until it fits. If the entries that are being listed fill the bucket by themselves, it
@@ -149,37 +173,27 @@ func (b *shared) withRoom(ctx context.Context, listing *[]listed, bytes int, wri
 	}
 }
 
-// oldest returns the oldest entries of the log, and the key of their page. If the log is empty, it takes one that
-// is not listed yet. It returns nil if there is none. The caller holds changing.
-func (b *shared) oldest(ctx context.Context) (entries []listed, page []byte, err error) {
-	entries, err = b.page(ctx, b.first)
-	if entries == nil && err == nil {
-		entries, err = b.findFirst(ctx)
+// oldest returns the first page from the number from on, with its number. If there is none, it returns nil.
+func (b *shared) oldest(ctx context.Context, from uint64) (entries []listed, number uint64, err error) {
+	if entries, err = b.page(ctx, from); entries != nil || err != nil {
+		return entries, from, err
 	}
-	if err != nil {
-		return nil, nil, err
+	end, err := b.hint(ctx, headKey)
+	if from > end+1 { // the tail is from before a restore
+		from = 0
 	}
-	if entries == nil {
-		if entries, _ = b.takeUnlisted(1); len(entries) == 0 {
-			return nil, nil, nil
-		}
-		return entries, nil, nil
-	}
-	return entries, pageKey(b.first), nil
-}
-
-// findFirst sets first by a binary search, and returns that page.
-func (b *shared) findFirst(ctx context.Context) (entries []listed, err error) {
-	end, err := b.head(ctx)
-	for end = max(end, b.next); err == nil && b.first < end; {
-		middle := b.first + (end-b.first)/2
+	// This binary search begins with small steps, because the page is usually near.
+	for step := uint64(1); err == nil && from < end; step = min(2*step, end) {
+		middle := from + min(step-1, (end-from)/2)
 		var found []listed
-		switch found, err = b.page(ctx, middle); {
-		case found != nil:
+		if found, err = b.page(ctx, middle); found != nil {
 			entries, end = found, middle
-		case err == nil:
-			b.first = middle + 1
+		} else {
+			from = middle + 1
 		}
 	}
-	return entries, err
+	if entries == nil && err == nil { // the head may not count its last page yet
+		entries, err = b.page(ctx, end)
+	}
+	return entries, end, err
 }

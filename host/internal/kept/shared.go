@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -39,6 +40,7 @@ type shared struct {
 	bucket, existing drivers.Bucket
 	keep             time.Duration
 	log              *slog.Logger
+	gauge            *fill.Gauge
 	tooLarge         rate.Sometimes // limits a warning
 
 	mu       sync.Mutex
@@ -47,12 +49,11 @@ type shared struct {
 
 	changing chan struct{} // holds a token while the log is changed; it guards what follows
 	next     uint64        // no page before this one is free
-	first    uint64        // no page before this one exists
 }
 
 func newShared(o Options) *shared {
-	return &shared{bucket: o.Bucket, existing: o.Existing, keep: o.Keep, log: o.Logger, tooLarge: rate.Sometimes{Interval: time.Minute},
-		written: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
+	return &shared{bucket: o.Bucket, existing: o.Existing, keep: o.Keep, log: o.Logger, gauge: o.Gauge,
+		tooLarge: rate.Sometimes{Interval: time.Minute}, written: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
 }
 
 func (k key) inBucket() []byte { return hex.AppendEncode(nil, k[:]) }
@@ -82,6 +83,9 @@ func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
 		err = b.makeRoom(ctx, sizeOf(entries))
 		<-b.changing
 		cancel()
+		if errors.Is(err, drivers.ErrQuota) {
+			b.gauge.Refused(len(entries))
+		}
 		if err != nil {
 			return err
 		}
@@ -164,25 +168,33 @@ func inParallel(n int, call func(i int) error) []error {
 
 // makeRoom drops the oldest entries, until it has freed about twice bytes. The caller holds changing.
 func (b *shared) makeRoom(ctx context.Context, bytes int) error {
-	for freed := 0; freed < 2*bytes; {
-		oldest, page, err := b.oldest(ctx)
+	tail, err := b.hint(ctx, tailKey)
+	if err != nil {
+		return err
+	}
+	freed := 0
+	for freed < 2*bytes {
+		oldest, number, err := b.oldest(ctx, tail)
 		if err != nil {
 			return err
 		}
-		if oldest == nil && freed > 0 {
-			return nil
-		}
-		if oldest == nil {
-			return fmt.Errorf("bucket %s has no room for %d bytes, and no entry to drop: %w", BucketName, bytes, drivers.ErrQuota)
+		var page []byte
+		if oldest != nil {
+			page, tail = pageKey(number), number+1
+		} else if oldest, _ = b.takeUnlisted(1); len(oldest) == 0 {
+			break
 		}
 		dropped, err := b.drop(ctx, oldest, page)
 		if err != nil {
 			return err
 		}
-		if page != nil {
-			b.first++
-		}
 		freed += dropped + 1
+	}
+	if freed == 0 {
+		return fmt.Errorf("bucket %s has no room for %d bytes, and no entry to drop: %w", BucketName, bytes, drivers.ErrQuota)
+	}
+	if err := b.setHint(ctx, tailKey, tail); !errors.Is(err, drivers.ErrQuota) { // another host may have taken the room
+		return err
 	}
 	return nil
 }
@@ -204,6 +216,7 @@ func (b *shared) drop(ctx context.Context, entries []listed, page []byte) (bytes
 			bytes += len(values[i]) + entrySize
 		}
 	}
+	b.gauge.Dropped(len(deletes))
 	if page != nil {
 		deletes = append(deletes, drivers.BucketWrite{Key: page, Delete: true})
 	}

@@ -126,9 +126,10 @@ func (s *Store) watch(ctx context.Context) {
 	}
 }
 
-// follow reads new pages of the log while there are waiters. It returns early if pages were dropped before it read them.
+// follow reads new pages of the log while there are waiters. It returns early if pages were dropped before it read them, or if
+// the broker was restored.
 func (s *Store) follow(ctx context.Context) error {
-	next, err := s.shared.head(ctx)
+	next, err := s.shared.hint(ctx, headKey)
 	if err != nil {
 		return err
 	}
@@ -144,7 +145,11 @@ func (s *Store) follow(ctx context.Context) error {
 			continue
 		}
 		if time.Since(checked) > time.Second {
-			if head, err := s.shared.head(ctx); err != nil || head > next+1 || (head == 0 && next > 1) {
+			head, err := s.shared.hint(ctx, headKey)
+			if err != nil || head > next+1 {
+				return err
+			}
+			if rewound, err := s.shared.rewound(ctx, head, next); rewound || err != nil {
 				return err
 			}
 			checked = time.Now()

@@ -89,6 +89,10 @@ func (l Lookup) endOf(ctx context.Context, m *kept.Label, replayed map[death]tim
 	if end == nil || end.Row.Settlement != ledger.DeadLettered {
 		return end, err
 	}
+	if noted, err := store.Replayed(ctx, end); noted || err != nil {
+		return nil, err
+	}
+	// The broker's own tools and older hosts leave no note of a replay.
 	died := deathOf(&end.Row)
 	if time.Since(replayed[died]) < replayTick {
 		return nil, nil

@@ -150,6 +150,20 @@ func TestAwaitByTicket(t *testing.T) {
 		ends("a", "")
 		awaits(s, ref("a", "a"), false, stillWaits)
 	})
+	scenario(t, "a replay counts although the broker does not find the message", func(t *testing.T, s *site) {
+		s.keepResults()
+		letters, entry := s.bury(message("a", "a"))
+		death := endOf("a", ledger.DeadLettered)
+		s.keep(death)
+		noting := &kept.Letters{DeadLetters: letters, Queue: letters.(drivers.Queue), Name: "q", Store: s.Kept("q")}
+		is(t, "ReplayDead()", noting.ReplayDead(t.Context(), entry), nil)
+		_, err := noting.Receive(t.Context(), 1)
+		is(t, "Receive()", err, nil)
+		awaits(s, ref("a", "a"), false, stillWaits)
+		death.Row.Attempt, death.Row.Finished = 2, time.Now()
+		s.keep(death)
+		awaits(s, ref("a", "a"), false, "a#2")
+	})
 }
 
 func TestUnfinishedByTicket(t *testing.T) {

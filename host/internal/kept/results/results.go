@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/kept"
@@ -18,6 +19,8 @@ import (
 
 // Feature describes the results.
 var Feature = feature.Feature{Settings: settings, Open: open}
+
+const remedy = "raise max or lower keep under [results], or send without results"
 
 // Results has a store for each broker that keeps the values of a queue.
 type Results struct {
@@ -31,6 +34,9 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	c := s.Config()
 	r := &Results{site: s, file: kept.NewFile(filepath.Join(c.Data, "results.db"), c.Results.Max, s.Host != nil),
 		stores: map[string]*kept.Store{}, older: map[string]*olderHosts{}}
+	if c.Results.Keep > 0 {
+		r.file.Gauge = s.Stores.Add(fill.Store{Name: "results", Measure: r.file.Size, Remedy: remedy})
+	}
 	var own entry
 	for broker, f := range s.Peers.Fleets {
 		options := kept.Options{Keep: c.Results.Keep, Max: c.Results.Max, File: r.file, Broker: broker,
@@ -39,7 +45,11 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 			bucket := kept.BucketOptions(c.Results.Max)
 			options.Bucket = s.Bucket(broker, bucket)
 			bucket.Existing = true
-			options.Existing = s.Bucket(broker, bucket)
+			existing := s.Bucket(broker, bucket)
+			options.Existing = existing
+			if c.Results.Keep > 0 {
+				options.Gauge = s.Stores.Add(fill.Store{Name: "results", Place: broker, Measure: existing.Size, Remedy: remedy})
+			}
 			r.older[broker] = &olderHosts{fleet: f}
 		}
 		if c.Results.Keep > 0 {
@@ -48,7 +58,14 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		}
 	}
 	return feature.Part{Value: r, Stages: []stage.Stage{kept.Stage(r.StoreOf)}, Entry: own, Run: feature.RunEach(r.stores), Problems: r.problems,
-		Close: r.close}, nil
+		Letters: r.letters, Metrics: collector{r}, Close: r.close}, nil
+}
+
+func (r *Results) letters(queue string, q drivers.Queue, d drivers.DeadLetters) drivers.DeadLetters {
+	if store := r.StoreOf(queue); store != nil {
+		return &kept.Letters{DeadLetters: d, Queue: q, Name: queue, Store: store}
+	}
+	return d
 }
 
 // StoreOf returns the store that has the results of a queue, or nil.
