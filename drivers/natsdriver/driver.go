@@ -296,6 +296,9 @@ func (d *Driver) disconnected(nc *nats.Conn, err error) {
 	if d.queues.Closed() {
 		return
 	}
+	for _, q := range d.queues.All() {
+		q.doubt()
+	}
 	d.log.Warn("connection to NATS lost, reconnecting", slog.String("server", d.where()), slog.Any("error", err))
 }
 

@@ -16,27 +16,34 @@ import (
 // A stream that is restored from a backup, or created again, gives new messages the sequences of earlier ones. A restored stream
 // even keeps its creation time. So only the sequence together with the time of storing identifies a message.
 
-// trustedAge is the age up to which a delivery is settled without a look at its message, if the server had no trouble.
-const trustedAge = time.Second
+// doubt notes that the stream may have been replaced under the deliveries so far.
+func (sc *scope) doubt() { sc.doubted.Store(new(time.Now())) }
+
+// doubts reports whether there was trouble since a delivery. Only then is its message read again, which may be large.
+func (se *settler) doubts(t *token) bool {
+	doubted := se.doubted.Load()
+	return (doubted != nil && t.received.Before(*doubted)) || t.received.Before(se.history.pump.calmSince()) ||
+		t.stream != se.inc.Load().stream
+}
 
 // ifCurrent passes on the settlements whose sequence does not belong to another message by now. The server goes by the sequence
 // alone, so the late acknowledgement of an old delivery would end a new message.
 func (se *settler) ifCurrent(ctx context.Context, ss []drivers.Settlement, settle func(context.Context, []drivers.Settlement) []error) []error {
 	var doubtful []int
-	now, calm := time.Now(), se.history.pump.calmSince()
 	for i, s := range ss {
 		if !se.settles(s) {
 			continue
 		}
-		if t := s.Delivery.Token.(*token); t.state.Load() == tokenOpen && (now.Sub(t.received) > trustedAge || t.received.Before(calm)) {
+		if t := s.Delivery.Token.(*token); t.state.Load() == tokenOpen && se.doubts(t) {
 			doubtful = append(doubtful, i)
 		}
 	}
 	if len(doubtful) == 0 || se.isDone() {
 		return settle(ctx, ss)
 	}
-	stream, failed := se.d.stream(ctx, se.n.stream)
-	if errors.Is(failed, jetstream.ErrStreamNotFound) { // the settlements fail by themselves, and create it again
+	asking, done := se.d.boundRequest(ctx)
+	stream, failed := se.d.stream(asking, se.n.stream)
+	if failed = done(failed); errors.Is(failed, jetstream.ErrStreamNotFound) { // the settlements fail by themselves, and create it again
 		return settle(ctx, ss)
 	}
 	errs := make([]error, len(ss))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 )
@@ -24,6 +25,8 @@ type scope struct {
 	// inc identifies the current stream and consumer. It is nil until the first setup has ended, and is replaced
 	// whenever the consumer is set up again.
 	inc atomic.Pointer[incarnation]
+
+	doubted atomic.Pointer[time.Time] // see doubt
 
 	closing atomic.Bool   // true from the beginning of Close
 	done    chan struct{} // closed when the queue has stopped receiving
