@@ -195,10 +195,10 @@ func (h *bucketHandle) TimeLeft(ctx context.Context, key []byte) (time.Duration,
 	switch e, ok := h.b.find(string(key), now); {
 	case !ok:
 		return 0, drivers.ErrNotFound
-	case e.expires.IsZero():
+	case e.expires == nil:
 		return 0, nil
 	default:
-		return max(time.Millisecond, e.expires.Sub(now)), nil
+		return max(time.Millisecond, e.expires.at.Sub(now)), nil
 	}
 }
 

@@ -109,8 +109,8 @@ func (k *Keys) journals() map[string]feature.Bucket {
 }
 
 // board returns the bucket of the deployed versions. It does not create it.
-func (k *Keys) board() feature.Bucket {
-	return k.site.Bucket(k.site.Config().Store.Broker, drivers.BucketOptions{Name: catalog.BucketName, Existing: true})
+func (k *Keys) board(broker string) feature.Bucket {
+	return k.site.Bucket(broker, drivers.BucketOptions{Name: catalog.BucketName, Existing: true})
 }
 
 func (k *Keys) lacksJournalKey(ctx context.Context) (bool, error) {
@@ -130,6 +130,11 @@ func (k *Keys) lacksJournalKey(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
+// InUse reports whether a host with these handlers needs a key.
+func InUse(c *config.Config, handlers map[string]config.Handler) bool {
+	return c.Store.Handlers || hasDurable(c.Handlers) || hasDurable(handlers)
+}
+
 // Check reads all records and a sample of the journals, and returns a text for each kind that the keys cannot read. handlers are
 // the ones that the configuration does not name.
 func (k *Keys) Check(ctx context.Context, handlers map[string]config.Handler) (wrong []string, err error) {
@@ -138,7 +143,7 @@ func (k *Keys) Check(ctx context.Context, handlers map[string]config.Handler) (w
 	c := k.site.Config()
 	if c.Store.Handlers {
 		var found catalog.Census
-		if found, err = catalog.Count(ctx, k.board(), seal.KeysOf(c)); found.Foreign > 0 {
+		if found, err = catalog.Count(ctx, k.board(c.Store.Broker), seal.KeysOf(c)); found.Foreign > 0 {
 			wrong = append(wrong, wrongVersions)
 		}
 	}

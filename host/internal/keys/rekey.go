@@ -107,20 +107,19 @@ func (k *Keys) oldWriters(ctx context.Context, keys seal.Keys) (names []string, 
 
 func (k *Keys) rewrite(ctx context.Context, keys seal.Keys) (done Result, err error) {
 	c := k.site.Config()
-	if c.Store.Handlers {
-		found, err := shipping.Rekey(ctx, k.board(), keys)
-		if err != nil {
-			return done, fmt.Errorf("rewrite the deployed versions: %w", err)
-		}
-		done = Result{Jobs: found.OldRecords, Secrets: found.OldSecrets, Unreadable: found.Foreign + found.Newer}
-	}
 	for broker, b := range k.journals() {
+		found, err := shipping.Rekey(ctx, k.board(broker), keys) // other hosts may take deploys, even if this one does not
+		if err != nil {
+			return done, fmt.Errorf("rewrite the deployed versions at broker %s: %w", broker, err)
+		}
 		rewritten, unreadable, err := parts.Keys(journalkey.All(c)).Rekey(ctx, b, k.durableSecrets())
 		if err != nil {
 			return done, fmt.Errorf("rewrite the journals at broker %s: %w", broker, err)
 		}
+		done.Jobs += found.OldRecords
+		done.Secrets += found.OldSecrets
 		done.JournalParts += rewritten
-		done.Unreadable += unreadable
+		done.Unreadable += unreadable + found.Foreign + found.Newer
 	}
 	return done, nil
 }

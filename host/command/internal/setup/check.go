@@ -24,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
+	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/perms"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -295,9 +296,11 @@ func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.H
 		}
 	}
 	fs = append(fs, checkReplicas(ctx, c, brokers)...)
-	if running && hasEmbeddedStore(c) {
+	switch {
+	case !keys.InUse(c, jobs):
+	case running && hasEmbeddedStore(c):
 		fs = append(fs, checkKeysOfHost(ctx, client)...)
-	} else {
+	default:
 		fs = append(fs, checkKeys(ctx, c, brokers, jobs)...)
 	}
 	if running { // it has the embedded broker
