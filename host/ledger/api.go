@@ -1,8 +1,8 @@
 // Package ledger is kept only for compatibility: it is public, but it is an inner part of the host.
 //
-// The package keeps a record of every run in a SQLite file, for people and tools to read. No
-// decision of the host depends on it. So it never makes a run wait, and its errors never stop the
-// host.
+// The package keeps a record of every run in a SQLite file, for people and tools to read. It
+// never makes a run wait, and its errors never stop the host. So it can lack any run, and the host
+// must not need a row to treat a message correctly.
 //
 // Record only appends to a bounded buffer, and one goroutine writes the buffer to the file in
 // batches. If that goroutine cannot keep up, plain successes are dropped first. Drops are counted

@@ -434,15 +434,15 @@ func TestSizeIsBounded(t *testing.T) {
 	if got := runs(t, l, ledger.Filter{ID: last}); len(got) != 1 {
 		t.Error("the latest row is gone")
 	}
-	if got := runs(t, l, ledger.Filter{ID: "failed"}); len(got) != 1 {
-		t.Error("the failure went before the successes")
+	if got := runs(t, l, ledger.Filter{ID: "failed"}); len(got) != 0 {
+		t.Error("the oldest row has outlasted later ones")
 	}
 	closed(t, l) // moves all changes from the side file into the main one
 	if got := size(); got > limit+limit/8 {
 		t.Errorf("the file has %d bytes, limit %d", got, limit)
 	}
 
-	// Without any successes the oldest failures are dropped.
+	// Large plain rows are dropped too.
 	l = open(t, func(o *ledger.Options) { o.Path, o.MaxBytes = path, limit })
 	big := failure("big")
 	for i := range 40 {

@@ -1,11 +1,16 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"math"
+	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 )
 
 // Retention works in small steps between batches, so that rows do not wait long for it.
@@ -23,6 +28,7 @@ type retainer struct {
 	next   time.Time // when to check the age again
 	shrink bool      // the file was over its size and is not yet down to limit minus slack
 	err    error     // why the last step failed
+	probe  *probe.Probe
 }
 
 // step does a small part of the work and reports whether there is more.
@@ -36,26 +42,34 @@ func (r *retainer) step(ctx context.Context, s *store, o Options, now time.Time)
 		}
 		r.next = now.Add(retainEvery)
 	}
-	if o.MaxBytes > 0 {
-		more, r.err = r.bound(ctx, s, o.MaxBytes)
-	}
+	more, r.err = r.bound(ctx, s, o, now)
 	if !more && r.err == nil {
 		more, r.err = s.copyTexts(ctx)
 	}
 	return more
 }
 
-func (r *retainer) bound(ctx context.Context, s *store, limit int64) (more bool, err error) {
+func (r *retainer) bound(ctx context.Context, s *store, o Options, now time.Time) (more bool, err error) {
 	used, free, err := s.size(ctx)
 	if err != nil {
 		return false, err
+	}
+	limit := max(0, o.MaxBytes)
+	r.probe.Set(used, limit)
+	if limit == 0 {
+		return false, nil
 	}
 	if used > limit {
 		r.shrink = true
 	}
 	if over := used - (limit - limit/sizeSlack); r.shrink && over > 0 {
-		n, err := s.dropOldest(ctx, over)
-		return n > 0 && err == nil, err
+		dropped, err := s.dropOldest(ctx, over)
+		for _, v := range dropped {
+			if o.Keep > 0 && v.finished >= now.Add(-o.Keep).UnixNano() { // without Keep, the size is meant to decide
+				r.probe.Dropped(v.runs)
+			}
+		}
+		return len(dropped) > 0, err
 	}
 	r.shrink = false
 	if used+free <= limit {
@@ -79,85 +93,104 @@ func (s *store) size(ctx context.Context) (used, free int64, err error) {
 	return (pages - unused) * page, unused * page, err
 }
 
-// expire deletes some rows that finished before a time, and returns how many.
+// victim is a plain row or a block that may be deleted.
+type victim struct {
+	n        int64
+	finished int64 // of its last run
+	size     int64 // roughly, in bytes
+	runs     int
+	isBlock  bool
+}
+
+// oldestRows and oldestBlocks select the first victims that finished before a time.
+const (
+	oldestRows = `SELECT n, finished, 300 + octet_length(error) + coalesce(length(result), 0) + octet_length(log) +
+		coalesce(length(payload), 0) + octet_length(details), 1, false
+		FROM runs WHERE finished < ? ORDER BY finished, n LIMIT ?`
+	oldestBlocks = `SELECT n, last, length(ids) + length(block_rows.rows) + coalesce(length(logs), 0) + coalesce(length(details), 0),
+		blocks.rows, true
+		FROM blocks JOIN block_rows USING (n) WHERE last < ? ORDER BY last, n LIMIT ?`
+)
+
+// expire deletes some rows and blocks that finished before a time, and returns how many.
 func (s *store) expire(ctx context.Context, before time.Time) (n int, err error) {
-	t := before.UnixNano()
-	return s.drop(ctx,
-		victims{"runs", "SELECT n FROM runs WHERE finished < ? ORDER BY finished LIMIT ?", []any{t, stepRows}},
-		victims{"blocks", "SELECT n FROM blocks WHERE last < ? ORDER BY last LIMIT ?", []any{t, stepBlocks}})
+	dropped, err := s.drop(ctx, before.UnixNano(), math.MaxInt64)
+	return len(dropped), err
 }
 
-// dropOldest deletes some of the oldest rows until about that many bytes are free. It starts with
-// packed successes.
-func (s *store) dropOldest(ctx context.Context, bytes int64) (n int, err error) {
-	const upTo = `SELECT n FROM (SELECT n, sum(size) OVER (ORDER BY t, n) - size AS before FROM (%s)) WHERE before < ?`
-	const blocks = `SELECT n, last AS t,
-		length(ids) + length(block_rows.rows) + coalesce(length(logs), 0) + coalesce(length(details), 0) AS size
-		FROM blocks JOIN block_rows USING (n) WHERE %s ORDER BY last, n LIMIT ?`
-	for _, v := range []victims{
-		{"blocks", fmt.Sprintf(upTo, fmt.Sprintf(blocks, "successes = 1")), []any{stepBlocks, bytes}},
-		{"blocks", fmt.Sprintf(upTo, fmt.Sprintf(blocks, "last <= (SELECT coalesce(min(finished), last) FROM runs)")),
-			[]any{stepBlocks, bytes}},
-		{"runs", fmt.Sprintf(upTo, `SELECT n, finished AS t, 300 + length(error) + coalesce(length(result), 0) +
-			octet_length(log) + coalesce(length(payload), 0) + octet_length(details) AS size
-			FROM runs ORDER BY finished, n LIMIT ?`), []any{stepRows, bytes}},
-	} {
-		if n, err = s.drop(ctx, v); n > 0 || err != nil {
-			return n, err
-		}
-	}
-	return 0, nil
+// dropOldest deletes some of the oldest rows and blocks, until about that many bytes are free.
+func (s *store) dropOldest(ctx context.Context, bytes int64) ([]victim, error) {
+	return s.drop(ctx, math.MaxInt64, bytes)
 }
 
-// victims selects rows of runs or blocks to delete, by a query for their n.
-type victims struct {
-	table, query string
-	args         []any
-}
-
-func (s *store) drop(ctx context.Context, all ...victims) (n int, err error) {
+// drop deletes one step of what finished before a time, the oldest first, and stops after about that many bytes.
+func (s *store) drop(ctx context.Context, before, bytes int64) ([]victim, error) {
 	tx, err := s.write.BeginTx(ctx, nil)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer tx.Rollback() //nolint:errcheck // does nothing after Commit
-	for _, v := range all {
-		list, err := numbers(ctx, tx, v)
-		if err != nil {
-			return 0, err
-		}
-		tables := []string{v.table}
-		if v.table == "blocks" {
-			tables = append(tables, "block_rows")
-		}
-		for _, table := range tables {
-			if err := deleteRows(ctx, tx, table, list); err != nil {
-				return 0, err
-			}
-		}
-		n += len(list)
+	victims, err := oldest(ctx, tx, before, bytes)
+	if err != nil || len(victims) == 0 {
+		return nil, err
 	}
-	if n == 0 {
-		return 0, nil
+	var rows, blocks []int64
+	for _, v := range victims {
+		if v.isBlock {
+			blocks = append(blocks, v.n)
+		} else {
+			rows = append(rows, v.n)
+		}
+	}
+	for table, list := range map[string][]int64{"runs": rows, "blocks": blocks, "block_rows": blocks} {
+		if err := deleteRows(ctx, tx, table, list); err != nil {
+			return nil, err
+		}
 	}
 	if _, err := tx.ExecContext(ctx, dropStaleCopies); err != nil {
-		return 0, err
+		return nil, err
 	}
-	return n, tx.Commit()
+	if err := tx.Commit(); err != nil {
+		return nil, err
+	}
+	return victims, nil
 }
 
-func numbers(ctx context.Context, tx *sql.Tx, v victims) (list []int64, err error) {
-	rows, err := tx.QueryContext(ctx, v.query, v.args...)
+// oldest merges the first plain rows and the first blocks by their age.
+func oldest(ctx context.Context, tx *sql.Tx, before, bytes int64) (all []victim, err error) {
+	known := int64(math.MaxInt64) // after this time, a table may have victims that were not read
+	for query, limit := range map[string]int{oldestRows: stepRows, oldestBlocks: stepBlocks} {
+		some, err := readVictims(ctx, tx, bytes, query, before, limit)
+		if err != nil {
+			return nil, err
+		}
+		if len(some) == limit {
+			known = min(known, some[limit-1].finished)
+		}
+		all = append(all, some...)
+	}
+	slices.SortStableFunc(all, func(a, b victim) int { return cmp.Compare(a.finished, b.finished) })
+	n := 0
+	for ; n < len(all) && bytes > 0 && all[n].finished <= known; n++ {
+		bytes -= all[n].size
+	}
+	return all[:n], nil
+}
+
+// readVictims reads the victims of a query until they have that many bytes.
+func readVictims(ctx context.Context, tx *sql.Tx, bytes int64, query string, args ...any) (list []victim, err error) {
+	rows, err := tx.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	for rows.Next() {
-		var n int64
-		if err := rows.Scan(&n); err != nil {
+	for bytes > 0 && rows.Next() {
+		var v victim
+		if err := rows.Scan(&v.n, &v.finished, &v.size, &v.runs, &v.isBlock); err != nil {
 			return nil, err
 		}
-		list = append(list, n)
+		list = append(list, v)
+		bytes -= v.size
 	}
 	return list, rows.Err()
 }

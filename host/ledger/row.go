@@ -12,9 +12,9 @@ import (
 )
 
 // plainSuccess reports whether the row is an ordinary success. There are many of them and they tell
-// little, so they are packed, and dropped first. A success that the broker did not confirm is not
-// ordinary, and neither is one after earlier attempts: laterPacked relies on finding those in other
-// blocks.
+// little, so they are packed, and dropped first if the writer is too slow.
+// A success that the broker did not confirm is not ordinary, and neither is one after earlier
+// attempts: laterPacked relies on finding those in other blocks.
 func (r *Row) plainSuccess() bool {
 	return r.Outcome == abi.Success.String() && r.Settlement == Acked && r.Attempt <= 1
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 )
 
 // writing is the state of the writer goroutine. No other goroutine uses it.
@@ -28,7 +30,7 @@ type writing struct {
 func (l *Ledger) writer(ctx context.Context) {
 	defer close(l.done)
 	defer l.cancel()
-	w := &writing{Ledger: l}
+	w := &writing{Ledger: l, retain: retainer{probe: probe.Of(l.log)}}
 	ticker := time.NewTicker(retainEvery)
 	defer ticker.Stop()
 	due := time.After(0) // an earlier process may have left a file over its limits

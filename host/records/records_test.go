@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 )
 
 func TestRedactedBody(t *testing.T) {
@@ -65,7 +66,12 @@ func TestSecretsInHeadersComeBack(t *testing.T) {
 func TestStoreIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	h := config.Handler{Job: "a", Record: &config.Record{Keep: time.Hour, Max: 80 << 10}}
-	s := Open(dir, func(string) config.Handler { return h }, slog.New(slog.DiscardHandler))
+	dropped := 0
+	gauge := &probe.Probe{Dropped: func(n int) { dropped += n }}
+	open := func() *Store {
+		return Open(dir, func(string) config.Handler { return h }, gauge.In(slog.New(slog.DiscardHandler)))
+	}
+	s := open()
 	const runs = 200
 	for i := range runs {
 		s.Add(&engine.Record{ID: fmt.Sprint(i), Job: "a", Seed: fmt.Appendf(nil, "%06d", i), Payload: make([]byte, 1<<10)}, h)
@@ -85,6 +91,10 @@ func TestStoreIsBounded(t *testing.T) {
 	}
 	if size > h.Record.Max || size < h.Record.Max/2 {
 		t.Errorf("%d bytes in %d files, the limit is %d", size, len(files), h.Record.Max)
+	}
+	open().Close() // a store measures its files at its start
+	if used, bound := gauge.Get(); used != size || bound != h.Record.Max || dropped != runs-Count(dir, "a") {
+		t.Errorf("the gauge has %d of %d bytes and %d dropped runs, want %d, %d and %d", used, bound, dropped, size, h.Record.Max, runs-Count(dir, "a"))
 	}
 	cut, err := os.OpenFile(files[len(files)-1], os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {

@@ -8,6 +8,7 @@
 package records
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -64,6 +66,7 @@ type Store struct {
 	dir     string
 	handler func(job string) config.Handler
 	log     *slog.Logger
+	probe   *probe.Probe
 	queue   chan item
 	waiting atomic.Int64 // bytes in queue
 	dropped atomic.Int64
@@ -85,7 +88,7 @@ func Dir(c *config.Config) string { return filepath.Join(c.Data, "records") }
 // settings of a job, which say for how long its runs are kept.
 func Open(dir string, handler func(job string) config.Handler, log *slog.Logger) *Store {
 	s := &Store{dir: dir, handler: handler, log: log, queue: make(chan item, maxWaiting), closing: make(chan struct{}),
-		done: make(chan struct{}), files: map[string]*file{}}
+		done: make(chan struct{}), files: map[string]*file{}, probe: probe.Of(log)}
 	go s.write()
 	return s
 }
@@ -177,7 +180,7 @@ func (s *Store) append(job string, line []byte, o *config.Record) error {
 		}
 		f = &file{File: created, began: now}
 		s.files[job] = f
-		if err := prune(dir, name, o.Max-o.Max/parts, now.Add(-o.Keep)); err != nil {
+		if _, err := s.prune(dir, name, o.Max-o.Max/parts, now.Add(-o.Keep)); err != nil {
 			return err
 		}
 	}
@@ -195,6 +198,7 @@ func (s *Store) pruneAll() {
 		}
 		return
 	}
+	var fullest, bound int64 // of the job that is closest to its bound
 	for _, j := range jobs {
 		o := s.handler(j.Name()).Record
 		if o == nil {
@@ -207,38 +211,63 @@ func (s *Store) pruneAll() {
 			f.Close()
 			delete(s.files, j.Name())
 		}
-		if err := prune(filepath.Join(s.dir, j.Name()), open, o.Max, time.Now().Add(-o.Keep)); err != nil {
+		left, err := s.prune(filepath.Join(s.dir, j.Name()), open, o.Max, time.Now().Add(-o.Keep))
+		if err != nil {
 			s.log.Warn("could not delete old recorded runs", logkey.Job, j.Name(), logkey.Error, err)
 		}
+		if float64(left)*float64(bound) >= float64(fullest)*float64(o.Max) {
+			fullest, bound = left, o.Max
+		}
 	}
+	s.probe.Set(fullest, bound)
 }
 
 // prune deletes the files that were last written before a time, and then the oldest ones until the rest is at most
-// limit bytes. It keeps the file that is open.
-func prune(dir, open string, limit int64, before time.Time) error {
+// limit bytes. It keeps the file that is open, and returns the bytes that are left.
+func (s *Store) prune(dir, open string, limit int64, before time.Time) (total int64, err error) {
 	entries, err := os.ReadDir(dir) // by name, so oldest first
 	if err != nil {
-		return err
+		return 0, err
 	}
-	total := int64(0)
 	infos := make([]fs.FileInfo, 0, len(entries))
 	for _, e := range entries {
 		info, err := e.Info()
 		if err != nil {
-			return err
+			return total, err
 		}
 		total += info.Size()
 		infos = append(infos, info)
 	}
 	for _, info := range infos {
 		name := filepath.Join(dir, info.Name())
-		if name == open || total <= limit && !info.ModTime().Before(before) {
+		expired := info.ModTime().Before(before)
+		if name == open || (total <= limit && !expired) {
 			continue
 		}
-		if err := os.Remove(name); err != nil {
-			return err
+		lost := 0
+		if !expired {
+			lost = countRuns(name)
 		}
+		if err := os.Remove(name); err != nil {
+			return total, err
+		}
+		s.probe.Dropped(lost)
 		total -= info.Size()
 	}
-	return nil
+	return total, nil
+}
+
+// countRuns returns the number of runs in a file, as far as it can be read. A damaged file must be deleted all the same.
+func countRuns(name string) (n int) {
+	f, err := os.Open(name)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	for buffer := make([]byte, 64<<10); err == nil; {
+		var size int
+		size, err = f.Read(buffer)
+		n += bytes.Count(buffer[:size], []byte{'\n'})
+	}
+	return n
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
 )
@@ -24,8 +25,8 @@ import (
 const (
 	// maxCache limits the compiled code on disk, in bytes. The oldest entries are deleted first.
 	maxCache = 2 << 30
-	// pruneEvery is how often the size is checked while the host runs.
-	pruneEvery = time.Hour
+	// pruneEvery is how often the size is checked while the host compiles.
+	pruneEvery = time.Minute
 	// staleTemp is the age at which an unfinished entry counts as left over from a crash.
 	staleTemp = time.Hour
 )
@@ -240,13 +241,13 @@ func (c *Cache) prune() {
 	for _, e := range list {
 		total += e.size
 	}
-	for _, e := range list {
-		if total <= maxCache {
-			return
-		}
-		total -= e.size
-		c.remove(e.Path)
+	fill := probe.Of(c.logger)
+	for ; total > maxCache; list = list[1:] {
+		total -= list[0].size
+		c.remove(list[0].Path)
+		fill.Dropped(1)
 	}
+	fill.Set(total, maxCache)
 }
 
 func (c *Cache) remove(path string) {
