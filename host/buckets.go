@@ -61,22 +61,22 @@ func (b *buckets) of(c *config.Config, queue string, h *config.Handler) drivers.
 }
 
 // newMerges returns the keys of unique and debounced messages at each broker.
-func newMerges(c *config.Config, brokers *Brokers) map[string]*merge.Store {
+func (h *Host) newMerges(c *config.Config) map[string]*merge.Store {
 	stores := map[string]*merge.Store{}
 	for name := range c.Brokers {
-		stores[name] = merge.New(brokers.bucket(name, merge.Bucket))
+		stores[name] = merge.New(h.gaugedBucket(mergesStore, name, merge.Bucket))
 	}
 	return stores
 }
 
 // newCounters returns where the follow-up messages of each queue are counted.
-func newCounters(c *config.Config, brokers *Brokers) func(queue string) *tree.Counters {
+func (h *Host) newCounters(c *config.Config) func(queue string) *tree.Counters {
 	at := map[string]*tree.Counters{}
 	for name, b := range c.Brokers {
 		if b.NeedsStore() {
 			at[name] = tree.New(nil)
 		} else {
-			at[name] = tree.New(brokers.bucket(name, tree.Bucket))
+			at[name] = tree.New(h.gaugedBucket(treesStore, name, tree.Bucket))
 		}
 	}
 	return func(queue string) *tree.Counters { return at[c.BucketBroker(queue)] }

@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // cancelLater marks a message that was not found at its broker. The host that has the message, or gets it next,
@@ -36,13 +37,11 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 	if held {
 		return o.mark(ctx, queue, m, peers.Terms{Strict: true})
 	}
-	last, err := o.lastRunOf(ctx, queue, m.Target)
-	if err != nil {
-		return "", err
-	}
+	// The ledger may lack any run. A row can save a needless mark or make it more careful, but the mark must work without one.
+	last := o.lastRunOf(ctx, queue, m.Target)
 	ended := o.endedWith(ctx, queue, m.Target, last)
 	// The message that has ended may be an earlier one with the same id. So it counts only if no other can be there.
-	if ended != nil && ((searched && sure) || (m.Ticket == "" && isGenerated(m.ID))) {
+	if ended != nil && ((searched && sure) || (m.Ticket == "" && isGenerated(m.ID) && !o.isWaiting(ctx, q, queue, m.Target))) {
 		return "", ended
 	}
 	if searched || ended != nil {
@@ -55,11 +54,19 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 		}
 	}
 	// A message without a time may have been sent after the cancellation. So a mark ends one only if that message is the likely
-	// target: none with the id has ended or waits for another run, and the queue may have messages that no host has seen.
-	strict := ended != nil || last.Settlement == ledger.Retried || last.Settlement == ledger.Delayed ||
-		(sure && !searched && !isGenerated(m.ID) && nothingIsReady(ctx, q))
+	// target: none with the id is known to have run, and it is among the messages that are ready now.
+	terms := peers.Terms{Strict: ended != nil || last.Settlement == ledger.Retried || last.Settlement == ledger.Delayed}
+	if !terms.Strict && !searched && !isGenerated(m.ID) {
+		if n, err := q.Counts(ctx); err == nil { // a mark also works while the queue's broker is down
+			terms.Strict = sure && n.Depth <= n.Delayed+n.InFlight
+			if !q.Info().Caps.FindDelayed { // the other brokers date each message
+				terms.Among = max(0, n.Depth-n.Delayed) // a driver may have taken messages that its host has not received yet
+			}
+		}
+	}
 	// A token that is limited to jobs must not use up the marks of all others with ids that do not exist.
-	state, err := o.mark(ctx, queue, m, peers.Terms{Doubtful: ended != nil || len(m.Jobs) > 0, Strict: strict})
+	terms.Doubtful = ended != nil || len(m.Jobs) > 0
+	state, err := o.mark(ctx, queue, m, terms)
 	if ended == nil {
 		return state, err
 	}
@@ -72,11 +79,14 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 	return state, nil
 }
 
-// nothingIsReady reports whether a queue is known to have no ready message. If its broker is down, that is not known, but a
-// mark still works.
-func nothingIsReady(ctx context.Context, q drivers.Queue) bool {
-	n, err := q.Counts(ctx)
-	return err == nil && n.Depth <= n.Delayed+n.InFlight
+// isWaiting reports whether the broker finds a message of a target. A restore brings back messages that have ended.
+func (o *Operations) isWaiting(ctx context.Context, q drivers.Queue, queue string, t Target) bool {
+	f := o.finderOf(q, queue, t)
+	if f == nil {
+		return false
+	}
+	found, err := f.FindWaiting(ctx, t.ID)
+	return err == nil && len(found) > 0
 }
 
 // awaitNextSecond makes sure that a message which is sent after the answer looks later than the mark, even if its time has only
@@ -118,6 +128,9 @@ func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, t pe
 		m.At = time.Now() // a host may have received the message since the cancellation began
 	}
 	err := peers.Change(ctx, o.peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, m, t) })
+	if errors.Is(err, drivers.ErrQuota) {
+		o.markGauges[o.config().BucketBroker(queue)].Refused(1)
+	}
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
 			"name a broker in [store], so that it can be cancelled at its next delivery: %w", m.ID, queue, drivers.ErrUnsupported)
@@ -168,15 +181,15 @@ func (o *Operations) endedWith(ctx context.Context, queue string, t Target, last
 	return nil
 }
 
-// lastRunOf returns the last run with the id and a job of a target, on whatever host, or the zero row.
-func (o *Operations) lastRunOf(ctx context.Context, queue string, t Target) (ledger.Row, error) {
+// lastRunOf returns the last run with the id and a job of a target that a ledger has, on whatever host, or the zero row.
+func (o *Operations) lastRunOf(ctx context.Context, queue string, t Target) ledger.Row {
 	runs, err := o.AllRuns(ctx, ledger.Filter{Queue: queue, ID: t.ID, MaxResult: 1})
 	if err != nil && !errors.Is(err, ErrNoLedger) {
-		return ledger.Row{}, err
+		o.logger().Warn("could not read the runs of a message, cancelling it without them", logkey.Queue, queue, logkey.ID, t.ID, logkey.Error, err)
 	}
 	c := o.config().Queues[queue]
 	if i := slices.IndexFunc(runs.Items, func(r ledger.Row) bool { return t.HasHandler(&c, r.Job) }); i >= 0 {
-		return runs.Items[i], nil
+		return runs.Items[i]
 	}
-	return ledger.Row{}, nil
+	return ledger.Row{}
 }

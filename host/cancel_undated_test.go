@@ -2,6 +2,7 @@ package host_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,6 +89,80 @@ func TestMarkSparesALaterMessage(t *testing.T) {
 			h.hasRuns("b", "success")
 			h.hasRuns("a", c.wantA...)
 		})
+	}
+}
+
+// No ledger knows that the id has run. The order of the queue tells the cancelled message from a later one.
+func TestMarkNeedsNoLedger(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ledger string
+		waits  bool // a message with the id is ready at the cancellation
+	}{
+		"none, and the id has ended":    {ledger: "driver = 'none'"},
+		"dropped, and the id has ended": {ledger: "path = 'data/empty.db'"},
+		"none, and the message waits":   {ledger: "driver = 'none'", waits: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newTwoJobs(t)
+			r.install("c")
+			shut := r.likeRabbit(undated)
+			h := r.start()
+			r.sendSame("a", "", "0", 0)
+			h.hasRuns("a", "success")
+			h.stop()
+
+			shut.Store(true)
+			config := r.config
+			r.config += "[ledger]\n" + c.ledger + "\n"
+			h = r.start()
+			h.send("c", "0")
+			wantA := []string{"success"}
+			if c.waits {
+				r.sendSame("a", "", "0", 0)
+				wantA = append(wantA, "cancelled")
+			}
+			h.cancels(host.Target{}, host.CancelledLater)
+			r.sendSame("b", "", "0", 0)
+			h.stop()
+
+			shut.Store(false)
+			r.config = config
+			h = r.start()
+			h.hasRuns("b", "success")
+			h.hasRuns("a", wantA...)
+		})
+	}
+}
+
+// keepsReady is a broker that finds a ready message, but cannot drop it, as NATS.
+type keepsReady struct {
+	*stub
+	drivers.Finder
+}
+
+func (keepsReady) DropWaiting(context.Context, string) ([]*drivers.Delivery, error) {
+	return nil, drivers.ErrUnsupported
+}
+
+// The ledger says that the message has ended, but a restore of the broker has brought it back.
+func TestCancelOfARestoredMessage(t *testing.T) {
+	t.Parallel()
+	r := newTwoJobs(t)
+	r.wrap = func(q drivers.Queue) drivers.Queue { return keepsReady{&stub{Queue: q}, q.(drivers.Finder)} }
+	h := r.start()
+	id := h.send("a", "0")
+	h.end(id)
+	if _, err := h.Cancel(t.Context(), "q", id); !errors.Is(err, host.ErrNotCancelled) {
+		t.Errorf("Cancel() of a message that has ended = %v, want ErrNotCancelled", err)
+	}
+	restored := drivers.Message{ID: id, Job: "a", NotBefore: time.Now().Add(time.Hour)}
+	if err := drivers.FirstError(r.reader("q").Send(t.Context(), []drivers.Message{restored})); err != nil {
+		t.Fatal(err)
+	}
+	if state, err := h.Cancel(t.Context(), "q", id); err != nil || state != host.CancelledLater {
+		t.Errorf("Cancel() of a message that waits again = %s, %v, want a mark", state, err)
 	}
 }
 

@@ -123,14 +123,15 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.current.Store(o.Config)
 	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
 	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}, ends: &peers.Ends{},
-		stores: &fill.Board{}}
+		stores: &fill.Board{}, markGauges: map[string]*fill.Gauge{}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
 		Entry: func() any { return h.Features().Entry(peers.EntryOf(h.status())) }, Answer: h.answer}, h.sharedChanged)
 	for broker, f := range h.peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker, f)
+		h.gaugeMarks(broker)
 	}
 	h.buckets.brokers = brokers
-	h.merges = newMerges(o.Config, brokers)
+	h.merges = h.newMerges(o.Config)
 	h.journals = newJournals(brokers, o.Config, o.Logger, h.stores)
 	h.openMetrics()
 	h.openLimits(o.Config)
@@ -156,7 +157,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
 		return err
 	}
-	if h.ledger, err = openLedger(ctx, c, h.log); err != nil {
+	if h.ledger, err = openLedger(ctx, c, h.ledgerLog(c)); err != nil {
 		return err
 	}
 	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
@@ -167,8 +168,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	backends := celeryresults.New(results)
-	h.records = records.Open(records.Dir(c), h.recording, h.log)
-	core := builtin.New(builtin.Stores{Counters: newCounters(c, h.brokers), Resources: h.resources, Celery: backends,
+	h.records = records.Open(records.Dir(c), h.recording, h.stores.Probe(recordsStore, h.log))
+	core := builtin.New(builtin.Stores{Counters: h.newCounters(c), Resources: h.resources, Celery: backends,
 		Journals: h.journal, Watch: &h.journals.watch, Merges: h.mergesOf, Records: h.records})
 	if err := h.openFeatures(ctx, h.forFeatures(o, core)); err != nil {
 		return err
@@ -207,7 +208,8 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 	}
 	return &feature.Host{ID: h.id, Metrics: h.metrics, Resources: h.resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
 		Broker: h.brokers.broker, Worker: func() *worker.Worker { return h.worker }, Journals: &h.journals.watch,
-		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.log, Compiler: o.Compiler, Memory: c.Memory},
+		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.stores.Probe(codeStore, h.log),
+			Compiler: o.Compiler, Memory: c.Memory},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall,
 			Origin: h.journals.origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.version}}
 }
@@ -265,7 +267,7 @@ func (h *Host) openLimits(c *config.Config) {
 		case b.Alone() && b.Dir() != "": // a bucket would cost each start a write, and stop the queue when the broker is full
 			store = limit.AloneWithFile(filepath.Join(c.Data, "rates-"+url.PathEscape(broker)+".json"), log)
 		case b.Kind.Values && !b.Alone():
-			store = h.brokers.bucket(broker, drivers.BucketOptions{Name: limitsBucket, MaxKeys: 2_000_000, MaxBytes: 512 << 20})
+			store = h.gaugedBucket(limitsStore, broker, drivers.BucketOptions{Name: limitsBucket, MaxKeys: 2_000_000, MaxBytes: 512 << 20})
 		}
 		h.limits[broker] = limit.New(limit.Options{Bucket: store, Host: h.name, Lease: lease, Logger: log})
 	}

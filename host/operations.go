@@ -43,6 +43,8 @@ type Operations struct {
 	results  *results.Results
 	ends     *peers.Ends // nil if no host runs
 	stores   *fill.Board // nil if no host runs
+	// markGauges count the cancellations that found no room, by broker. It is nil if no host runs.
+	markGauges map[string]*fill.Gauge
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
 	sharedStates sync.Map
 }

@@ -40,6 +40,8 @@ type mark struct {
 	Until time.Time `json:"until"` // markLife after the cancellation
 	// Strict is Terms.Strict for a mark that older hosts must apply too. Other marks have strict=1 in their Place.
 	Strict bool `json:"strict,omitempty"`
+	// Among is Terms.Among. Older hosts drop it.
+	Among int `json:"among,omitempty"`
 }
 
 // strictQuery cannot be a part of a job or a ticket in a Place, because their "=" is escaped.
@@ -55,6 +57,9 @@ type Terms struct {
 	// Strict is true if the mark must spare a message whose send time is unknown, unless a host had received that
 	// message before the cancellation.
 	Strict bool
+	// Among, unless it is 0, is how many messages were ready or in flight at the cancellation. A host that has received so many
+	// new ones since then is past the message, and spares a later one whose send time is unknown.
+	Among int
 }
 
 // read returns the mark's queue, and which messages the mark cancels there. If Place cannot be parsed, the queue is "".
@@ -69,7 +74,7 @@ func (m mark) read() (queue string, w worker.Mark) {
 
 // Cancel adds a mark, which cancels a message at its next delivery.
 func (s *State) Cancel(queue string, w worker.Mark, t Terms) error {
-	m := mark{Place: queue, ID: w.ID, Until: w.At.Add(markLife).UTC()}
+	m := mark{Place: queue, ID: w.ID, Until: w.At.Add(markLife).UTC(), Among: t.Among}
 	if w.Narrow() || t.Doubtful {
 		values := url.Values{"job": w.Jobs}
 		if w.Ticket != "" {
@@ -117,6 +122,7 @@ type Marks struct {
 	fresh  []mark                     // the new marks, which are not yet compared with the held messages
 	done   map[mark]bool              // the marks whose messages have ended here, and which must be removed
 	claims map[mark]*drivers.Delivery // for each mark, the first delivery that it has cancelled here
+	ahead  map[mark]*countdown        // for the marks with Among whose message has not arrived here
 }
 
 func (l *Marks) with(queue, id string) readMarks {
@@ -124,6 +130,13 @@ func (l *Marks) with(queue, id string) readMarks {
 		return (*all)[markedID{queue, id}]
 	}
 	return readMarks{}
+}
+
+// Size returns how many marks there are, and may be.
+func (l *Marks) Size(context.Context) (drivers.BucketSize, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return drivers.BucketSize{Keys: len(l.claims), MaxKeys: maxMarks}, nil
 }
 
 // Has implements worker.Marks.
@@ -170,7 +183,7 @@ func (l *Marks) Claim(queue string, w worker.Mark, d *drivers.Delivery) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stored := l.storedAs(queue, w)
-	if len(stored) == 0 {
+	if len(stored) == 0 || l.ahead[stored[0]].spares(d) {
 		return false
 	}
 	if l.claims[stored[0]] == nil {
@@ -186,6 +199,7 @@ func (l *Marks) set(list []mark) {
 	now := time.Now()
 	all := map[markedID]readMarks{}
 	claims := map[mark]*drivers.Delivery{}
+	ahead := map[mark]*countdown{}
 	for _, m := range list {
 		if now.After(m.Until) {
 			continue
@@ -197,9 +211,14 @@ func (l *Marks) set(list []mark) {
 		claims[m] = l.claims[m]
 		if !slices.Contains(l.with(queue, m.ID).stored, m) {
 			l.fresh = append(l.fresh, m)
+			if m.Among > 0 {
+				ahead[m] = &countdown{queue: queue, since: now, left: m.Among}
+			}
+		} else if c := l.ahead[m]; c != nil {
+			ahead[m] = c
 		}
 	}
-	l.claims = claims
+	l.claims, l.ahead = claims, ahead
 	if len(all) == 0 {
 		l.all.Store(nil)
 		return
@@ -217,7 +236,10 @@ func (f *Follower) removeDone(ctx context.Context) error {
 		return nil
 	}
 	err := Change(ctx, f.fleet, func(s *State) error {
-		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool { return gone[mark{m.Place, m.ID, m.Until.UTC(), m.Strict}] })
+		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool {
+			m.Until = m.Until.UTC()
+			return gone[m]
+		})
 		return nil
 	})
 	if err != nil {

@@ -142,6 +142,9 @@ func (q *queue) receive(ctx context.Context) {
 		if len(ds) > 0 {
 			q.meters.receiving.Store(false)
 			q.meters.receive.Succeeded()
+			if marks, ok := q.marks.(claimer); ok {
+				marks.Received(q.Name, ds)
+			}
 			q.room.Add(ds)
 		}
 		switch {

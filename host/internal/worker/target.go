@@ -62,6 +62,8 @@ type claimer interface {
 	Claim(queue string, m Mark, d *drivers.Delivery) bool
 	// IsStrict reports whether a mark applies only to messages that were certainly sent before the cancellation.
 	IsStrict(queue string, m Mark) bool
+	// Received is called for each batch in the order of the queue, before any of its messages runs.
+	Received(queue string, batch []*drivers.Delivery)
 }
 
 // cancels reports whether a mark is meant for a message. A mark is not meant for a message that was sent or replayed after
