@@ -11,7 +11,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/stage"
-	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/schedule"
 )
@@ -20,38 +19,12 @@ import (
 
 // overlapOptions returns the options with which a scheduler asks for that.
 func (s *Schedules) overlapOptions() schedule.Options {
-	return schedule.Options{Gone: s.isGone, CohortsEnded: s.cohortsEnded}
+	return schedule.Options{Gone: (&search{site: s.site, looks: map[[2]string]*look{}}).isGone, CohortsEnded: s.cohortsEnded}
 }
 
 // watchOpened makes a message's work include what the message has opened.
 func (s *Schedules) watchOpened() {
 	feature.Of[cohorts.Cohorts](s.site.Parts).OnOpened(s.cohortsOpened)
-}
-
-// goneBudget is how long a host looks for an end that no host has noted. Other schedules wait meanwhile.
-const goneBudget = 2 * time.Second
-
-// isGone finds the end of a message whose host was killed at that moment, or is of an earlier release, or that
-// was cancelled while no host ran.
-func (s *Schedules) isGone(ctx context.Context, queue, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, goneBudget)
-	defer cancel()
-	var counts drivers.Counts
-	q, err := s.site.Queue(ctx, queue)
-	// The counts of other brokers are estimates, or lack what other hosts hold.
-	if err == nil && q.Info().Caps.FindDelayed {
-		if counts, err = q.Counts(ctx); err == nil && counts.Depth == 0 {
-			return true
-		}
-	}
-	var last []ledger.Row
-	if err == nil && id != "" {
-		last, err = s.site.Lookup().LastRuns(ctx, queue, id)
-	}
-	if err != nil {
-		s.site.Log.Debug("could not look for the end of a scheduled message", logkey.Queue, queue, logkey.ID, id, logkey.Error, err)
-	}
-	return len(last) > 0 && last[0].Final()
 }
 
 // cohortsOpened lets a schedule wait for the cohorts that its message has opened.
@@ -84,15 +57,10 @@ func (s *Schedules) cohortsEnded(ctx context.Context, ids []string) (bool, error
 type ending struct {
 	queue, id string
 	headers   drivers.Header
-	tries     int
 }
 
-const (
-	// maxEnds is how many ends may wait for the broker. A schedule has only one message at a time.
-	maxEnds = 1024
-	// endTries is how often a host tries to note an end, a tick apart.
-	endTries = 60
-)
+// maxEnds is how many ends may wait for the broker. A schedule has only one message at a time.
+const maxEnds = 1024
 
 // settled implements stage.Stage.Settled.
 func (s *Schedules) settled(a *stage.Attempt) {
@@ -117,7 +85,7 @@ func (s *Schedules) noteEnds(ctx context.Context) error {
 	for ctx.Err() == nil {
 		select {
 		case end := <-s.ends:
-			if !s.noteEnd(writing, end) {
+			if !s.noteEnd(writing, end, false) {
 				clock.Sleep(ctx, tick)
 			}
 		case <-ctx.Done():
@@ -125,19 +93,17 @@ func (s *Schedules) noteEnds(ctx context.Context) error {
 	}
 	defer time.AfterFunc(goneBudget, cancel).Stop()
 	for range len(s.ends) {
-		end := <-s.ends
-		end.tries = endTries
-		s.noteEnd(writing, end)
+		s.noteEnd(writing, <-s.ends, true)
 	}
 	return nil
 }
 
 // noteEnd makes one try. It returns false if there will be another one.
-func (s *Schedules) noteEnd(ctx context.Context, end ending) (done bool) {
+func (s *Schedules) noteEnd(ctx context.Context, end ending, last bool) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, goneBudget)
 	defer cancel()
 	err := schedule.NoteEnd(ctx, s.bucket(s.site.Config().BucketBroker(end.queue)), end.headers)
-	if end.tries++; err != nil && end.tries < endTries && !drivers.Refused(err) {
+	if err != nil && !last && !drivers.Refused(err) {
 		s.ended(end)
 		return false
 	}
