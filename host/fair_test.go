@@ -161,6 +161,27 @@ func TestFormerlyFairQueueReachesOthers(t *testing.T) {
 	h.end("left")
 }
 
+// During a rolling restart, a host that still has fair can fill a subqueue after the last host without it has started.
+func TestSubqueuesThatAppearAfterTheStart(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, quick)
+	r.install("puppet")
+	h := r.start()
+	h.end(h.send("puppet", "0"))
+	left := make([]drivers.Message, 200)
+	for i := range left {
+		left[i] = drivers.Message{ID: fmt.Sprint(i), Job: "puppet", Payload: []byte("0"), Subqueue: fmt.Sprint("old", i%3)}
+	}
+	q := r.reader("q")
+	if err := drivers.FirstError(q.Send(t.Context(), left)); err != nil {
+		t.Fatal(err)
+	}
+	r.awaitEmpty(q)
+	if got := outcomes(h.end("199")); got != "success/acked" {
+		t.Errorf("the last message ended in %s, want one success", got)
+	}
+}
+
 // There can be far more customers than subqueues.
 func TestFairQueueWithManyCustomers(t *testing.T) {
 	t.Parallel()

@@ -61,8 +61,9 @@ type Room struct {
 	heldCounts []atomic.Int64 // how many messages each rule holds
 	holds      sync.WaitGroup // the goroutines that wait on behalf of a held message or a suspended customer
 	away       away
-	fair       *fair      // nil unless the queue serves customers in turn
-	batch      []*Message // a buffer that Add reuses for each batch
+	fair       *fair             // nil unless the queue serves customers in turn
+	leftovers  drivers.Subqueues // nil unless the queue is not fair here, and other hosts could make subqueues
+	batch      []*Message        // a buffer that Add reuses for each batch
 
 	// shared is a semaphore for all slots but one, because the last slot is reserved for short runs. It is nil if one
 	// job may occupy all slots.
@@ -136,7 +137,12 @@ func (r *Room) Add(received []*drivers.Delivery) {
 		r.fair.sort(r.batch)
 		return
 	}
-	back, stopped := r.enqueue(r.batch)
+	r.addToBacklog(r.batch)
+}
+
+// addToBacklog lets messages wait for a slot, or puts them back.
+func (r *Room) addToBacklog(ms []*Message) {
+	back, stopped := r.enqueue(ms)
 	for _, m := range back {
 		if stopped {
 			r.PutBack(m, 0)

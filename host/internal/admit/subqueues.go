@@ -33,6 +33,7 @@ func (r *Room) OpenFair(ctx context.Context, c config.Queue, q drivers.Queue) er
 	}
 	names, err := broker.ListSubqueues(ctx)
 	if c.Fair == "" && len(names) == 0 {
+		r.leftovers = broker
 		return err
 	}
 	// An error from the listing is ignored here, because Fetch lists the subqueues again and logs its error.
@@ -41,10 +42,11 @@ func (r *Room) OpenFair(ctx context.Context, c config.Queue, q drivers.Queue) er
 	return nil
 }
 
-// Fetch receives messages from the subqueues of a fair queue until ctx ends. For other queues it returns at once.
+// Fetch receives messages from the subqueues until ctx ends. It returns at once if the queue can have none.
 func (r *Room) Fetch(ctx context.Context) {
 	f := r.fair
 	if f == nil {
+		r.watchLeftovers(ctx)
 		return
 	}
 	tick := time.NewTicker(fairTick)
