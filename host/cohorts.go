@@ -60,8 +60,8 @@ func (o *Operations) CancelCohort(ctx context.Context, id string) (Cohort, error
 	return o.cohorts().CancelCohort(ctx, id)
 }
 
-// DeleteCohort removes a cohort with the results of its members, and returns what it was. If the cohort has not ended, the
-// error is drivers.ErrInvalid.
+// DeleteCohort removes a cohort with the results of its members, and returns what it was. If the cohort has not ended, and
+// the store has room for it to end, the error is drivers.ErrInvalid.
 func (o *Operations) DeleteCohort(ctx context.Context, id string) (Cohort, error) {
 	return o.cohorts().DeleteCohort(ctx, id)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// blob is the random name of a JSON text, which changes only when its cohort gives up its results; 0 means none. The text is
-// stored in parts, because brokers limit the size of values. Only the last part is shorter than partSize.
+// blob is the random name of a JSON text; 0 means none. The text is stored in parts, because brokers limit the size of values.
+// Only the last part is shorter than partSize.
 type blob uint64
 
 const partSize = 128 << 10
@@ -108,23 +108,4 @@ func (bs *blobStore) dropDetails(ctx context.Context, h *head, details []blob) {
 			return
 		}
 	}
-}
-
-// strip takes the results out of a blob of details.
-func (bs *blobStore) strip(ctx context.Context, h *head, b blob) error {
-	var list []Details
-	if err := bs.get(ctx, h, b, &list); err != nil {
-		return err
-	}
-	if !slices.ContainsFunc(list, func(d Details) bool { return len(d.Result) > 0 }) {
-		return nil
-	}
-	for i := range list {
-		list[i].dropResult()
-	}
-	parts, err := bs.write(ctx, h, b, list)
-	if err != nil {
-		return err
-	}
-	return bs.deleteParts(ctx, h, b, parts)
 }

@@ -159,7 +159,7 @@ func (s *Store) sendClosing(ctx context.Context, h *head) error {
 
 // Seal says that only members add to a cohort from now on. Before that, it does not end unless its time is over.
 func (s *Store) Seal(ctx context.Context, id string) (Status, error) {
-	return s.changeByID(ctx, id, (*head).givenUp, func(h *head) error {
+	return s.changeByID(ctx, id, func(h *head) error {
 		h.Sealed = true
 		return nil
 	})
@@ -167,7 +167,7 @@ func (s *Store) Seal(ctx context.Context, id string) (Status, error) {
 
 // Cancel makes the members of a cohort end without a run. Runs that have begun go on.
 func (s *Store) Cancel(ctx context.Context, id string) (Status, error) {
-	return s.changeByID(ctx, id, always, func(h *head) error {
+	return s.changeByID(ctx, id, func(h *head) error {
 		n, _ := h.counts()
 		if h.End != nil && n.Waiting == 0 && h.Cancelled.IsZero() {
 			return Refuse(ErrClosed, "cohort %s is %s, and has no waiting members to cancel", h.ID, h.state())
@@ -177,16 +177,12 @@ func (s *Store) Cancel(ctx context.Context, id string) (Status, error) {
 	})
 }
 
-func (s *Store) changeByID(ctx context.Context, id string, givenUp func(*head) bool, edit func(*head) error) (Status, error) {
+func (s *Store) changeByID(ctx context.Context, id string, edit func(*head) error) (Status, error) {
 	h, err := s.head(ctx, id, time.Now())
 	if err != nil {
 		return Status{}, err
 	}
-	err = s.orShed(ctx, h, givenUp, func(known *head) (err error) {
-		h, err = s.change(ctx, known, edit)
-		return err
-	})
-	if err != nil {
+	if h, err = s.change(ctx, h, edit); err != nil {
 		return Status{}, err
 	}
 	return h.status(), nil

@@ -24,7 +24,6 @@ import (
 	"log/slog"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -113,8 +112,6 @@ type Store struct {
 
 	// replays has a second page for each page of a cohort with Hold. It notes the replays that have begun (letters.go).
 	replays cells[pageName, page]
-
-	shedding sync.Mutex // held while results are given up
 }
 
 // New returns a store. It does no I/O yet.

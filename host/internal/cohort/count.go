@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"sync"
 	"time"
@@ -32,12 +33,14 @@ type Details struct {
 	TooLarge bool   `json:"l,omitempty"` // set by Count, which drops the result
 	Error    string `json:"e,omitempty"`
 	Copy     int64  `json:"c,omitempty"` // when the copy that has died was enqueued, in Unix milliseconds; 0: unknown
+	// Sum tells two messages with one number apart; 0: unknown. A cohort that was restored to an older state than its queues
+	// gives out numbers again.
+	Sum uint32 `json:"s,omitempty"`
 }
 
-func (d *Details) dropResult() {
-	if len(d.Result) > 0 {
-		d.Result, d.TooLarge = nil, true
-	}
+// Sum returns the Details.Sum of a member.
+func Sum(d *drivers.Delivery) uint32 {
+	return crc32.Update(crc32.ChecksumIEEE([]byte(d.ID)), crc32.IEEETable, d.Payload)
 }
 
 func (d *Details) size() int {
@@ -95,8 +98,8 @@ func (s *Store) count(ctx context.Context, all []End, places []int) error {
 		for ; n < len(ends) && size < countBytes; n++ {
 			size += ends[n].size()
 		}
-		err := s.orShed(ctx, h, (*head).givenUp, func(h *head) error { return s.note(ctx, h, ends[:n]) })
-		if errors.Is(err, drivers.ErrNotFound) { // h was remembered from before the cohort's deletion
+		err := s.note(ctx, h, ends[:n])
+		if err != nil && s.isDeleted(ctx, h) { // h was remembered from before
 			return nil
 		}
 		if err != nil {
@@ -105,6 +108,12 @@ func (s *Store) count(ctx context.Context, all []End, places []int) error {
 		ends = ends[n:]
 	}
 	return nil
+}
+
+// isDeleted reports whether the store says now that a cohort is gone.
+func (s *Store) isDeleted(ctx context.Context, known *head) bool {
+	h, err := s.head(ctx, known.ID, time.Now())
+	return errors.Is(err, drivers.ErrNotFound) || (err == nil && h.life() != known.life())
 }
 
 // countBytes is the size of details at which a part of a batch is counted.
@@ -191,8 +200,8 @@ func (s *Store) putDetails(ctx context.Context, h *head, ends []*End) ([]blob, e
 		if e.entry(0).follows(p.entries[e.number%pageSize]) {
 			d := e.Details
 			d.Number, d.Error = e.number, drivers.Abridge(d.Error, drivers.MaxErrorText)
-			if len(d.Result) > MaxResult || h.Shed {
-				d.dropResult()
+			if len(d.Result) > MaxResult {
+				d.Result, d.TooLarge = nil, true
 			}
 			some, places = append(some, d), append(places, i)
 			size += d.size()
@@ -275,7 +284,10 @@ func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Deli
 		if errors.Is(err, errNoBlob) { // the cohort is being deleted, and the state still holds
 			err = nil
 		}
-		return e.state, all[r.number], err
+		counted := all[r.number]
+		if counted.Sum == 0 || counted.Sum == Sum(d) {
+			return e.state, counted, err
+		}
 	}
 	if e.state == Withdrawn || r.stoppedBy(h.Cancelled, d) {
 		return Cancelled, Details{}, err

@@ -105,18 +105,44 @@ func TestFullStore(t *testing.T) {
 				}
 
 				giveUp(h)
-				must(0, h.endWith(500_000, 3))
-				w.expect(name, cohort.Counts{Total: 4, Succeeded: 4}, 1)
-				for _, m := range must(h.Members(t.Context(), id, cohort.Filter{})).Items {
-					if !m.TooLarge {
-						t.Errorf("member %d does not say that its result is gone", m.Number)
+				if err := h.endWith(500_000, 3); !errors.Is(err, drivers.ErrQuota) {
+					t.Fatalf("Count() in a cohort that is given up = %v, want ErrQuota", err)
+				}
+				for _, m := range must(h.Members(t.Context(), id, cohort.Filter{})).Items[:1] {
+					if len(m.Result) != 500_000 || m.TooLarge {
+						t.Errorf("member %d has a result of %d bytes and TooLarge = %v, want all of it", m.Number, len(m.Result), m.TooLarge)
 					}
 				}
-				if !w.hasRoom() {
-					t.Error("the store is still full")
+				must(w.host().Delete(t.Context(), id))
+				if err := h.endWith(500_000, 3); err != nil || !w.hasRoom() || len(w.closing) != 1 {
+					t.Errorf("Count() after the deletion = %v with %d closing messages, want nil, one, and an empty store", err, len(w.closing))
 				}
 			})
 		})
+	}
+}
+
+// A full store may have no room even for a cancellation.
+func TestDeleteFreesAFullStore(t *testing.T) {
+	w := newWorldOf(t, storeSize)
+	h := w.host()
+	h.start(cohort.Settings{}, 5)
+	must(0, h.endWith(500_000, 0, 1, 2))
+	if c := must(w.host().Delete(t.Context(), id)); c.State != "cancelled" || len(w.closing) != 1 {
+		t.Errorf("Delete() = %+v with %d closing messages, want a cancelled cohort and one", c, len(w.closing))
+	}
+	w.arrives(4, 0, cohort.Cancelled)
+	if err := h.endWith(500_000, 3); err != nil || !w.hasRoom() {
+		t.Errorf("Count() of a member that was running = %v, want nil and an empty store", err)
+	}
+}
+
+func TestDeleteWaitsForACancelledCohortThatCanEnd(t *testing.T) {
+	h := newWorld(t).host()
+	h.start(cohort.Settings{}, 1)
+	must(h.Cancel(t.Context(), id))
+	if _, err := h.Delete(t.Context(), id); !errors.Is(err, drivers.ErrInvalid) {
+		t.Errorf("Delete() while a member may run = %v, want ErrInvalid", err)
 	}
 }
 

@@ -3,7 +3,6 @@ package cohort_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -64,45 +63,15 @@ func TestHoldWaitsForAReplayThatWasNotCounted(t *testing.T) {
 	})
 }
 
-func TestOutageCostsNoResults(t *testing.T) {
-	type outage struct {
-		writes int    // how long it lasts
-		keys   string // a part of the keys that it affects
-		err    error
-	}
-	faults := map[string]outage{}
-	for n := 1; n <= 8; n++ {
-		faults[fmt.Sprint("all are refused for ", n, " writes")] = outage{n, "", errors.New("read-only during a failover")}
-		faults[fmt.Sprint("results get no answer for ", n, " writes")] = outage{n, "-blob-", context.DeadlineExceeded}
-		faults[fmt.Sprint("results lose the connection for ", n, " writes")] = outage{n, "-blob-", io.EOF}
-	}
-	for name, fault := range faults {
-		t.Run(name, func(t *testing.T) {
-			w, writes := newWorld(t), 0
-			w.host().start(cohort.Settings{}, 2)
-			w.host().end(0, 0, cohort.Succeeded, "first")
-			must(w.host().Cancel(t.Context(), id))
-			h := w.hookedHost(func(key string, write func() error) error {
-				if writes++; writes <= fault.writes && strings.Contains(key, fault.keys) {
-					return fault.err
-				}
-				return write()
-			})
-			for try := 0; ; try++ {
-				err := h.endWith(5, 1)
-				if err == nil {
-					break
-				}
-				if try > 10 {
-					t.Fatalf("Count() after the outage = %v, want nil", err)
-				}
-			}
-			for _, m := range must(h.Members(t.Context(), id, cohort.Filter{})).Items {
-				if len(m.Result) != 5 {
-					t.Errorf("after the outage, member %d has the result %q, want its 5 bytes", m.Number, m.Result)
-				}
-			}
-		})
+func TestOutageIsNoFullStore(t *testing.T) {
+	for _, fault := range []error{errors.New("read-only during a failover"), io.EOF} {
+		w := newWorld(t)
+		w.host().start(cohort.Settings{}, 2)
+		w.host().end(0, 0, cohort.Succeeded, "first")
+		_, err := w.hookedHost(func(string, func() error) error { return fault }).Delete(t.Context(), id)
+		if got := must(w.host().Members(t.Context(), id, cohort.Filter{})).Items[0].Result; err == nil || got != "first" {
+			t.Errorf("with %q, Delete() = %v and leaves the result %q, want an error and the result", fault, err, got)
+		}
 	}
 }
 
@@ -119,10 +88,34 @@ func TestFullServer(t *testing.T) {
 	h.start(cohort.Settings{}, 4)
 	must(0, h.endWith(500_000, 0, 1, 2))
 	must(h.Cancel(t.Context(), id))
-	if err := h.endWith(500_000, 3); err != nil || !w.hasRoom() {
-		t.Errorf("Count() in a cancelled cohort = %v, want nil and room in the store", err)
+	if _, err := h.Delete(t.Context(), id); err != nil || !w.hasRoom() {
+		t.Errorf("Delete() of a cancelled cohort = %v, want nil and room in the store", err)
 	}
-	w.expect("cancelled", cohort.Counts{Total: 4, Succeeded: 4}, 1)
+}
+
+// The bucket goes back to a state from before an addition, but the queue still has that addition's member.
+func TestNumberThatIsGivenOutAgain(t *testing.T) {
+	w := newWorld(t)
+	h := w.host()
+	h.open(cohort.Settings{})
+	backup := must(w.bucket.Get(t.Context(), []byte(id+"-head")))
+	add := func(payload string) *drivers.Delivery {
+		must(h.Add(t.Context(), id, cohort.Addition{Key: payload, Messages: []*cohort.Message{{Queue: "q", Job: "work", Payload: []byte(payload)}}}))
+		m := w.members[len(w.members)-1]
+		return &drivers.Delivery{ID: m.ID, Payload: m.Payload}
+	}
+	old := add("old")
+	must(0, w.bucket.Put(t.Context(), []byte(id+"-head"), backup, 0))
+	later := add("new")
+	if w.ref(0, 0) != w.ref(1, 0) {
+		t.Fatalf("the members are %v and %v, want the same number twice", w.ref(0, 0), w.ref(1, 0))
+	}
+	must(0, h.Count(t.Context(), []cohort.End{{Ref: w.ref(0, 0), State: cohort.Succeeded, Details: cohort.Details{Sum: cohort.Sum(old)}}})[0])
+	for d, want := range map[*drivers.Delivery]cohort.State{old: cohort.Succeeded, later: cohort.Waiting} {
+		if got, _, err := h.Arrive(t.Context(), w.ref(1, 0), "q", d, time.Now()); got != want || err != nil {
+			t.Errorf("Arrive(%s) = %v, %v; want %v", d.Payload, got, err, want)
+		}
+	}
 }
 
 // One host is slow to take a cohort out of the index. Meanwhile, another one opens a cohort with the same id.

@@ -1,58 +1,61 @@
 package cohort
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // The results of members can fill a store. Hosts then keep the members that have ended and retry, so that no result is lost.
-// A cohort that is cancelled or past its deadline drops its results instead, so that it can end and the store has room again.
+// Only Delete gives results up. It also takes a cohort that cannot end for lack of room, or nothing could free the store.
 
-// fullRounds is how often a store must take a write that needs no room, and then refuse a change, to count as full.
-const fullRounds = 3
+// A cohort counts as stuck if the store refuses a value of this size. A cohort that goes on needs room for its cancellation.
+// After that, or after its timeout, it needs room to count its last members, whose results are stored in Base64.
+const (
+	roomToCancel = partSize
+	roomToCount  = (countBytes + MaxResult) * 4 / 3
+)
 
-// orShed calls change. If that fails because the store is full, and givenUp accepts the head, orShed drops the cohort's results,
-// and calls change once more.
-//
-// Only a quota has an error of its own. A server without memory or disk is told from an outage by what it does: it answers,
-// and it still takes writes that need no room.
-func (s *Store) orShed(ctx context.Context, known *head, givenUp func(*head) bool, change func(*head) error) error {
-	failed := change(known)
-	if failed == nil || Refused(failed) || ctx.Err() != nil {
-		return failed
+// checkStuck returns nil if a cohort that has not ended is stuck in a full store. Only a quota has an error of its own. A server
+// without memory or disk is told from an outage by what it does: it still takes a write that needs no room.
+func (s *Store) checkStuck(ctx context.Context, h *head) error {
+	room := roomToCancel
+	if !h.Cancelled.IsZero() || time.Now().After(h.Deadline) {
+		room = roomToCount
 	}
-	h, err := s.head(ctx, known.ID, time.Now())
-	if errors.Is(err, drivers.ErrNotFound) || (err == nil && h.life() != known.life()) {
-		return Unknown(known.ID)
-	}
-	if err != nil || !givenUp(h) {
-		return failed
-	}
-	for range fullRounds {
-		if !errors.Is(failed, drivers.ErrQuota) {
-			if err := s.touchHead(ctx, h); err != nil {
-				return fmt.Errorf("%w; test whether the store is full: %v", failed, err) // a conflict must not read as ErrNotFound
-			}
+	try := func() error {
+		b, parts, err := s.blobs.put(ctx, h, strings.Repeat("x", room))
+		if err != nil {
+			return err
 		}
-		if failed = change(h); failed == nil || Refused(failed) || ctx.Err() != nil || unanswered(failed) {
-			return failed
+		s.blobs.drop(ctx, h, b, parts)
+		return Refuse(drivers.ErrInvalid, "cohort %s is %s; cancel it, and delete it when it has ended", h.ID, h.state())
+	}
+	err := try()
+	for round := 0; !errors.Is(err, drivers.ErrQuota); round++ {
+		if Refused(err) || unanswered(err) || ctx.Err() != nil {
+			return err
 		}
-		if errors.Is(failed, drivers.ErrQuota) {
+		if round == fullRounds {
 			break
 		}
+		if err := s.touchHead(ctx, h); err != nil {
+			return fmt.Errorf("test whether the store is full: %v", err) // a conflict must not read as ErrNotFound
+		}
+		err = try()
 	}
-	if h, err = s.shed(ctx, h); err != nil {
-		return errors.Join(failed, err)
-	}
-	return change(h)
+	return nil
 }
+
+// fullRounds is how often a store must take a write that needs no room, and then refuse another, to count as full.
+const fullRounds = 3
 
 // unanswered reports whether a request has timed out or lost its connection.
 func unanswered(err error) bool {
@@ -76,27 +79,20 @@ func (s *Store) touchHead(ctx context.Context, h *head) error {
 	return s.o.Bucket.Replace(ctx, []byte(headKey(h.ID)), v.text, v.text, h.ttl())
 }
 
-// givenUp reports whether the cohort is cancelled, or its time is over.
-func (h *head) givenUp() bool { return !h.Cancelled.IsZero() || time.Now().After(h.Deadline) }
-
-func always(*head) bool { return true }
-
-// shed drops the stored results of a cohort, and notes in the head that later results are dropped too.
-func (s *Store) shed(ctx context.Context, h *head) (*head, error) {
-	s.shedding.Lock()
-	defer s.shedding.Unlock()
-	if err := s.eachBlob(ctx, h, func(b blob) error { return s.blobs.strip(ctx, h, b) }); err != nil {
-		return nil, err
-	}
-	news := false
-	h, err := s.change(ctx, h, func(h *head) error {
-		news, h.Shed = !h.Shed, true
+// abandon ends a stuck cohort as cancelled, without waiting for its running members. It leaves the closing message to Delete.
+func (s *Store) abandon(ctx context.Context, known *head) (*head, error) {
+	return s.heads.update(ctx, known.ID, known.ttl(), func(h *head) error {
+		if h.life() != known.life() || h.Deleted {
+			return Unknown(known.ID)
+		}
+		now := time.Now().UTC()
+		h.Cancelled = cmp.Or(h.Cancelled, now)
+		if h.End == nil {
+			n, _ := h.counts()
+			h.End = &ending{State: "cancelled", Counts: n, At: now, Claimed: now, Sent: h.Then == ""}
+		}
 		return nil
 	})
-	if err == nil && news {
-		s.o.Logger.Warn("the store is full, so a cohort that is cancelled or has expired gives up the results of its members", logkey.Cohort, h.ID)
-	}
-	return h, err
 }
 
 // eachBlob calls f for the blobs with the details of a cohort's members. It skips missing blobs.
@@ -120,18 +116,25 @@ func (s *Store) eachBlob(ctx context.Context, h *head, f func(blob) error) error
 	return nil
 }
 
-// Delete removes a cohort that has ended, with the results of its members, and returns what it was. After an error, some
-// results may be gone; repeat the call.
+// Delete removes a cohort that has ended or is stuck, with the results of its members, and returns what it was. After an error,
+// some results may be gone; repeat the call.
 func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
 	h, err := s.head(ctx, id, time.Now())
 	if err != nil {
 		return Status{}, err
 	}
 	if h.End == nil {
-		return Status{}, Refuse(drivers.ErrInvalid, "cohort %s is %s; cancel it, and delete it when it has ended", id, h.state())
+		if err := s.checkStuck(ctx, h); err != nil {
+			return Status{}, err
+		}
 	}
 	if err := s.eachBlob(ctx, h, func(b blob) error { return s.blobs.deleteParts(ctx, h, b, 0) }); err != nil {
 		return Status{}, err
+	}
+	if h.End == nil {
+		if h, err = s.abandon(ctx, h); err != nil {
+			return Status{}, err
+		}
 	}
 	// A full store may have blocked the closing message, and another cohort may wait for that message.
 	if !h.End.Sent {

@@ -59,7 +59,6 @@ type head struct {
 
 	// Released hosts drop these fields when they rewrite the head.
 	Busy    time.Time `json:"busy,omitzero"`     // when a host last had a member, after the cancellation
-	Shed    bool      `json:"shed,omitempty"`    // the cohort has given up its results; see free.go
 	Deleted bool      `json:"deleted,omitempty"` // the head is only a mark, so that cancelled members do not run
 }
 

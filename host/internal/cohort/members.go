@@ -21,7 +21,7 @@ type Member struct {
 	// Its result is in Result if it is UTF-8, and otherwise in Binary.
 	Result   string `json:"result,omitempty"`
 	Binary   []byte `json:"result_base64,omitempty"`
-	TooLarge bool   `json:"too_large,omitempty"` // the result is not kept: it was over MaxResult, or the store was full
+	TooLarge bool   `json:"too_large,omitempty"` // the result is not kept, because it was over MaxResult
 	Error    string `json:"error,omitempty"`
 	Summary  string `json:"summary,omitempty"` // an Error of several lines in one line; only the API sets it
 }

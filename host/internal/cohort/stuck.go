@@ -94,7 +94,7 @@ func (w *sweeper) endCancelled(ctx context.Context, h *head) error {
 	if longest, err := w.patience(ctx, h); err != nil || quiet < longest {
 		return err
 	}
-	return w.store.orShed(ctx, h, always, func(h *head) error { return w.cancelWaiting(ctx, h) })
+	return w.cancelWaiting(ctx, h)
 }
 
 func (w *sweeper) cancelWaiting(ctx context.Context, h *head) error {

@@ -154,10 +154,7 @@ func (w *sweeper) goOn(ctx context.Context, h *head) error {
 		}
 		return nil
 	}
-	err := w.store.orShed(ctx, h, (*head).givenUp, func(h *head) error {
-		_, err := w.store.change(ctx, h, claim)
-		return err
-	})
+	_, err := w.store.change(ctx, h, claim)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/cohort"
 	"github.com/guesthand/guesthand/host/internal/cohort/cohortstage"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/kept/results"
 	"github.com/guesthand/guesthand/host/internal/stage"
@@ -42,9 +43,12 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		if s.Config().Brokers[broker].NeedsStore() {
 			continue
 		}
+		existing := s.Bucket(broker, drivers.BucketOptions{Name: cohort.BucketName, Existing: true})
+		gauge := s.Stores.Add(fill.Store{Name: "cohorts", Place: broker, Measure: existing.Size,
+			Remedy: "give the broker more room, or use `guesthand cohorts delete`"})
 		c.stores[broker] = cohort.New(cohort.Options{
-			Bucket:   s.Bucket(broker, drivers.BucketOptions{Name: cohort.BucketName}),
-			Existing: s.Bucket(broker, drivers.BucketOptions{Name: cohort.BucketName, Existing: true}),
+			Bucket:   gauge.Watch(s.Bucket(broker, drivers.BucketOptions{Name: cohort.BucketName})),
+			Existing: existing,
 			Queue: func(ctx context.Context, name string) (drivers.Info, error) {
 				return c.describeQueue(ctx, broker, name)
 			},

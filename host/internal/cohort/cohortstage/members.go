@@ -136,14 +136,14 @@ func (c *Cohorts) count(finishing []*stage.Attempt, deadline time.Time) []error 
 		errs[indexes[k]] = err
 		if err != nil {
 			queue.Warn("count", "could not count the end of a member; this host keeps it, and tries again; "+
-				"if the store is full, make room, or cancel the cohort", logkey.Cohort, ends[k].Cohort(), logkey.Error, err)
+				"if the store is full, make room, or delete the cohort", logkey.Cohort, ends[k].Cohort(), logkey.Error, err)
 		}
 	}
 	return errs
 }
 
 func memberEnd(a *stage.Attempt, ref cohort.Ref) cohort.End {
-	e := cohort.End{Ref: ref, Details: cohort.Details{ID: a.ID, Queue: a.Queue.Name, Job: a.Job}}
+	e := cohort.End{Ref: ref, Details: cohort.Details{ID: a.ID, Queue: a.Queue.Name, Job: a.Job, Sum: cohort.Sum(a.Delivery)}}
 	verdict := a.Decision().Verdict
 	switch {
 	case verdict == drivers.Dead:
