@@ -9,9 +9,13 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// renumbered detects a broker that has begun to number its messages from 1 again, for example after a restore. A
-// message is not taken for older than one with a higher number if it was sent at least this much later.
-const renumbered = time.Minute
+// A broker gives out numbers again after a restore. So a message is not taken for older than one with a higher number if it was
+// sent much later. It takes a minute, because a message from a transaction has the time at which that transaction began. A second
+// is enough if a host had already seen the other message by then.
+const (
+	renumbered     = time.Minute
+	renumberedSeen = time.Second
+)
 
 // debounceEntry is the bucket entry of a debounced key. It describes the key's newest message that any host has seen.
 type debounceEntry struct {
@@ -22,6 +26,7 @@ type debounceEntry struct {
 	Sent   time.Time `json:"sent"`
 	Due    time.Time `json:"due"`
 	Since  time.Time `json:"since,omitzero"` // when the first message arrived after the last start of a run
+	Noted  time.Time `json:"noted,omitzero"` // when a host first saw the message; older hosts drop it
 
 	// The following fields are for messages that may have duplicates; see copies.go.
 	Identity  uint64         `json:"identity,omitempty"`
@@ -82,6 +87,7 @@ func (e *debounceEntry) decide(c debounced, now time.Time, wait, longest time.Du
 		e.Ticket = c.Ticket
 		e.Number = c.number
 		e.Sent = c.EnqueuedAt.UTC()
+		e.Noted = now
 		e.Identity = c.identity
 		e.Committed = c.committed
 		e.Resent = c.resent
@@ -121,10 +127,16 @@ func (e *debounceEntry) rank(c debounced) rank {
 		return older
 	case c.number > e.Number:
 		return newer
-	case c.isCopy || c.EnqueuedAt.Sub(e.Sent) < renumbered:
+	case c.isCopy || !e.precedes(c):
 		return older
 	}
 	return unordered
+}
+
+// precedes reports whether the entry's message was sent before c, whatever their numbers say.
+func (e *debounceEntry) precedes(c debounced) bool {
+	later := c.EnqueuedAt.Sub(e.Sent)
+	return later >= renumbered || (later >= renumberedSeen && !e.Noted.IsZero() && c.EnqueuedAt.After(e.Noted))
 }
 
 func (e *debounceEntry) postpone(now time.Time, wait, longest time.Duration) {

@@ -141,6 +141,14 @@ func TestRules(t *testing.T) {
 			}
 			r.after(t, 0, message(1), "runs") // the broker counts from 1 again
 		},
+		"a broker that counts again soon loses no message": func(t *testing.T, s *Store, _ *faulty) {
+			r, old, slow := debouncedMessage(s, 0), message(9), message(8)
+			slow.EnqueuedAt = old.EnqueuedAt.Add(5 * time.Second) // the transaction of message 9 began first, and inserted last
+			r.after(t, 6, old, "waits 30s")
+			r.after(t, 0, slow, "into 9")
+			r.after(t, 30, old, "runs")
+			r.after(t, 0, message(1), "runs")
+		},
 		"one waits, and the next is taken after its start": func(t *testing.T, s *Store, _ *faulty) {
 			r, one, late := unique(s, false), message(1), message(3)
 			r.after(t, 60, one, "waits 1s")
