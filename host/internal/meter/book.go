@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -23,8 +25,8 @@ const (
 	// catchUpFor is how old a record may be for a host to copy it to a store that lacks it. A host looks every catchUpEvery.
 	catchUpFor   = 62 * day
 	catchUpEvery = time.Hour
-	// inspectFor is how old a record may be for a host to look for each of its pages. If a store loses its values, the next write
-	// brings it only the head and the changed pages.
+	// inspectFor is how old a record may be for a host to compare each of its pages. If a store loses its values or is restored,
+	// the next write brings it only the head and the changed pages.
 	inspectFor = 2 * day
 )
 
@@ -51,6 +53,8 @@ type Book struct {
 	writing sync.Mutex // guards what follows
 	draft   *draft     // nil until something is used on a day
 	outlets []*outlet  // the directory first, so that a slow store cannot delay it
+
+	restored atomic.Bool // a store has lost something since tend last compared it with the directory
 }
 
 // entry is an account, and whether the sender of a message has chosen its customer.
@@ -64,6 +68,32 @@ type outlet struct {
 	shelf   Shelf
 	owed    map[part][]byte
 	failing bool // the log has a warning
+
+	// head is the last head that the shelf has confirmed, and headData its content, or nil.
+	head     part
+	headData []byte
+}
+
+// wentBack reports whether the shelf has lost the last head, as it does when its broker is restored or emptied.
+func (o *outlet) wentBack(ctx context.Context) bool {
+	if o.headData == nil {
+		return false
+	}
+	data, err := o.shelf.get(ctx, o.head)
+	return errors.Is(err, drivers.ErrNotFound) || (err == nil && !bytes.Equal(data, o.headData))
+}
+
+// put stores what the shelf is owed.
+func (o *outlet) put(ctx context.Context) error {
+	heads := maps.Clone(o.owed)
+	maps.DeleteFunc(heads, func(p part, _ []byte) bool { return p.name != headPart })
+	err := putAll(ctx, o.shelf, o.owed)
+	for p, data := range heads {
+		if o.owed[p] == nil {
+			o.head, o.headData = p, data
+		}
+	}
+	return err
 }
 
 // NewBook returns an empty book. It does no I/O yet.
@@ -136,9 +166,12 @@ func (b *Book) write(ctx context.Context, last bool) error {
 		return err
 	}
 	var errs []error
-	for _, o := range b.outlets {
+	for i, o := range b.outlets {
 		maps.Copy(o.owed, parts)
-		err := putAll(ctx, o.shelf, o.owed)
+		if i > 0 && len(o.owed) > 0 && o.wentBack(ctx) {
+			b.restored.Store(true)
+		}
+		err := o.put(ctx)
 		if err != nil && !o.failing && !errors.Is(err, context.Canceled) {
 			b.o.Logger.Warn("could not store the usage of processor time, trying again", "at", o.shelf.String(), logkey.Error, err)
 		}
@@ -197,19 +230,24 @@ func putAll(ctx context.Context, s Shelf, parts map[part][]byte) error {
 	return nil
 }
 
-// tend brings the stores what they have missed or lost, and deletes old files once a day, until ctx ends.
+// tend makes room in the stores, brings them what they have missed or lost, and deletes old files once a day, until ctx ends.
 func (b *Book) tend(ctx context.Context) {
 	var behind []Shelf
 	var tidied, compared time.Time
 	for {
-		if time.Since(compared) >= catchUpEvery {
+		if b.restored.Swap(false) || time.Since(compared) >= catchUpEvery {
 			compared = time.Now()
 			behind = slices.Clone(b.o.Stores)
 		}
 		if time.Since(tidied) >= day {
 			tidied = time.Now()
-			if err := b.o.Dir.tidy(tidied); err != nil {
+			if err := b.o.Dir.tidy(ctx, tidied); err != nil {
 				b.o.Logger.Warn("could not delete old usage of processor time", logkey.Error, err)
+			}
+		}
+		for _, s := range b.o.Stores {
+			if err := s.tidy(ctx, time.Now()); err != nil && ctx.Err() == nil {
+				b.o.Logger.Warn("could not keep room for the usage of processor time, trying again", "at", s.String(), logkey.Error, err)
 			}
 		}
 		behind = slices.DeleteFunc(behind, func(s Shelf) bool {
@@ -249,7 +287,7 @@ func (b *Book) catchUp(ctx context.Context, to Shelf) error {
 func (b *Book) copyRecord(ctx context.Context, to Shelf, ours head, parts []part) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	parts, err := lacking(ctx, to, ours, parts)
+	parts, err := b.lacking(ctx, to, ours, parts)
 	if err != nil || len(parts) == 0 {
 		return err
 	}
@@ -272,9 +310,12 @@ func (b *Book) copyRecord(ctx context.Context, to Shelf, ours head, parts []part
 }
 
 // lacking returns the parts of a record that a store does not have, or has in an older state.
-func lacking(ctx context.Context, s Shelf, ours head, parts []part) (missing []part, err error) {
+func (b *Book) lacking(ctx context.Context, s Shelf, ours head, parts []part) (missing []part, err error) {
 	r := parts[0].record
 	listed, err := s.records(ctx, r.day)
+	if errors.Is(err, errDropped) {
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -288,10 +329,16 @@ func lacking(ctx context.Context, s Shelf, ours head, parts []part) (missing []p
 		return nil, nil
 	}
 	for _, p := range parts {
-		if _, err := s.get(ctx, p); errors.Is(err, drivers.ErrNotFound) {
-			missing = append(missing, p)
-		} else if err != nil {
+		own, err := b.o.Dir.get(ctx, p)
+		if err != nil {
 			return nil, err
+		}
+		stored, err := s.get(ctx, p)
+		if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+			return nil, err
+		}
+		if !bytes.Equal(stored, own) && decode(own, new(struct{})) == nil { // a damaged file must not replace a good copy
+			missing = append(missing, p)
 		}
 	}
 	return missing, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/cas"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -36,14 +37,23 @@ func (s *flakyStore) put(ctx context.Context, p part, data []byte) error {
 
 // withStore runs a test from 2000-01-01 00:00 UTC on.
 func withStore(t *testing.T, test func(*testing.T, *flakyStore)) {
+	withStoreOf(t, BucketOptions(), test)
+}
+
+func withStoreOf(t *testing.T, o drivers.BucketOptions, test func(*testing.T, *flakyStore)) {
 	synctest.Test(t, func(t *testing.T) {
 		d, err := memdriver.Open(t.Context(), memdriver.Options{})
 		must(t, err)
 		defer func() { must(t, d.Close(t.Context())) }()
-		b, err := d.OpenBucket(t.Context(), BucketOptions())
+		b, err := d.OpenBucket(t.Context(), o)
 		must(t, err)
-		test(t, &flakyStore{Store: Store{Broker: "b", Bucket: b.(cas.ReadBucket), Existing: b}})
+		test(t, &flakyStore{Store: Store{Broker: "b", Bucket: b.(cas.ReadBucket), Existing: b.(sizedBucket)}})
 	})
+}
+
+type sizedBucket interface {
+	drivers.Bucket
+	drivers.Sizer
 }
 
 func must(t *testing.T, err error) {
@@ -105,15 +115,15 @@ func TestSumsOfHostsThatAreGone(t *testing.T) {
 		}
 		expect(t, Query{}, "pdf acme 2 9", store)
 		expect(t, Query{Since: "2000-02-01T02:00:00Z", Until: "2000-02-02"}, "pdf acme 1 2", store)
-		expect(t, Query{Since: "2000-01-31T01:30:00Z", Until: "2000-02-01T01:30:00Z", By: "day"}, "2000-01-31 1 100, 2000-02-01 1 7", store)
+		expect(t, Query{Since: "2000-01-31T01:00:00Z", Until: "2000-02-01T02:00:00Z", By: "day"}, "2000-01-31 1 100, 2000-02-01 1 7", store)
 		expect(t, Query{Since: "2000-01-01T12:00:00Z", Job: "mail", By: "job"}, "mail 3 35", store) // those hours are no longer kept
 		r = expect(t, Query{Month: "2000-01", By: "customer", Top: "1"}, "acme 3 130", store)
 		if r.More != 1 || r.Total.CPUMS != 135 {
 			t.Errorf("with top=1, More = %d and the total is %v ms, want 1 and 135", r.More, r.Total.CPUMS)
 		}
-		must(t, a.o.Dir.tidy(time.Now()))
+		must(t, a.o.Dir.tidy(ctx, time.Now()))
 		expect(t, Query{Month: "last", By: "queue"}, "q 3 115", a.o.Dir)
-		must(t, a.o.Dir.tidy(time.Now().Add(keepDays+day)))
+		must(t, a.o.Dir.tidy(ctx, time.Now().Add(keepDays+day)))
 		expect(t, Query{Since: "2000-01-01"}, "", a.o.Dir)
 	})
 }
@@ -161,6 +171,55 @@ func TestRunningHostRefillsAnEmptiedStore(t *testing.T) {
 		time.Sleep(catchUpEvery)
 		expect(t, Query{}, "later 1 3, earlier 1 2, yesterday 1 1", store)
 		expect(t, Query{Since: "2000-01-02", Until: "2000-01-02T01:00:00Z"}, "earlier 1 2", store)
+	})
+}
+
+// After the restore, the store has an older page under a head that is up to date.
+func TestRunningHostRepairsARestoredStore(t *testing.T) {
+	withStore(t, func(t *testing.T, store *flakyStore) {
+		b := newBook("a", t.TempDir(), store)
+		go b.Run(t.Context())
+		b.ran("mail", "", 1)
+		time.Sleep(time.Minute + time.Second)
+		parts, err := b.o.Dir.parts(time.Time{})
+		must(t, err)
+		backup := map[part][]byte{}
+		for _, p := range parts {
+			backup[p], err = store.get(t.Context(), p)
+			must(t, err)
+		}
+		b.ran("mail", "", 2)
+		time.Sleep(time.Hour)
+		must(t, putAll(t.Context(), store.Store, backup))
+		b.ran("later", "", 4)
+		time.Sleep(time.Minute + writeEvery)
+		expect(t, Query{Since: "2000-01-01", Until: "2000-01-01T01:00:00Z"}, "mail 2 3", store)
+	})
+}
+
+func TestFullStoreDropsTheOldestDays(t *testing.T) {
+	withStoreOf(t, drivers.BucketOptions{Name: "usage", MaxKeys: 64}, func(t *testing.T, store *flakyStore) {
+		var board fill.Board
+		store.Gauge = board.Add(fill.Store{Name: "usage"})
+		b := newBook("a", t.TempDir(), store)
+		for range 22 {
+			b.ran("mail", "", 1)
+			time.Sleep(day)
+			must(t, b.Write(t.Context()))
+			must(t, store.tidy(t.Context(), time.Now()))
+			must(t, b.catchUp(t.Context(), store))
+		}
+		if r := expect(t, Query{Since: "2000-01-13"}, "mail 10 10", store); len(r.Silent) > 0 {
+			t.Errorf("the report for the last days misses %q, want nothing", r.Silent)
+		}
+		r, err := Read(t.Context(), Sources{Shelves: []Shelf{store}}, Query{})
+		must(t, err)
+		if n := len(r.Silent); n == 0 || n+int(r.Total.Runs) != 22 || !strings.HasPrefix(r.Silent[0], "2000-01-01 at broker b (dropped early") {
+			t.Errorf("the month has %d runs and misses %q, want each of 22 days counted or named, the oldest among these", r.Total.Runs, r.Silent)
+		}
+		if got := board.Problems(); len(got) != 1 {
+			t.Errorf("Problems() = %v, want the dropped days", got)
+		}
 	})
 }
 
@@ -226,14 +285,16 @@ func (r rawJSON) MarshalJSON() ([]byte, error) { return []byte(r), nil }
 
 func TestWrongQueries(t *testing.T) {
 	for want, q := range map[string]Query{
-		`month: "May" is not a month`:   {Month: "May"},
-		"month: does not work with":     {Month: "last", Since: "1h"},
-		"until: needs since":            {Until: "1h"},
-		`since: "2026" is not a time`:   {Since: "2026"},
-		"since: is not before the end":  {Since: "1h", Until: "2h"},
-		"usage is kept for 400 days":    {Month: "1999-01"},
-		`by: "host" is not one of`:      {By: "job,host"},
-		`top: "0" is not a number abov`: {Top: "0"},
+		`month: "May" is not a month`:      {Month: "May"},
+		"month: does not work with":        {Month: "last", Since: "1h"},
+		"until: needs since":               {Until: "1h"},
+		`since: "2026" is not a time`:      {Since: "2026"},
+		"since: is not before the end":     {Since: "1h", Until: "2h"},
+		"since: usage is kept by the hour": {Since: time.Now().Add(-9*day).UTC().Format(time.DateOnly) + "T12:00:00Z", Until: "2200-01-01"},
+		"until: usage is kept by the hour": {Since: "2020-01-01", Until: "2200-01-01T00:00:00+05:30"},
+		"usage is kept for 400 days":       {Month: "1999-01"},
+		`by: "host" is not one of`:         {By: "job,host"},
+		`top: "0" is not a number abov`:    {Top: "0"},
 	} {
 		if _, err := Read(t.Context(), Sources{}, q); !errors.Is(err, drivers.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("Read(%s) = %v, want an error with %q", q.Values().Encode(), err, want)

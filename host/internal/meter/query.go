@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -99,7 +100,8 @@ func (q Query) selects(a Account) bool {
 	return matches(q.Queue, a.Queue) && matches(q.Job, a.Job) && matches(q.Customer, a.Customer) && (q.Visible == nil || q.Visible(a))
 }
 
-// period returns the period that the query names, widened to the hours or days for which there are sums.
+// period returns the period that the query names. A period that depends on now is widened to the hours or days for which there
+// are sums.
 func (q Query) period(now time.Time) (since, until time.Time, err error) {
 	switch {
 	case q.Since == "" && q.Until == "":
@@ -134,7 +136,38 @@ func (q Query) period(now time.Time) (since, until time.Time, err error) {
 		}
 		return day
 	}
+	// Bills follow each other. If their periods were widened, they would overlap.
+	if isDated(q.Since) && isDated(q.Until) {
+		if err := cmp.Or(checkEdge("since", since, grain(since)), checkEdge("until", until, grain(until))); err != nil {
+			return since, until, err
+		}
+	}
 	return since.UTC().Truncate(grain(since)), until.UTC().Add(grain(until) - 1).Truncate(grain(until)), nil
+}
+
+// checkEdge refuses a time that lies within an hour or a day, whichever the sums of that time have as their grain.
+func checkEdge(name string, t time.Time, grain time.Duration) error {
+	before := t.UTC().Truncate(grain)
+	if t.Equal(before) {
+		return nil
+	}
+	return fmt.Errorf("%s: usage is kept by the hour for %d days, and then by the day in UTC, so no sum ends at %s; write %s or %s",
+		name, keepHours/day, t.Format(time.RFC3339), before.Format(time.RFC3339), before.Add(grain).Format(time.RFC3339))
+}
+
+// isDated reports whether a text is a date or a time, and not a duration before now.
+func isDated(text string) bool {
+	_, ok := parseDated(text)
+	return ok
+}
+
+func parseDated(text string) (time.Time, bool) {
+	for _, layout := range []string{time.DateOnly, time.RFC3339} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
 }
 
 func parseMonth(text string, now time.Time) (time.Time, error) {
@@ -153,10 +186,8 @@ func parseMonth(text string, now time.Time) (time.Time, error) {
 }
 
 func parseTime(name, text string, now time.Time) (time.Time, error) {
-	for _, layout := range []string{time.DateOnly, time.RFC3339} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, nil
-		}
+	if t, ok := parseDated(text); ok {
+		return t, nil
 	}
 	hasUnit := strings.Trim(text, "0123456789") != "" // 2026 would be seconds
 	if d, err := config.ParseDuration(text); err == nil && d > 0 && hasUnit {

@@ -3,6 +3,7 @@ package meter
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -145,6 +146,10 @@ func (r *reading) readDay(ctx context.Context, date time.Time) {
 			continue
 		}
 		ids, err := s.records(ctx, date)
+		if errors.Is(err, errDropped) { // the shelf's other days can be read
+			r.note(date.Format(time.DateOnly)+" at "+s.String(), err)
+			continue
+		}
 		r.note(s.String(), err)
 		for _, id := range ids {
 			h, err := readHead(ctx, s, record{date, id})

@@ -11,18 +11,21 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/cas"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/filebucket"
 )
 
 // Shelf is a place where records are kept.
 type Shelf interface {
 	fmt.Stringer
-	// records returns the ids of a day's records.
+	// records returns the ids of a day's records, or errDropped.
 	records(ctx context.Context, day time.Time) ([]string, error)
 	// get returns drivers.ErrNotFound for a part that is not there.
 	get(ctx context.Context, p part) ([]byte, error)
 	// put stores a part. After the head, records lists the part's record.
 	put(ctx context.Context, p part, data []byte) error
+	// tidy deletes what the shelf can keep no longer.
+	tidy(ctx context.Context, now time.Time) error
 }
 
 // Dir is the Shelf in a host's data directory: DAY/RECORD/PART.
@@ -78,7 +81,7 @@ func (d Dir) parts(since time.Time) (all []part, err error) {
 }
 
 // tidy deletes the parts whose time is over.
-func (d Dir) tidy(now time.Time) error {
+func (d Dir) tidy(_ context.Context, now time.Time) error {
 	parts, err := d.parts(time.Time{})
 	errs := []error{err}
 	for _, p := range parts {
@@ -105,11 +108,16 @@ type Store struct {
 	Broker string
 	Bucket cas.ReadBucket
 	// Existing reads the same bucket without creating it.
-	Existing drivers.Bucket
+	Existing interface {
+		drivers.Bucket
+		drivers.Sizer
+	}
+	Gauge *fill.Gauge // counts the records that tidy drops
 }
 
 type dayList struct {
 	Records []string `json:"records"`
+	Dropped bool     `json:"dropped,omitempty"` // the day's records were deleted to make room
 }
 
 func (s Store) String() string { return "broker " + s.Broker }
@@ -126,13 +134,19 @@ func readList(ctx context.Context, b drivers.Bucket, day time.Time) (l dayList, 
 
 func (s Store) records(ctx context.Context, day time.Time) ([]string, error) {
 	l, _, err := readList(ctx, s.Existing, day)
+	if l.Dropped {
+		return nil, errDropped
+	}
 	return l.Records, err
 }
 
 func (s Store) get(ctx context.Context, p part) ([]byte, error) { return s.Existing.Get(ctx, p.key()) }
 
+// life returns how long a store keeps the part from now on: a day longer than readers expect, because clocks differ.
+func (p part) life() time.Duration { return time.Until(p.day.Add(2*day + p.keep())) }
+
 func (s Store) put(ctx context.Context, p part, data []byte) error {
-	life := time.Until(p.day.Add(2*day + p.keep())) // a day longer than readers expect, because clocks differ
+	life := p.life()
 	if life <= 0 {
 		return nil
 	}
@@ -147,7 +161,7 @@ func (s Store) put(ctx context.Context, p part, data []byte) error {
 		if len(l.Records) >= maxRecords {
 			return fmt.Errorf("hosts have started over %d times on one day: %w", maxRecords, drivers.ErrQuota)
 		}
-		next, err := encode(dayList{append(l.Records, p.id)})
+		next, err := encode(dayList{append(l.Records, p.id), l.Dropped})
 		if err != nil {
 			return err
 		}

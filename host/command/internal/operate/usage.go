@@ -20,7 +20,8 @@ func NewUsage(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "usage", Short: "Show the processor time of jobs and customers on all hosts", Args: cobra.NoArgs,
 		Long: "Show the processor time of jobs and customers on all hosts, by default for this month. Months and dates are in UTC.\n" +
-			"A period is widened to whole hours, and after a week to whole days. The exit status is 1 if a host did not answer.",
+			"There are sums for whole hours, and after a week for whole days. A period between two times must fit them, and other periods are\n" +
+			"widened. The exit status is 1 if a host did not answer.",
 		Example: "  guesthand usage --month last --by customer --json\n  guesthand usage --since 24h --by job",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := q.Validate(); err != nil {

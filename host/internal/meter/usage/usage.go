@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/meter"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
@@ -37,10 +38,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		case b.NeedsStore():
 			u.unshared = append(u.unshared, broker)
 		default:
-			existing := meter.BucketOptions()
-			existing.Existing = true
-			u.stores = append(u.stores, meter.Store{Broker: broker,
-				Bucket: s.Bucket(broker, meter.BucketOptions()), Existing: s.Bucket(broker, existing)})
+			u.stores = append(u.stores, storeAt(s, broker))
 		}
 	}
 	if s.Host == nil {
@@ -51,6 +49,15 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	return feature.Part{Value: u, Stages: []stage.Stage{meter.Stage(u.Meter)},
 		Run:   func(ctx context.Context) error { book.Run(ctx); return nil },
 		Close: func(ctx context.Context) error { book.Close(ctx); return nil }}, nil
+}
+
+func storeAt(s *feature.Site, broker string) meter.Store {
+	options := meter.BucketOptions()
+	options.Existing = true
+	existing := s.Bucket(broker, options)
+	gauge := s.Stores.Add(fill.Store{Name: "usage", Place: broker, Measure: existing.Size,
+		Remedy: "save the reports that you still need, and give the broker more room if it has under 8 GiB"})
+	return meter.Store{Broker: broker, Bucket: gauge.Watch(s.Bucket(broker, meter.BucketOptions())), Existing: existing, Gauge: gauge}
 }
 
 // reportTime is how long the brokers may take to give all that a report needs.
