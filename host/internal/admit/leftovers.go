@@ -20,13 +20,10 @@ const (
 
 // watchLeftovers empties the subqueues of a queue that is not fair, until ctx ends.
 func (r *Room) watchLeftovers(ctx context.Context) {
-	failed := false
 	for r.leftovers != nil && clock.Sleep(ctx, leftoversEvery) {
-		err := r.emptySubqueues(ctx)
-		if err != nil && !failed && ctx.Err() == nil {
-			r.o.Log.Warn("could not look for messages that a fair queue has set aside, trying again", logkey.Error, err)
+		if err := r.emptySubqueues(ctx); err != nil && ctx.Err() == nil { // the main queue reports a broker that is away
+			r.o.Log.Debug("could not look for messages that a fair queue has set aside", logkey.Error, err)
 		}
-		failed = err != nil
 	}
 }
 
