@@ -99,6 +99,7 @@ func (m *oneMark) Used(string, worker.Mark) {
 }
 
 func (m *oneMark) IsStrict(string, worker.Mark) bool                 { return m.strict }
+func (m *oneMark) Received(string, []*drivers.Delivery)              {}
 func (m *oneMark) Claim(string, worker.Mark, *drivers.Delivery) bool { return !m.claimed }
 
 func TestWhichMessageAMarkIsFor(t *testing.T) {
