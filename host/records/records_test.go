@@ -94,7 +94,8 @@ func TestStoreIsBounded(t *testing.T) {
 	}
 	open().Close() // a store measures its files at its start
 	if used, bound := gauge.Get(); used != size || bound != h.Record.Max || dropped != runs-Count(dir, "a") {
-		t.Errorf("the gauge has %d of %d bytes and %d dropped runs, want %d, %d and %d", used, bound, dropped, size, h.Record.Max, runs-Count(dir, "a"))
+		t.Errorf("the gauge has %d of %d bytes and %d dropped runs, want %d, %d and %d",
+			used, bound, dropped, size, h.Record.Max, runs-Count(dir, "a"))
 	}
 	cut, err := os.OpenFile(files[len(files)-1], os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {

@@ -128,10 +128,16 @@ func TestDeleteFreesAFullStore(t *testing.T) {
 	h := w.host()
 	h.start(cohort.Settings{}, 5)
 	must(0, h.endWith(500_000, 0, 1, 2))
+	size := must(w.bucket.(drivers.Sizer).Size(t.Context()))
+	must(0, w.bucket.Put(t.Context(), []byte("x"), make([]byte, storeSize-size.Bytes-1), 0))
+	if _, err := h.Cancel(t.Context(), id); !errors.Is(err, drivers.ErrQuota) {
+		t.Fatalf("Cancel() = %v, want ErrQuota", err)
+	}
 	if c := must(w.host().Delete(t.Context(), id)); c.State != "cancelled" || len(w.closing) != 1 {
 		t.Errorf("Delete() = %+v with %d closing messages, want a cancelled cohort and one", c, len(w.closing))
 	}
 	w.arrives(4, 0, cohort.Cancelled)
+	must(0, w.bucket.Delete(t.Context(), []byte("x")))
 	if err := h.endWith(500_000, 3); err != nil || !w.hasRoom() {
 		t.Errorf("Count() of a member that was running = %v, want nil and an empty store", err)
 	}

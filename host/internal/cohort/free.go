@@ -127,6 +127,10 @@ func (s *Store) Delete(ctx context.Context, id string) (Status, error) {
 		if err := s.checkStuck(ctx, h); err != nil {
 			return Status{}, err
 		}
+		// Its members must not take the room again. If even this write finds no room, it is repeated below.
+		if ended, err := s.abandon(ctx, h); err == nil {
+			h = ended
+		}
 	}
 	if err := s.eachBlob(ctx, h, func(b blob) error { return s.blobs.deleteParts(ctx, h, b, 0) }); err != nil {
 		return Status{}, err

@@ -13,6 +13,7 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -20,7 +21,9 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 // Code of old versions does not fill the disk of a host that runs for a long time.
 func TestCodeCacheIsBounded(t *testing.T) {
-	c := Open(t.TempDir(), slog.New(slog.DiscardHandler))
+	dropped := 0
+	gauge := &probe.Probe{Dropped: func(n int) { dropped += n }}
+	c := Open(t.TempDir(), gauge.In(slog.New(slog.DiscardHandler)))
 	r := wazero.NewRuntimeWithConfig(t.Context(), wazero.NewRuntimeConfig().WithCompilationCache(c.Wazero()))
 	defer func() {
 		if err := errors.Join(r.Close(t.Context()), c.Close()); err != nil {
@@ -57,6 +60,9 @@ func TestCodeCacheIsBounded(t *testing.T) {
 	}
 	if n := len(c.Entries()); n != 3 {
 		t.Errorf("%d entries, want 3, one for each module", n)
+	}
+	if used, bound := gauge.Get(); used == 0 || used >= bound || dropped != 1 {
+		t.Errorf("the gauge has %d of %d bytes and %d dropped entries, want some bytes and one entry", used, bound, dropped)
 	}
 }
 

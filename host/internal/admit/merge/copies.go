@@ -3,6 +3,7 @@ package merge
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -51,6 +52,9 @@ func debouncedOf(m Message) debounced {
 	}
 	if m.Once != nil {
 		c.identity = fingerprint(string(m.Once))
+		if at := m.NumberedAt(); !at.IsZero() { // a restored broker gives the number again, and so the key in the inbox
+			c.identity = fingerprint(string(m.Once), strconv.FormatInt(at.UnixMilli(), 10))
+		}
 	}
 	return c
 }

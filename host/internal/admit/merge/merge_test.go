@@ -149,6 +149,20 @@ func TestRules(t *testing.T) {
 			r.after(t, 30, old, "runs")
 			r.after(t, 0, message(1), "runs")
 		},
+		"a follow-up message of a number that came again is no copy": func(t *testing.T, s *Store, _ *faulty) {
+			r := debouncedMessage(s, 0)
+			followUp := func(n int, parentSent time.Time) Message {
+				m := message(n)
+				m.ID, m.Once, m.Unseen = "7.0", []byte("same"), true
+				m.Headers = drivers.Header{abi.HeaderNumberedAt: {parentSent.Format(time.RFC3339Nano)}}
+				return m
+			}
+			first := time.Now()
+			r.after(t, 0, followUp(1, first), "waits 30s")
+			r.after(t, 0, message(2), "waits 30s")
+			r.after(t, 60, followUp(3, first), "into 2")
+			r.after(t, 0, followUp(4, time.Now()), "waits 30s")
+		},
 		"one waits, and the next is taken after its start": func(t *testing.T, s *Store, _ *faulty) {
 			r, one, late := unique(s, false), message(1), message(3)
 			r.after(t, 60, one, "waits 1s")

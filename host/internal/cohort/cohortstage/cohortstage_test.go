@@ -230,6 +230,7 @@ func TestWhichAdditionsCount(t *testing.T) {
 	later := func(a *stage.Attempt) { a.EnqueuedAt = time.Unix(2, 0) }
 	same := func(*stage.Attempt) {}
 	deduplicated := func(a *stage.Attempt) { a.Deduplicated = true }
+	numbered := func(a *stage.Attempt) { a.Deduplicated, a.Numbered, a.EnqueuedAt = true, true, time.Unix(1, 0) }
 	member := func(n string) func(*stage.Attempt) {
 		return func(a *stage.Attempt) {
 			a.Headers = drivers.Header{abi.HeaderCohortMember: {n}, abi.HeaderParent: {"p"}, tree.Header: {tree.Name("same")}}
@@ -240,11 +241,14 @@ func TestWhichAdditionsCount(t *testing.T) {
 		first, second func(*stage.Attempt)
 		want          int
 	}{
-		"a repeated run":              {same, same, 1},
-		"a second send":               {same, later, 2},
-		"a second send with an inbox": {deduplicated, func(a *stage.Attempt) { deduplicated(a); later(a) }, 1},
-		"two members":                 {member("1"), member("2"), 2},
-		"a failed run and its retry":  {failed, same, 2},
+		"a repeated run":               {same, same, 1},
+		"a second send":                {same, later, 2},
+		"a second send with an inbox":  {deduplicated, func(a *stage.Attempt) { deduplicated(a); later(a) }, 1},
+		"a repeated run with a number": {numbered, numbered, 1},
+		"the number after a restore":   {numbered, func(a *stage.Attempt) { numbered(a); later(a) }, 2},
+		"a released host's run":        {deduplicated, func(a *stage.Attempt) { numbered(a); a.Carry.Stalls = 1 }, 1},
+		"two members":                  {member("1"), member("2"), 2},
+		"a failed run and its retry":   {failed, same, 2},
 	} {
 		id := cohort.ID(name)
 		r.members(id, 0)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -201,6 +202,9 @@ func senderOf(a *stage.Attempt) cohort.Sender {
 		member, _ := a.Headers.Get(abi.HeaderCohortMember)
 		from.Key += member
 		from.Mark = followup.Place(a).Mark
+	} else if at := a.NumberedAt(); !at.IsZero() { // the database tells it from an old message with the same number by this time
+		from.Mark = strconv.FormatInt(at.UnixMilli(), 10)
+		from.MayRepeatReleased = a.Carry.Stalls+a.Carry.Interruptions > 0
 	}
 	switch {
 	case a.Batch != "":
