@@ -119,7 +119,9 @@ func TestAPIExamples(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf("[brokers.local]\ndriver = \"embedded\"\n[queues.default]\nbroker = \"local\"\nretry = { max_attempts = 3, base = \"10ms\" }\n"+
-		"[schedules.report]\ncron = \"0 6 * * 1-5\"\nqueue = \"default\"\njob = \"orders\"\npayload = \"0\"\n[admin]\nlisten = %q\n", address))
+		"[schedules.report]\ncron = \"0 6 * * 1-5\"\nqueue = \"default\"\njob = \"orders\"\npayload = \"0\"\n[admin]\nlisten = %q\n"+
+		"[store]\nkey = \"file:store.key\"\n", address))
+	s.Write("store.key", "sixteen or more random characters")
 	s.Puppet("orders")
 	s.Start()
 	ids := map[string]string{} // from the page's ids to the real ones

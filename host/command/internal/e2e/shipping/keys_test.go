@@ -52,7 +52,15 @@ func (m *member) awaitMetric(name string, want float64) {
 
 func TestChangingTheKeyWithEmptyDisks(t *testing.T) {
 	t.Parallel()
-	in := newInstallation(t, everyStore["redis"](t))
+	for _, store := range []string{"nats", "postgres"} {
+		t.Run(store, func(t *testing.T) {
+			t.Parallel()
+			changeTheKey(t, newInstallation(t, everyStore[store](t)))
+		})
+	}
+}
+
+func changeTheKey(t *testing.T, in *installation) {
 	original := in.withKeys("first").started()
 	original.Write("sleeper.js", sleeper)
 	original.Must("build", "sleeper.js", "-o", "sleeper.wasm")
