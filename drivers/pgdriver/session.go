@@ -17,10 +17,10 @@ const directKey = "direct"
 
 // settingsSQL returns the statement that applies the driver's settings, to one transaction or to the session.
 //
-// The server gives up a statement a little before we do, so that we usually get its error instead of silence. The
-// planner must use the indexes: a queue's table changes so fast that its statistics are always out of date. They must not
-// decide either whether a statement is planned again for each call, or runs in several processes. Writers
-// wait for each other's locks and must then see each other's rows, whatever the database's defaults are.
+// The server gives up a statement a little before we do, so that we usually get its error instead of silence. A queue's table
+// changes so fast that its statistics are always out of date. So the planner must use the indexes, and must not decide by the
+// statistics whether it plans each call again, or starts more processes. Writers wait for each other's locks and must
+// then see each other's rows, whatever the database's defaults are.
 func (o Options) settingsSQL(local bool) string {
 	limit := strconv.FormatInt(max(1, (o.AnswerTimeout*9/10).Milliseconds()), 10)
 	var calls []string

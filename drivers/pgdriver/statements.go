@@ -16,7 +16,7 @@ import (
 //   - ORDER BY ignores a column that is compared with a plain =, but not one with ANY. So the order can demand the index that
 //     begins with that column.
 //
-// TestPlansIgnoreStatistics checks all statements.
+// TestPlansIgnoreStatistics compares the plans.
 
 // statements has the SQL texts for one schema.
 type statements struct {
@@ -165,7 +165,8 @@ var noSubqueues = strings.NewReplacer("m.subqueue IS NULL", "true", "subqueue IS
 
 func newStatements(schema string) statements {
 	s := func(sql string) string {
-		sql = strings.NewReplacer("{returned}", returned, "{letter}", letter, "{listed}", listed, "{held}", isHeld, "{settled}", isSettled).Replace(sql)
+		sql = strings.NewReplacer("{returned}", returned, "{letter}", letter, "{listed}", listed,
+			"{held}", isHeld, "{settled}", isSettled).Replace(sql)
 		sql = strings.ReplaceAll(sql, "{cut}", strconv.Itoa(drivers.MaxListedPayload))
 		return inSchema(strings.ReplaceAll(sql, "{max}", strconv.Itoa(MaxPayload)), schema)
 	}
