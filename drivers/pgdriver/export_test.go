@@ -60,7 +60,7 @@ func Statements() (settings string, all map[string]string) {
 	collect = func(name string, v reflect.Value) {
 		switch v.Kind() {
 		case reflect.String:
-			if !strings.HasPrefix(v.String(), "VACUUM") && !strings.HasPrefix(name, "bound") {
+			if !strings.HasPrefix(v.String(), "VACUUM") {
 				all[name] = v.String()
 			}
 		case reflect.Array:

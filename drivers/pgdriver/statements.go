@@ -78,6 +78,16 @@ const letter = `d.entry, d.id, d.job, CASE WHEN octet_length(d.payload) > {max} 
 const theLetter = `ctid = (SELECT ctid FROM guesthand.dead_letters WHERE entry = ANY (ARRAY[$2::bigint]) ORDER BY entry LIMIT 1)
 	AND (queue = $1 AND state = 'dead') IS TRUE`
 
+// lettersOfState are the dead letters of the queue $1 with the state $2.
+const lettersOfState = `guesthand.dead_letters WHERE queue = ANY (ARRAY[$1::text]) AND state = $2`
+
+// trimLetters returns the statement that deletes the letters that meet a condition, among the $4 oldest of lettersOfState.
+func trimLetters(condition string) string {
+	return `DELETE FROM guesthand.dead_letters WHERE ctid = ANY (ARRAY(SELECT place FROM (
+	SELECT ctid AS place, entry, buried_at FROM ` + lettersOfState + ` ORDER BY queue, entry LIMIT $4
+) AS oldest WHERE ` + condition + `))`
+}
+
 // isHeld joins the messages m with the deliveries s that the worker $1 still holds. isSettled also compares the time of the send:
 // after a restore, a new message can have the number of a delivery from before, and the same worker.
 const (
@@ -299,14 +309,9 @@ WHERE d.queue = ANY (ARRAY[$1::text]) AND d.state = 'dead' AND d.entry > $2 ORDE
 )
 INSERT INTO guesthand.messages (queue, job, payload, headers, id, claims, settled, prior)
 SELECT g.queue, g.job, g.payload, $3::jsonb || CASE WHEN g.id = g.message::text THEN $5::jsonb ELSE '{}' END, g.id, 1, 1, $4 FROM gone g`),
-		drop: s(`DELETE FROM guesthand.dead_letters WHERE ` + theLetter),
-		boundMax: s(`DELETE FROM guesthand.dead_letters WHERE entry = ANY (ARRAY(
-	SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 AND entry <= (
-		SELECT entry FROM guesthand.dead_letters WHERE queue = $1 AND state = $2 ORDER BY entry DESC OFFSET $3 LIMIT 1
-	) ORDER BY entry LIMIT $4))`),
-		boundKeep: s(`DELETE FROM guesthand.dead_letters WHERE entry = ANY (ARRAY(
-	SELECT entry FROM guesthand.dead_letters
-	WHERE queue = $1 AND state = $2 AND buried_at < now() - $3::bigint * interval '1 microsecond' ORDER BY entry LIMIT $4))`),
+		drop:      s(`DELETE FROM guesthand.dead_letters WHERE ` + theLetter),
+		boundMax:  s(trimLetters(`entry <= (SELECT entry FROM ` + lettersOfState + ` ORDER BY queue DESC, entry DESC OFFSET $3 LIMIT 1)`)),
+		boundKeep: s(trimLetters(`buried_at < now() - $3::bigint * interval '1 microsecond'`)),
 
 		reply: s(`WITH kept AS (
 	INSERT INTO guesthand.replies (address, id, outcome, payload, expires_at)
