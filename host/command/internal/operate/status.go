@@ -99,7 +99,7 @@ func numbers(p host.Problem) string {
 		parts = append(parts, counted(p.Count, "run"))
 	case p.Kind == host.Starting:
 		parts = append(parts, counted(p.Count, "start"))
-	case p.Kind == host.Interrupted:
+	case p.Kind == host.Interrupted, p.Kind == problems.LostJournal:
 		parts = append(parts, counted(p.Count, "message"))
 	case p.Kind == problems.Full:
 		parts = append(parts, counted(p.Count, "time"))

@@ -140,16 +140,3 @@ func (b *Board) Problems() (all []problems.Problem) {
 	}
 	return all
 }
-
-type boardKey struct{}
-
-// With returns a context for opening a store whose package is frozen, so that its options cannot have a field for the board.
-func With(ctx context.Context, b *Board) context.Context {
-	return context.WithValue(ctx, boardKey{}, b)
-}
-
-// From returns the board that was given to With, or nil.
-func From(ctx context.Context) *Board {
-	b, _ := ctx.Value(boardKey{}).(*Board)
-	return b
-}

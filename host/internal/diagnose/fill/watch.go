@@ -22,7 +22,7 @@ func (b *Board) Probe(s Store, log *slog.Logger) *slog.Logger {
 	return p.In(log)
 }
 
-// Watch returns a bucket that counts on the gauge each write that its quota refuses.
+// Watch returns a bucket that counts on the gauge each write that its quota or a full broker refuses.
 func (g *Gauge) Watch(b cas.ReadBucket) cas.ReadBucket { return watched{b, g} }
 
 type watched struct {
@@ -43,7 +43,7 @@ func (w watched) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 }
 
 func (w watched) count(err error) error {
-	if errors.Is(err, drivers.ErrQuota) {
+	if errors.Is(err, drivers.ErrQuota) || errors.Is(err, drivers.ErrFull) {
 		w.gauge.Refused(1)
 	}
 	return err
