@@ -30,11 +30,22 @@ groups:
         annotations:
           summary: "messages of queue {{ $labels.queue }} do not get on at {{ $labels.instance }}; guesthand status names the cause"
       - alert: GuesthandQueueOld
-        expr: max by (queue) (guesthand_queue_oldest_seconds) > 900
+        # More messages were ready 15 minutes ago than have run since, so some of them still wait. The age of the oldest message
+        # would also count intended delays, and not every broker reports it.
+        expr: |
+          max by (queue) (guesthand_queue_depth - guesthand_queue_delayed - guesthand_queue_leased) > 0
+            and max by (queue) (guesthand_queue_depth offset 15m - guesthand_queue_delayed offset 15m - guesthand_queue_leased offset 15m)
+              > sum by (queue) (increase(guesthand_runs_total[15m]))
         for: 10m
         labels: { severity: page }
         annotations:
-          summary: "the oldest unfinished message of queue {{ $labels.queue }} is {{ $value | humanizeDuration }} old"
+          summary: "messages of queue {{ $labels.queue }} have been ready for more than 15 minutes; {{ $value }} wait"
+      - alert: GuesthandPaused
+        expr: max(guesthand_problems{kind="paused"}) > 0
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "a queue or job has been paused for an hour; guesthand status names it"
       - alert: GuesthandQueueGrowing
         expr: max by (queue) (guesthand_queue_depth - guesthand_queue_delayed) > 1000 and max by (queue) (deriv(guesthand_queue_depth[30m])) > 0
         for: 30m
@@ -95,3 +106,47 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} could not record {{ $value | humanize }} runs: is its disk full or slow?"
+      - alert: GuesthandStoreLosing
+        expr: max by (store, place) (guesthand_store_losing) == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "the store of {{ $labels.store }} is full, and drops or refuses entries; guesthand status names the remedy"
+      - alert: GuesthandStoreRefusing
+        expr: sum by (store, place) (increase(guesthand_store_refused_total[15m])) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "the store of {{ $labels.store }} is full, and work that needs it waits or fails"
+      - alert: GuesthandResultsUnkept
+        expr: guesthand_results_unkept > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the store has not taken {{ $value }} results, so only {{ $labels.instance }} has them"
+      - alert: GuesthandWrongKey
+        expr: guesthand_wrong_key == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} lacks a key with which the store was written; its messages wait"
+      - alert: GuesthandVersionsDiffer
+        expr: max(guesthand_versions_differ) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "hosts serve different versions of {{ $value }} jobs"
+      - alert: GuesthandCanaryUndecided
+        expr: max by (handler) (guesthand_canary) > 0
+        for: 1d
+        labels: { severity: ticket }
+        annotations:
+          summary: "the canary of {{ $labels.handler }} has run for a day"
+      - alert: GuesthandBrokerEvicts
+        expr: max(guesthand_problems{kind="eviction"}) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "a broker is set to delete data when it is full; guesthand status names it"
+      - alert: GuesthandBrokerRestored
+        expr: max(guesthand_problems{kind="restored"}) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "a broker has lost its latest data; guesthand status says from when"

@@ -66,3 +66,83 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, queue: q, job: guesthand, instance: a }
             exp_annotations: { summary: "messages of queue q do not get on at a; guesthand status names the cause" }
+  # Only ready messages that the runs do not keep up with are old, whether or not the broker reports an age.
+  - interval: 1m
+    input_series:
+      - { series: 'guesthand_queue_depth{queue="slow", instance="a"}', values: "500x40" }
+      - { series: 'guesthand_queue_delayed{queue="slow", instance="a"}', values: "0x40" }
+      - { series: 'guesthand_queue_leased{queue="slow", instance="a"}', values: "0x40" }
+      - { series: 'guesthand_runs_total{queue="slow", instance="a"}', values: "0+10x40" }
+      - { series: 'guesthand_queue_depth{queue="busy", instance="a"}', values: "500x40" }
+      - { series: 'guesthand_queue_delayed{queue="busy", instance="a"}', values: "0x40" }
+      - { series: 'guesthand_queue_leased{queue="busy", instance="a"}', values: "0x40" }
+      - { series: 'guesthand_runs_total{queue="busy", instance="a"}', values: "0+100x40" }
+      - { series: 'guesthand_queue_depth{queue="sleeping", instance="a"}', values: "500x40" }
+      - { series: 'guesthand_queue_delayed{queue="sleeping", instance="a"}', values: "500x40" }
+      - { series: 'guesthand_queue_leased{queue="sleeping", instance="a"}', values: "0x40" }
+      - { series: 'guesthand_runs_total{queue="sleeping", instance="a"}', values: "0x40" }
+    alert_rule_test:
+      - eval_time: 26m
+        alertname: GuesthandQueueOld
+        exp_alerts:
+          - exp_labels: { severity: page, queue: slow }
+            exp_annotations: { summary: "messages of queue slow have been ready for more than 15 minutes; 500 wait" }
+  - interval: 1m
+    input_series:
+      - { series: 'guesthand_store_losing{store="results", place="b", instance="a"}', values: "1x20" }
+      - { series: 'guesthand_store_losing{store="ledger", instance="a"}', values: "0x20" }
+      - { series: 'guesthand_store_refused_total{store="merges", place="b", instance="a"}', values: "0+1x20" }
+      - { series: 'guesthand_results_unkept{instance="a"}', values: "7x20" }
+      - { series: 'guesthand_wrong_key{instance="a"}', values: "1x20" }
+      - { series: 'guesthand_wrong_key{instance="b"}', values: "0x20" }
+      - { series: 'guesthand_versions_differ{instance="a"}', values: "2x20" }
+      - { series: 'guesthand_canary{handler="orders", instance="a"}', values: "1x1500" }
+      - { series: 'guesthand_problems{kind="eviction", instance="a"}', values: "1x20" }
+      - { series: 'guesthand_problems{kind="restored", instance="a"}', values: "1x20" }
+      - { series: 'guesthand_problems{kind="paused", instance="a"}', values: "1x70" }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: GuesthandStoreLosing
+        exp_alerts:
+          - exp_labels: { severity: ticket, store: results, place: b }
+            exp_annotations: { summary: "the store of results is full, and drops or refuses entries; guesthand status names the remedy" }
+      - eval_time: 15m
+        alertname: GuesthandStoreRefusing
+        exp_alerts:
+          - exp_labels: { severity: page, store: merges, place: b }
+            exp_annotations: { summary: "the store of merges is full, and work that needs it waits or fails" }
+      - eval_time: 15m
+        alertname: GuesthandResultsUnkept
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: "the store has not taken 7 results, so only a has them" }
+      - eval_time: 15m
+        alertname: GuesthandWrongKey
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations: { summary: "a lacks a key with which the store was written; its messages wait" }
+      - eval_time: 15m
+        alertname: GuesthandVersionsDiffer
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations: { summary: "hosts serve different versions of 2 jobs" }
+      - eval_time: 15m
+        alertname: GuesthandBrokerEvicts
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations: { summary: "a broker is set to delete data when it is full; guesthand status names it" }
+      - eval_time: 15m
+        alertname: GuesthandBrokerRestored
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: "a broker has lost its latest data; guesthand status says from when" }
+      - eval_time: 61m
+        alertname: GuesthandPaused
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations: { summary: "a queue or job has been paused for an hour; guesthand status names it" }
+      - eval_time: 1441m
+        alertname: GuesthandCanaryUndecided
+        exp_alerts:
+          - exp_labels: { severity: ticket, handler: orders }
+            exp_annotations: { summary: "the canary of orders has run for a day" }
