@@ -75,3 +75,50 @@ func BenchmarkKeptDrain(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkFullDrain sends and drains messages with results, of which one in twenty becomes a dead letter. x-rate is the rate of a host
+// whose results, ledger and dead letters are full, as a share of the rate of a host with room. One op is a drain by each host, and
+// the fastest drains count.
+func BenchmarkFullDrain(b *testing.B) {
+	const n = 20_000
+	drain := func(s *sitetest.Site) (perSecond float64) {
+		began := time.Now()
+		for range n / 1000 {
+			ms := orders("noop", 1000)
+			for i := range ms {
+				ms[i].Headers = nil
+				if i%20 == 0 {
+					ms[i] = drivers.Message{Job: "effects", Payload: []byte(hosttest.Op('r', "", int64(abi.CodePermanent), ""))}
+				}
+			}
+			s.SendAll("q", ms)
+		}
+		for s.Depth("q") > 0 {
+			time.Sleep(20 * time.Millisecond)
+		}
+		return n / time.Since(began).Seconds()
+	}
+	for _, name := range []string{"embedded", "nats", "redis", "postgres"} {
+		b.Run(name, func(b *testing.B) {
+			start := func(letters int, room string) *sitetest.Site {
+				s := sitetest.New(b, fmt.Sprintf("%s[admin]\nlisten = 'none'\n[queues.q]\nbroker = 'b'\ndead = { max = %d }\n"+
+					"[results]\nmax = %[3]q\n[ledger]\npayloads = '4KiB'\nmax = %[3]q\n", sitetest.EveryBroker[name].Start(b), letters, room))
+				s.Put("noop.wasm", hosttest.Noop(b))
+				s.Effects("effects")
+				s.Start()
+				drain(s)
+				return s
+			}
+			full, roomy := start(500, "4MiB"), start(100_000, "1GiB")
+			var with, without []float64
+			for b.Loop() {
+				with = append(with, drain(full))
+				without = append(without, drain(roomy))
+			}
+			full.Says("status", sitetest.ExitNotFine, "the store of results", "the store of ledger", "the store of dead letters")
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(slices.Max(with), "msgs/s")
+			b.ReportMetric(slices.Max(with)/slices.Max(without), "x-rate")
+		})
+	}
+}

@@ -14,7 +14,7 @@ import (
 // The commands of the manual save a sleeping durable run, and restore it into an empty directory.
 func TestDocumentedBackup(t *testing.T) {
 	t.Parallel()
-	manual, err := os.ReadFile(filepath.Join(hosttest.Root(), "docs", "brokers", "embedded.md"))
+	manual, err := os.ReadFile(filepath.Join(hosttest.Root(), "docs", "operating", "backups.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
