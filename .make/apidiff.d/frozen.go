@@ -15,6 +15,9 @@ var exceptions = []string{
 	"./host/records.Run.QueueARN: added",
 	// So is the start of a run in a journal.
 	"./host/engine.RunStart.Origin: added",
+	// journal.Message embeds a drivers.Delivery, whose package is not frozen.
+	"./host/journal.Message.Numbered: added",
+	"./drivers.(*Delivery).NumberedAt: added",
 }
 
 const frozenAdvice = `A package that is kept only for compatibility gets no new exported name, even if .make/api-added lists it.
