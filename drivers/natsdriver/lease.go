@@ -191,7 +191,7 @@ func (ls *lease) watchLease() error {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	cons, err := ls.d.consumer(ctx, ls.n.stream, ls.n.consumer)
-	if err != nil || cons.CachedInfo().Created.UnixNano() != ls.inc.Load().consumer {
+	if (err != nil && ctx.Err() == nil) || (err == nil && cons.CachedInfo().Created.UnixNano() != ls.inc.Load().consumer) {
 		ls.doubt() // a host without a free slot has no open request, and hears nothing else of it
 	}
 	if err != nil {

@@ -213,6 +213,7 @@ func (p *pump) status(m *nats.Msg) {
 		p.verify = true
 		if end != pullRefused {
 			p.disturbed = time.Now()
+			p.doubt()
 		}
 		firstRefusal = end == pullRefused && p.failures == 0
 		p.backOff()
@@ -254,14 +255,9 @@ const disturbanceNotice = pullExpiry + pullGrace
 // disturbedSince reports whether the server, the consumer or the connection had trouble at the time t or later. If so,
 // a delivery may have been lost before it reached a worker.
 func (p *pump) disturbedSince(t time.Time) bool {
-	return p.calmSince().After(t.Add(-disturbanceNotice))
-}
-
-// calmSince returns when the pump last noticed trouble.
-func (p *pump) calmSince() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.disturbed
+	return p.disturbed.After(t.Add(-disturbanceNotice))
 }
 
 func (p *pump) verifyLater() {

@@ -16,15 +16,18 @@ import (
 // A stream that is restored from a backup, or created again, gives new messages the sequences of earlier ones. A restored stream
 // even keeps its creation time. So only the sequence together with the time of storing identifies a message.
 
-// doubt notes that the stream may have been replaced under the deliveries so far.
+// doubt notes that the stream may have been replaced under the deliveries so far. A late answer is no reason for that: the
+// reads that follow would make a slow connection slower still.
 func (sc *scope) doubt() { sc.doubted.Store(new(time.Now())) }
 
 // doubts reports whether there was trouble since a delivery. Only then is its message read again, which may be large.
 func (se *settler) doubts(t *token) bool {
 	doubted := se.doubted.Load()
-	return (doubted != nil && t.received.Before(*doubted)) || t.received.Before(se.history.pump.calmSince()) ||
-		t.stream != se.inc.Load().stream
+	return (doubted != nil && t.received.Before(*doubted)) || t.stream != se.inc.Load().stream
 }
+
+// readsAtOnce keeps the answers for large messages below the 64 MiB at which the server closes a connection.
+const readsAtOnce = 16
 
 // ifCurrent passes on the settlements whose sequence does not belong to another message by now. The server goes by the sequence
 // alone, so the late acknowledgement of an old delivery would end a new message.
@@ -47,15 +50,17 @@ func (se *settler) ifCurrent(ctx context.Context, ss []drivers.Settlement, settl
 		return settle(ctx, ss)
 	}
 	errs := make([]error, len(ss))
-	forEach(len(doubtful), func(k int) {
-		t, err := ss[doubtful[k]].Delivery.Token.(*token), failed
-		if err == nil {
-			err = se.checkCurrent(ctx, t, stream.CachedInfo().State.LastSeq)
-		}
-		if err != nil {
-			errs[doubtful[k]] = fmt.Errorf("settle %s: %w", t.messageID, se.d.withDenial(err))
-		}
-	})
+	for some := range slices.Chunk(doubtful, readsAtOnce) {
+		forEach(len(some), func(k int) {
+			t, err := ss[some[k]].Delivery.Token.(*token), failed
+			if err == nil {
+				err = se.checkCurrent(ctx, t, stream.CachedInfo().State.LastSeq)
+			}
+			if err != nil {
+				errs[some[k]] = fmt.Errorf("settle %s: %w", t.messageID, se.d.withDenial(err))
+			}
+		})
+	}
 	var current []drivers.Settlement
 	for i, s := range ss {
 		if errs[i] == nil {
