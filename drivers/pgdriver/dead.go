@@ -52,7 +52,7 @@ func (dl *deadLetters) boundDead(ctx context.Context) error {
 			expired += n
 		}
 	}
-	if dropped+expired >= cleanStep {
+	if dropped+expired >= cleanStep/2 { // a few letters of a step may be younger than their neighbours
 		dl.buried.Store(true)
 		dl.d.maintainNow()
 	}
