@@ -34,11 +34,14 @@ func (q searched) GetDead(ctx context.Context, id string) ([]drivers.DeadLetter,
 	return q.DeadLetters.GetDead(ctx, id)
 }
 
-// replayedOnOneHost returns a host on which message 7 has died, and whose queue is paused. The letter is replayed.
-func replayedOnOneHost(t *testing.T, browse bool) (*rig, *running, *atomic.Int32) {
+// replayedOnOneHost returns a host on which message 7 has died, and whose queue is paused. The letter is replayed:
+// by the host, which notes that, or else at the broker, as its own tools would.
+func replayedOnOneHost(t *testing.T, browse, byHost bool) (*rig, *running, *atomic.Int32) {
 	t.Helper()
 	r, searches := newTwoQueues(t), new(atomic.Int32)
+	var atBroker []drivers.DeadLetters
 	r.wrap = func(q drivers.Queue) drivers.Queue {
+		atBroker = append(atBroker, q.(drivers.DeadLetters))
 		return searched{q, q.(drivers.DeadLetters), q.(drivers.Finder), browse, searches}
 	}
 	h := r.start()
@@ -54,6 +57,11 @@ func replayedOnOneHost(t *testing.T, browse bool) (*rig, *running, *atomic.Int32
 	if err != nil || len(letters) != 1 {
 		t.Fatal(letters, err)
 	}
+	for _, own := range atBroker {
+		if _, err := own.GetDead(t.Context(), letters[0].Entry); err == nil && !byHost {
+			d = own
+		}
+	}
 	if err := d.ReplayDead(t.Context(), letters[0].Entry); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +72,7 @@ func replayedOnOneHost(t *testing.T, browse bool) (*rig, *running, *atomic.Int32
 // A wait passes over a death that was replayed, and gets the new end from another host. It searches once for each death.
 func TestEndOfAReplayOnAnotherHost(t *testing.T) {
 	t.Parallel()
-	r, first, searches := replayedOnOneHost(t, true)
+	r, first, searches := replayedOnOneHost(t, true, false)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	defer cancel()
 	var waiting sync.WaitGroup
@@ -85,10 +93,26 @@ func TestEndOfAReplayOnAnotherHost(t *testing.T) {
 
 func TestDeathStandsIfLettersCannotBeBrowsed(t *testing.T) {
 	t.Parallel()
-	_, h, searches := replayedOnOneHost(t, false)
+	_, h, searches := replayedOnOneHost(t, false, false)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if row, err := h.End(ctx, "q", "7"); err != nil || row.Attempt != 1 || searches.Load() != 0 {
 		t.Errorf("%+v, %v, after %d searches", row, err, searches.Load())
 	}
+}
+
+func TestAReplayByAHostNeedsNoSearch(t *testing.T) {
+	t.Parallel()
+	r, first, searches := replayedOnOneHost(t, false, true)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	waiting.Go(func() {
+		if row, err := first.End(ctx, "q", "7"); err != nil || row.Attempt != 2 || searches.Load() != 0 {
+			t.Errorf("End() = %+v, %v, after %d searches, want the second attempt without a search", row, err, searches.Load())
+		}
+	})
+	r.config = strings.Replace(r.config, `data    = "data"`, `data = "second"`, 1)
+	r.start()
 }

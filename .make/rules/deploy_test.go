@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -63,8 +64,14 @@ var (
 func TestAlertsAreExplained(t *testing.T) {
 	rules := read(t, deploy+"alerts.yaml")
 	code := read(t, "host/metrics/metrics.go") + read(t, "host/metrics/state.go") + read(t, "host/metrics/databases.go")
+	var literals []string // features give their metrics whole names
+	for _, s := range sources(t) {
+		if strings.HasPrefix(s.file, "host/") && !strings.HasSuffix(s.file, "_test.go") {
+			literals = append(literals, s.strings...)
+		}
+	}
 	for _, m := range metricUsed.FindAllStringSubmatch(rules, -1) {
-		if !strings.Contains(code, `"`+m[1]+`"`) {
+		if !strings.Contains(code, `"`+m[1]+`"`) && !slices.Contains(literals, `"`+m[0]+`"`) {
 			t.Errorf("alerts.yaml uses %s, which the host does not have", m[0])
 		}
 	}

@@ -17,15 +17,15 @@ const measureBudget = 3 * time.Second
 // Collector returns the metrics of the board's stores.
 func (b *Board) Collector() prometheus.Collector {
 	d := func(name, help string) *prometheus.Desc {
-		return prometheus.NewDesc("guesthand_store_"+name, help, []string{"store", "place"}, nil)
+		return prometheus.NewDesc(name, help, []string{"store", "place"}, nil)
 	}
 	return &collector{board: b,
-		ratio:   d("fill_ratio", "How much of its tightest bound a store uses, from 0 to 1; absent if it has none, or does not answer."),
-		bytes:   d("bytes", "Bytes in a store; 0 if it does not count them."),
-		entries: d("entries", "Entries in a store; 0 if it does not count them."),
-		dropped: d("dropped_total", "Entries that this host saw dropped before their time, to make room."),
-		refused: d("refused_total", "Writes of this host that a full store has refused."),
-		losing:  d("losing", "1 if a store that is no cache has dropped or refused entries in the last ten minutes, else 0."),
+		ratio:   d("guesthand_store_fill_ratio", "How much of its tightest bound a store uses, from 0 to 1; absent if that is unknown."),
+		bytes:   d("guesthand_store_bytes", "Bytes in a store; 0 if it does not count them."),
+		entries: d("guesthand_store_entries", "Entries in a store; 0 if it does not count them."),
+		dropped: d("guesthand_store_dropped_total", "Entries that this host saw dropped before their time, to make room."),
+		refused: d("guesthand_store_refused_total", "Writes of this host that a full store has refused."),
+		losing:  d("guesthand_store_losing", "1 if a store that is no cache has dropped or refused entries in the last ten minutes, else 0."),
 	}
 }
 
