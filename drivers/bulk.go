@@ -66,7 +66,7 @@ type Sizer interface {
 	Size(ctx context.Context) (BucketSize, error)
 }
 
-// BucketSize is what a bucket has, counted as for its quota. Values whose ttl is over may still be counted.
+// BucketSize counts the contents of a bucket as its quota does. Values whose ttl is over may still be counted.
 type BucketSize struct {
 	Keys  int
 	Bytes int64

@@ -30,7 +30,7 @@ type Names struct {
 	hosts map[string]*name
 }
 
-// name is what is known of a host. Names.mu guards it.
+// name has the lookups of one host. Names.mu guards it.
 type name struct {
 	addrs   []netip.Addr  // of the last lookup that has found some
 	err     error         // of the last lookup

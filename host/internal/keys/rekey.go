@@ -29,7 +29,7 @@ type Request struct {
 	KeyID string `json:"key_id,omitempty"`
 }
 
-// Result is what Rekey has done. Its fields are those of /v1/rekey in docs/reference/api.md.
+// Result reports the work of Rekey. Its fields are those of /v1/rekey in docs/reference/api.md.
 type Result struct {
 	// Jobs, Secrets and JournalParts count what was rewritten.
 	Jobs         int `json:"jobs"`

@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 )
 
-// Entry is what a host announces of itself.
+// Entry describes a host to the other hosts.
 type Entry struct {
 	HostStatus
 	// Serving is a hash of all versions that the host serves. Released hosts leave it out.

@@ -25,7 +25,7 @@ type search struct {
 	looks map[[2]string]*look // by queue and id
 }
 
-// look is what the last search for a message has found.
+// look has the result of the last search for a message.
 type look struct {
 	absent time.Time // since when no search has found the message; zero if the last one has
 	next   time.Time // the earliest time for another search

@@ -18,7 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 )
 
-// downloaded is what `versions --download` prints with --json.
+// downloaded is the output of `versions --download --json`.
 type downloaded struct {
 	Job     string `json:"job"`
 	Digest  string `json:"digest"`

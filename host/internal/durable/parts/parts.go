@@ -54,7 +54,7 @@ type Row struct {
 	own  rowKey // of the key that writes
 }
 
-// rowKey is what a row derives from a secret.
+// rowKey is the key that a row derives from a secret.
 type rowKey struct {
 	hash [4]byte
 	aead cipher.AEAD

@@ -36,7 +36,7 @@ type poller struct {
 	sums    map[shard][sha256.Size]byte
 	swept   shard
 	sweptAt time.Time
-	// otherKeyLives is what Options.OtherKeyLives has said at askedAt.
+	// otherKeyLives is the answer of Options.OtherKeyLives at askedAt.
 	otherKeyLives bool
 	askedAt       time.Time
 }
