@@ -204,7 +204,7 @@ soak-deploys: ## 50 changes on three hosts under load, through 20 kills, and bro
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestChangesUnderKills$$' -v $(E2E)/shipping
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestCanariesUnderLoad$$' -v $(E2E)/shipping
 
-soak-year: ## replace the hosts, change the key and restore a backup under load, with full stores, on NATS, Redis and PostgreSQL (about 10 minutes)
+soak-year: ## replace the hosts, change the key and restore a backup under load, with full stores, on NATS, Redis and PostgreSQL (about 15 minutes)
 	@found=$$(.make/brokers nats-cli postgres redis); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -parallel 1 -run '^TestYear$$' -v $(E2E)/fleet
 
 soak-plans: ## deploy 1,000 handlers with their secrets to two hosts, and run them while few stay loaded (about 4 minutes)

@@ -359,15 +359,19 @@ func (y *year) checkRows() {
 	t.Logf("%d confirmed rows are there once, among %s", len(y.due), y.db.Query("SELECT count(*) FROM done"))
 }
 
-// checkRate compares the hosts with new ones whose stores have room. They take turns, and the fastest drains count.
+// checkRate compares the hosts with new ones whose stores have room. The speed of a shared machine drifts, so they take many short
+// turns, and the median ratio counts.
 func (y *year) checkRate(roomy *year) {
-	var full, empty float64
-	for range 4 {
-		full = max(full, y.drain(y.orders(5000)))
-		empty = max(empty, roomy.drain(roomy.orders(5000)))
+	const n = 1000
+	roomy.drain(roomy.orders(n)) // its hosts start their instances
+	var ratios []float64
+	for range 15 {
+		ratios = append(ratios, y.drain(y.orders(n))/roomy.drain(roomy.orders(n)))
 	}
-	y.t.Logf("%.0f messages a second, %.2f of the rate with room", full, full/empty)
-	if full < 0.8*empty {
-		y.t.Errorf("the rate is %.2f of that with room, want at least 0.8", full/empty)
+	slices.Sort(ratios)
+	median := ratios[len(ratios)/2]
+	y.t.Logf("the rate is %.2f of that with room, the median of %.2f", median, ratios)
+	if median < 0.8 {
+		y.t.Errorf("the rate is %.2f of that with room, want at least 0.8", median)
 	}
 }
