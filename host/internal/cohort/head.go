@@ -59,6 +59,7 @@ type head struct {
 
 	// Released hosts drop these fields when they rewrite the head.
 	Busy    time.Time `json:"busy,omitzero"`     // when a host last had a member, after the cancellation
+	Shed    bool      `json:"shed,omitempty"`    // an older host has given up the results in a full store; only such hosts read it
 	Deleted bool      `json:"deleted,omitempty"` // the head is only a mark, so that cancelled members do not run
 }
 
