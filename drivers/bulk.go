@@ -54,7 +54,7 @@ type KeyLister interface {
 
 // Expirer is implemented by buckets that know when a value expires. With it, a caller can replace a value and keep its ttl.
 type Expirer interface {
-	// TimeLeft returns what is left of a value's ttl, which is more than 0, or 0 if the value never expires. The error is
+	// TimeLeft returns the time until a value expires. It returns 0 only for a value that never expires. The error is
 	// ErrNotFound if the key has no value.
 	TimeLeft(ctx context.Context, key []byte) (time.Duration, error)
 }

@@ -17,7 +17,7 @@ func TestScheduleGoesOnAfterItsMessageVanished(t *testing.T) {
 	}{
 		"the queue is empty":      {},
 		"another message waits":   {other: "11 3600000"},
-		"there is no ledger":      {ledger: "[ledger]\ndriver = 'none'\n", other: "11 3600000"},
+		"the ledger is off":       {ledger: "[ledger]\ndriver = 'none'\n", other: "11 3600000"},
 		"another message is held": {ledger: "[ledger]\ndriver = 'none'\n", other: "sleep 60000"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -51,7 +51,7 @@ var statistics = []struct {
 	{"spread", []string{fillTables(2000, "i::text", "i", never), analyze, emptyTables}},
 }
 
-// afterAnalyze creates the schema anew, with one of the statistics, which autovacuum does not change.
+// afterAnalyze creates the schema from scratch, with one state of the statistics. It turns autovacuum off, so that state stays.
 func afterAnalyze(t testing.TB, s *pgtest.Server, steps []string) {
 	t.Helper()
 	s.Exec("DROP SCHEMA IF EXISTS guesthand CASCADE")

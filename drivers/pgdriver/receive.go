@@ -26,8 +26,8 @@ const (
 	answerGrace = time.Second
 	// frontEvery is how often at least a claim starts at the front of the queue.
 	frontEvery = time.Second
-	// lookEvery is how often a queue looks for messages that it holds without knowing. A restored database has those that the
-	// worker held at the time of the backup, and no other worker gets them while this one is alive.
+	// lookEvery is how often a queue looks for messages that it holds without knowing. After a restore, the worker again holds
+	// the messages that it held at the time of the backup, and no other worker gets them while this one is alive.
 	lookEvery = 10 * time.Second
 )
 

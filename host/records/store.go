@@ -257,7 +257,7 @@ func (s *Store) prune(dir, open string, limit int64, before time.Time) (total in
 	return total, nil
 }
 
-// countRuns returns the number of runs in a file, as far as it can be read. A damaged file must be deleted all the same.
+// countRuns counts the runs in a file. It stops at an error, because a damaged file must be deleted too.
 func countRuns(name string) (n int) {
 	f, err := os.Open(name)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// A full store must not refuse the newest usage, which nobody has billed yet. So hosts drop the oldest days before it is full. The
+// A full store must not refuse the newest usage, because the operator has not billed it yet. So hosts drop the oldest days before it is full. The
 // list of such a day stays and says so, and a report for that day is never too low in silence.
 
 // errDropped is the answer about a day that was dropped.

@@ -18,8 +18,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
 
-// names keeps a customer from taking a name that has the messages of others: of a job that any host has as its own, or of
-// another customer's removed handler.
+// names refuses a customer's deploy if the new handler would get the messages of others. That is so if any host has a job of its own
+// with that name, or if another customer's removed handler has left messages.
 type names struct {
 	config   func() *config.Config
 	dir      string // of the plug-ins

@@ -24,7 +24,7 @@
 //	following    follow.go    assigns the versions and canaries that the records name
 //	pluginFiles  files.go     changes the files in the plug-in directory, and keeps their versions
 //	reporter     hosts.go     tells the other hosts how far this one has come, and reads their reports
-//	names        names.go     keeps a customer from taking a name that has the messages of others
+//	names        names.go     refuses a name under which a customer would get the messages of others
 //	ownership    plans.go     gives a job in the store its plan, its customer and its secrets (secrets.go)
 //	judge        judge.go     ends canaries
 //	watcher      watch.go     the loop that follows, reports and judges

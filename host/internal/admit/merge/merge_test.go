@@ -149,7 +149,7 @@ func TestRules(t *testing.T) {
 			r.after(t, 30, old, "runs")
 			r.after(t, 0, message(1), "runs")
 		},
-		"a follow-up message of a number that came again is no copy": func(t *testing.T, s *Store, _ *faulty) {
+		"a follow-up message of a repeated number counts as a new message": func(t *testing.T, s *Store, _ *faulty) {
 			r := debouncedMessage(s, 0)
 			followUp := func(n int, parentSent time.Time) Message {
 				m := message(n)

@@ -29,7 +29,7 @@ type Store struct {
 	Measure func(context.Context) (drivers.BucketSize, error)
 	// Remedy tells a person what to do about losses, such as "raise [results] max".
 	Remedy string
-	// Cache is true if the store can make again what it drops. Its losses are counted, but are no problem.
+	// Cache is true if the store can make again what it drops. The metrics count its losses, but status does not report them.
 	Cache bool
 }
 
@@ -88,7 +88,7 @@ func (l *losses) add(n int) {
 
 func (l *losses) goOn() bool { return l.total > 0 && time.Since(l.last) < Lasts }
 
-// Dropped counts entries that were deleted to make room, before their time was over. Entries that expire are no loss.
+// Dropped counts entries that were deleted to make room, before their time was over. Do not count expired entries.
 func (g *Gauge) Dropped(n int) {
 	if g != nil && n > 0 {
 		g.mu.Lock()

@@ -25,7 +25,7 @@ func (b *Board) Collector() prometheus.Collector {
 		entries: d("guesthand_store_entries", "Entries in a store; 0 if it does not count them."),
 		dropped: d("guesthand_store_dropped_total", "Entries that this host saw dropped before their time, to make room."),
 		refused: d("guesthand_store_refused_total", "Writes of this host that a full store has refused."),
-		losing:  d("guesthand_store_losing", "1 if a store that is no cache has dropped or refused entries in the last ten minutes, else 0."),
+		losing:  d("guesthand_store_losing", "1 if a store has dropped or refused entries in the last ten minutes, else 0. Always 0 for a cache."),
 	}
 }
 

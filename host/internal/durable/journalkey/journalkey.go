@@ -81,7 +81,7 @@ func Old(c *config.Config) (keys [][]byte) {
 	return keys
 }
 
-// All returns the key that writes and the old ones, without making a key. It is empty if there is no usable key.
+// All returns the key that writes and the old ones, without making a key. It returns nothing if the host lacks a usable key.
 func All(c *config.Config) [][]byte {
 	secret, _, err := journalSecret(c)
 	if secret == nil || err != nil { // Open and Check report the error

@@ -206,7 +206,7 @@ func (a Author) revision(before int64, now time.Time) int64 {
 }
 
 // compare is positive if the record r takes the place of the other one. Two records with one revision are two decisions about
-// the same canary, and the first one holds. A change of the key is no change of the job, so it counts last.
+// the same canary, and the first one holds. A new key leaves the job as it is, so Rekeys counts last.
 func compare(r, other record.Record) int {
 	return cmp.Or(cmp.Compare(r.Revision, other.Revision), other.Changed.Compare(r.Changed), cmp.Compare(r.Rekeys, other.Rekeys))
 }

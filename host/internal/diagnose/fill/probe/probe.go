@@ -40,7 +40,7 @@ type carrier struct {
 // In returns a logger that writes as log does, and carries the probe. Loggers that are derived from it do not.
 func (p *Probe) In(log *slog.Logger) *slog.Logger { return slog.New(carrier{log.Handler(), p}) }
 
-// Of returns the probe that a logger carries, or else a probe that nobody reads.
+// Of returns the probe that a logger carries, or else a probe that belongs to no board.
 func Of(log *slog.Logger) *Probe {
 	if c, ok := log.Handler().(carrier); ok {
 		return c.probe
