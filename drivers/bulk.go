@@ -15,8 +15,14 @@ type BucketWrite struct {
 // BulkWriter is implemented by buckets that make many writes together much faster than concurrent calls do.
 type BulkWriter interface {
 	// WriteMany makes the writes in their order, and returns an error for each, like Put. It is not an error to delete a key
-	// that has no value.
+	// that has no value. All errors are ErrUnsupported if this bucket takes only single writes.
 	WriteMany(ctx context.Context, writes []BucketWrite) []error
+}
+
+// BulkReader is implemented by buckets that read many values together much faster than concurrent calls do.
+type BulkReader interface {
+	// ReadMany returns a value for each key, which is nil only if the key has none. The values must fit into memory together.
+	ReadMany(ctx context.Context, keys [][]byte) ([][]byte, error)
 }
 
 // Clearer is implemented by buckets that can delete all their values.
@@ -24,6 +30,13 @@ type Clearer interface {
 	// Clear deletes all values, and what else the broker has for the bucket. The bucket stays usable, also for other hosts that
 	// have it open. A write that is made meanwhile may stay, or fail. After an error, some values may be left.
 	Clear(ctx context.Context) error
+}
+
+// Shedder is implemented by buckets that delete their oldest values much faster than calls of Delete do.
+type Shedder interface {
+	// Shed deletes the values that were written first, until about bytes are free, and returns their number. It may free a few
+	// percent of the bucket more. It returns 0 only for an empty bucket. The error is ErrUnsupported if this bucket cannot shed.
+	Shed(ctx context.Context, bytes int64) (deleted int, err error)
 }
 
 // KeyLister is implemented by buckets that can list their keys. Caps.SeeksPrefix says what that costs.

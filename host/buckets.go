@@ -178,6 +178,24 @@ func (k *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 	return slices.Repeat([]error{cmp.Or(err, drivers.ErrUnsupported)}, len(writes))
 }
 
+// ReadMany implements drivers.BulkReader.
+func (k *bucket) ReadMany(ctx context.Context, keys [][]byte) ([][]byte, error) {
+	b, err := k.get(ctx)
+	if bulk, ok := b.(drivers.BulkReader); ok {
+		return bulk.ReadMany(ctx, keys)
+	}
+	return nil, cmp.Or(err, drivers.ErrUnsupported)
+}
+
+// Shed implements drivers.Shedder.
+func (k *bucket) Shed(ctx context.Context, bytes int64) (int, error) {
+	b, err := k.get(ctx)
+	if shedder, ok := b.(drivers.Shedder); ok {
+		return shedder.Shed(ctx, bytes)
+	}
+	return 0, cmp.Or(err, drivers.ErrUnsupported)
+}
+
 // Clear implements drivers.Clearer.
 func (k *bucket) Clear(ctx context.Context) error {
 	b, err := k.get(ctx)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -60,6 +62,53 @@ func bucketWriteMany(s *bucketSuite) {
 	s.absent(b, "more")
 	s.get(b, fmt.Sprint(n-1), "v")
 	s.get(b, "empty", "")
+}
+
+// bucketDeleteMany: deletions alone give their room back, and leave the same keys of another bucket.
+func bucketDeleteMany(s *bucketSuite) {
+	const n = 300
+	b, other := s.open(s.kv, drivers.BucketOptions{MaxKeys: n}), s.open(s.kv, drivers.BucketOptions{Name: s.name + "-other"})
+	bulk, ok := b.(drivers.BulkWriter)
+	if !ok {
+		s.Skip("the bucket does not implement drivers.BulkWriter")
+	}
+	s.put(other, "1", "v", 0)
+	var keys []string
+	deletions := []drivers.BucketWrite{{Key: []byte("absent"), Delete: true}, {Key: []byte("1"), Delete: true}}
+	for i := range n {
+		keys = append(keys, fmt.Sprint(i))
+		deletions = append(deletions, drivers.BucketWrite{Key: fmt.Append(nil, i+1), Delete: true})
+	}
+	queuetest.PutKeys(s, b, keys...)
+	s.refused("deletions", errors.Join(bulk.WriteMany(s.ctx, deletions)...), nil)
+	s.get(b, "0", "")
+	s.get(other, "1", "v")
+	s.absent(b, "1")
+	s.absent(b, fmt.Sprint(n-1))
+	queuetest.PutKeys(s, b, keys...)
+	s.refused("put over the quota", b.Put(s.ctx, []byte("more"), nil, 0), drivers.ErrQuota)
+}
+
+func bucketReadMany(s *bucketSuite) {
+	b := s.bucket()
+	bulk, ok := b.(drivers.BulkReader)
+	if !ok {
+		s.Skip("the bucket does not implement drivers.BulkReader")
+	}
+	s.put(b, "expired", "v", time.Millisecond)
+	s.put(b, "empty", "", 0)
+	s.put(b, "bytes", "\x00\xff", time.Hour)
+	queuetest.Eventually(s, "the value expires", func() bool {
+		_, err := b.Get(s.ctx, []byte("expired"))
+		return errors.Is(err, drivers.ErrNotFound)
+	})
+	keys := slices.Repeat([][]byte{[]byte("absent"), []byte("bytes"), []byte("expired"), []byte("empty"), []byte("absent")}, 60)
+	want := slices.Repeat([][]byte{nil, []byte("\x00\xff"), nil, {}, nil}, 60)
+	if got, err := bulk.ReadMany(s.ctx, keys); err != nil || !reflect.DeepEqual(got, want) {
+		s.Fatalf("ReadMany() = %#v, %v; want %#v", got, err, want)
+	}
+	_, err := bulk.ReadMany(s.ctx, [][]byte{nil})
+	s.refused("an empty key", err, drivers.ErrInvalid)
 }
 
 func bucketMaxBytes(s *bucketSuite) {
@@ -181,4 +230,40 @@ func bucketSize(s *bucketSuite) {
 		s.Fatal(err)
 	}
 	has(n - 1)
+}
+
+// bucketShed: the values go in the order of their last writes, and the room is free at once.
+func bucketShed(s *bucketSuite) {
+	const n, valueSize = 40, 8 << 10
+	b := s.open(s.kv, drivers.BucketOptions{MaxKeys: n})
+	shedder, ok := b.(drivers.Shedder)
+	if !ok {
+		s.Skip("the bucket does not implement drivers.Shedder")
+	}
+	value := strings.Repeat("v", valueSize)
+	for i := range n {
+		s.put(b, fmt.Sprint(i), value, time.Hour)
+	}
+	for i := 1; i < n/2; i++ { // so the oldest are 0, and then those from n/2 on
+		s.put(b, fmt.Sprint(i), value, time.Hour)
+	}
+	deleted, err := shedder.Shed(s.ctx, 8*valueSize)
+	if err != nil || deleted < 4 || deleted > 12 {
+		s.Fatalf("Shed() of the bytes of 8 values = %d, %v", deleted, err)
+	}
+	for i := range n {
+		if i == 0 || i >= n/2 && i < n/2+deleted-1 {
+			s.absent(b, fmt.Sprint(i))
+		} else {
+			s.get(b, fmt.Sprint(i), value)
+		}
+	}
+	for i := range deleted {
+		s.put(b, fmt.Sprint("new", i), value, time.Hour)
+	}
+	for _, want := range []int{n, 0} {
+		if deleted, err := shedder.Shed(s.ctx, 2*n*valueSize); err != nil || deleted != want {
+			s.Fatalf("Shed() of everything = %d, %v; want %d", deleted, err, want)
+		}
+	}
 }

@@ -178,3 +178,42 @@ func (b *bucket) Size(ctx context.Context) (size drivers.BucketSize, err error) 
 	})
 	return size, err
 }
+
+var _ drivers.Shedder = (*bucket)(nil)
+
+// shedShare: Shed deletes at least this part of the values, because each write near the quota has to ask the server for room.
+const shedShare = 32
+
+// Shed implements drivers.Shedder. The stream has the values in the order of their writes, so it loses its beginning.
+func (b *bucket) Shed(ctx context.Context, bytes int64) (deleted int, err error) {
+	if !b.own.Load() || b.o.LeaveRoom { // the stream may have other messages than values
+		return 0, drivers.ErrUnsupported
+	}
+	err = b.doOn(ctx, "shed values of", "", func(string) error {
+		for want := 0; ; {
+			s, err := b.d.stream(ctx, b.stream)
+			if err != nil {
+				return err
+			}
+			state := s.CachedInfo().State
+			if state.Msgs == 0 {
+				return nil
+			}
+			if want == 0 {
+				want = int(max(uint64(bytes)*state.Msgs/max(1, state.Bytes)+2, state.Msgs/shedShare))
+			}
+			var out struct {
+				Purged int `json:"purged"`
+			}
+			before := min(state.FirstSeq+uint64(want-deleted), state.LastSeq+1)
+			if err := b.d.api(ctx, "STREAM.PURGE."+b.stream, map[string]uint64{"seq": before}, &out); err != nil {
+				return err
+			}
+			// Replaced and expired values leave gaps, so the range may have had fewer values than sequences.
+			if deleted += out.Purged; deleted >= max(2, want/2) {
+				return nil
+			}
+		}
+	})
+	return deleted, err
+}

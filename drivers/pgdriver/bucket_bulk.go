@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -45,7 +46,12 @@ func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 			break
 		}
 		var answers []int32
-		err := b.writeRow(ctx, b.d.sql.kvWrite, []any{b.o.Name, keys, values, ttls, b.o.MaxKeys, b.o.MaxBytes}, &answers)
+		var err error
+		if slices.ContainsFunc(values, func(v []byte) bool { return v != nil }) {
+			err = b.writeRow(ctx, b.d.sql.kvWrite, []any{b.o.Name, keys, values, ttls, b.o.MaxKeys, b.o.MaxBytes}, &answers)
+		} else {
+			answers, err = make([]int32, len(keys)), b.writeRow(ctx, b.d.sql.kvDeleteMany, []any{b.o.Name, keys})
+		}
 		for i, place := range places {
 			switch {
 			case err != nil:
@@ -57,6 +63,19 @@ func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 		}
 	}
 	return errs
+}
+
+var _ drivers.BulkReader = (*bucket)(nil)
+
+// ReadMany implements drivers.BulkReader.
+func (b *bucket) ReadMany(ctx context.Context, keys [][]byte) (values [][]byte, err error) {
+	for _, key := range keys {
+		if err := b.check(ctx, key); err != nil {
+			return nil, err
+		}
+	}
+	err = b.row(ctx, b.d.sql.kvGetMany, []any{b.o.Name, keys}, &values)
+	return values, b.d.wrap("get from bucket "+b.o.Name, err)
 }
 
 var _ drivers.Clearer = (*bucket)(nil)

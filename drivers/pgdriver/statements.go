@@ -37,6 +37,7 @@ type statements struct {
 	kvClear, kvVacuum, kvList, kvExists       string
 	kvSize, kvForget                          string
 	kvDelete, kvPurge, kvWrite                string
+	kvGetMany, kvDeleteMany                   string
 
 	claimLevel        [drivers.Levels]string
 	claimAny, nextAny string // for a schema without priorities
@@ -379,6 +380,20 @@ SELECT count(*) FROM replaced`),
 	ELSE guesthand.bucket_put($1, key, value, ttl, $5, $6, false) END)
 FROM unnest($2::bytea[], $3::bytea[], $4::bigint[]) AS w (key, value, ttl)`),
 		kvDelete: s(`SELECT guesthand.bucket_delete($1, $2)`),
+		// The subqueries make the planner look up each key, whatever it believes about the bucket's size.
+		kvGetMany: s(`SELECT ARRAY(SELECT (SELECT value FROM guesthand.bucket_values v
+	WHERE v.bucket = $1 AND v.key = w.key AND (expires_at IS NULL OR expires_at > now())) FROM unnest($2::bytea[]) AS w (key))`),
+		// It locks the bucket's row first.
+		kvDeleteMany: s(`WITH gone AS (
+	DELETE FROM guesthand.bucket_values v WHERE (SELECT true FROM guesthand.buckets WHERE bucket = $1 FOR UPDATE)
+		AND v.ctid = ANY (ARRAY(SELECT (SELECT ctid FROM guesthand.bucket_values f WHERE f.bucket = $1 AND f.key = w.key)
+			FROM unnest($2::bytea[]) AS w (key)))
+	RETURNING octet_length(v.key) + octet_length(v.value) AS size
+), freed AS (
+	UPDATE guesthand.buckets b SET keys = b.keys - t.keys, bytes = b.bytes - t.bytes
+	FROM (SELECT count(*) AS keys, sum(size) AS bytes FROM gone) t WHERE b.bucket = $1 AND t.keys > 0
+)
+SELECT`),
 		// Deletes the values of the first $3 keys after $2, and returns the last of these keys. It locks the bucket's row first.
 		kvClear: s(`WITH step AS (
 	SELECT key FROM guesthand.bucket_values WHERE bucket = $1 AND key > $2 ORDER BY key LIMIT $3

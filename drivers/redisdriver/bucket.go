@@ -60,15 +60,20 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 	return b, nil
 }
 
-// run runs a script for a key.
-func (b *bucket) run(ctx context.Context, s *script, key []byte, args ...any) (*redis.Cmd, error) {
+// check returns the errors that need no request to the server.
+func (b *bucket) check(ctx context.Context, key []byte) error {
 	switch {
 	case ctx.Err() != nil:
-		return nil, ctx.Err()
+		return ctx.Err()
 	case b.d.queues.Closed():
-		return nil, drivers.ErrClosed
+		return drivers.ErrClosed
 	}
-	if err := drivers.CheckKey(key); err != nil {
+	return drivers.CheckKey(key)
+}
+
+// run runs a script for a key.
+func (b *bucket) run(ctx context.Context, s *script, key []byte, args ...any) (*redis.Cmd, error) {
+	if err := b.check(ctx, key); err != nil {
 		return nil, err
 	}
 	c := &call{script: s, keys: b.keys, args: append([]any{key}, args...)}
@@ -138,24 +143,41 @@ func (b *bucket) write(ctx context.Context, key, value []byte, ttl time.Duration
 
 // store stores a value on a condition, which is that of the script.
 func (b *bucket) store(ctx context.Context, key, value []byte, ttl time.Duration, condition []any) error {
+	if err := b.check(ctx, key); err != nil {
+		return b.d.wrap("put into bucket "+b.o.Name, err)
+	}
+	c := b.putCall(key, value, ttl, false, condition...)
+	b.d.run(ctx, c)
+	full := c.cmd.Err()
+	switch {
+	case !isFull(full):
+		return b.putResult(c, nil)
+	case b.o.LeaveRoom:
+		return b.d.wrap("put into bucket "+b.o.Name, fmt.Errorf("%w: %w", drivers.ErrQuota, full))
+	}
+	c = b.putCall(key, value, ttl, true, condition...)
+	b.d.run(ctx, c)
+	return b.putResult(c, full)
+}
+
+// putCall returns the call that stores a value. With spare, it may use the reserve of a full server.
+func (b *bucket) putCall(key, value []byte, ttl time.Duration, spare bool, condition ...any) *call {
 	if value == nil {
 		value = []byte{}
 	}
-	put := func(s *script, reserve int64) (int64, error) {
-		args := append([]any{value, ceilMilli(min(ttl, maxTTL)), b.o.MaxKeys, b.o.MaxBytes, reserve}, condition...)
-		c, err := b.run(ctx, s, key, args...)
-		if err != nil {
-			return 0, err
-		}
-		return c.Int64()
+	s, reserve := kvPutScript, int64(0)
+	if spare {
+		s, reserve = kvSpareScript, b.d.server.reserve()
 	}
-	n, err := put(kvPutScript, 0)
-	if full := err; isFull(full) && b.o.LeaveRoom {
-		err = fmt.Errorf("%w: %w", drivers.ErrQuota, full)
-	} else if isFull(full) {
-		if n, err = put(kvSpareScript, b.d.server.reserve()); n == overReserve {
-			err = b.d.server.reserveUsedUp(full)
-		}
+	return &call{script: s, keys: b.keys,
+		args: append([]any{key, value, ceilMilli(min(ttl, maxTTL)), b.o.MaxKeys, b.o.MaxBytes, reserve}, condition...)}
+}
+
+// putResult reads the answer to a putCall. full is the refusal of the server that led to the use of the reserve, or nil.
+func (b *bucket) putResult(c *call, full error) error {
+	n, err := c.cmd.Int64()
+	if n == overReserve {
+		err = b.d.server.reserveUsedUp(full)
 	}
 	switch {
 	case err != nil:

@@ -88,6 +88,13 @@ func TestFullServerServesHosts(t *testing.T) {
 			t.Errorf("%s: a second create: %v", name, err)
 		}
 	}
+	b := openBucket(t, d, "guesthand.results")
+	errs := b.(drivers.BulkWriter).WriteMany(ctx, []drivers.BucketWrite{{Key: []byte("gone")}, {Key: []byte("gone"), Delete: true},
+		{Key: key, Delete: true}, {Key: key, Value: []byte("stays")}})
+	got, err := b.(drivers.BulkReader).ReadMany(ctx, [][]byte{[]byte("gone"), key})
+	if err = errors.Join(append(errs, err)...); err != nil || got[0] != nil || string(got[1]) != "stays" {
+		t.Errorf("writes in bulk have left %q: %v", got, err)
+	}
 	q := openQueue(t, d, drivers.QueueOptions{Lease: 100 * time.Millisecond})
 	if err := q.Send(ctx, []drivers.Message{{Job: "job"}})[0].Err; !isOOM(err) {
 		t.Errorf("a new message: %v", err)

@@ -5,9 +5,9 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +27,8 @@ const (
 	entrySize = 512
 	// parallel is how many calls go to the store at once.
 	parallel = 64
+	// stepEntries is how many entries are written before a refusal is noticed.
+	stepEntries = 256
 )
 
 // BucketOptions describes the bucket for a Store of max bytes.
@@ -34,8 +36,8 @@ func BucketOptions(max int64) drivers.BucketOptions {
 	return drivers.BucketOptions{Name: BucketName, MaxBytes: max, MaxKeys: int(min(max/entrySize, 1<<30)), Expendable: true}
 }
 
-// shared has entries in a bucket. A bucket can neither list its keys nor report changes, so hosts list the entries that
-// they have written in a log (log.go). Waiting hosts read the log's end, and a full bucket drops entries from its beginning.
+// shared has entries in a bucket. A bucket does not report changes or the order of its keys, so hosts list the entries that
+// they have written in a log (log.go). Waiting hosts read the log's end, and a full bucket drops the oldest entries (room.go).
 type shared struct {
 	bucket, existing drivers.Bucket
 	keep             time.Duration
@@ -47,8 +49,9 @@ type shared struct {
 	unlisted []listed      // written by this host, and not yet in the log
 	written  chan struct{} // has a token after a write
 
-	changing chan struct{} // holds a token while the log is changed; it guards what follows
-	next     uint64        // no page before this one is free
+	changing   chan struct{} // holds a token while the log is changed; it guards what follows
+	next       uint64        // no page before this one is free
+	cannotShed bool
 }
 
 func newShared(o Options) *shared {
@@ -67,6 +70,20 @@ func (b *shared) read(ctx context.Context, key []byte) ([]byte, error) {
 		return nil, nil
 	}
 	return value, err
+}
+
+// readMany is read for many keys.
+func (b *shared) readMany(ctx context.Context, keys [][]byte) ([][]byte, error) {
+	if bulk, ok := b.bucket.(drivers.BulkReader); ok {
+		if values, err := bulk.ReadMany(ctx, keys); !errors.Is(err, drivers.ErrUnsupported) {
+			return values, err
+		}
+	}
+	values := make([][]byte, len(keys))
+	return values, cmp.Or(inParallel(len(keys), func(i int) (err error) {
+		values[i], err = b.read(ctx, keys[i])
+		return err
+	})...)
 }
 
 // put stores entries, and drops the oldest entries if the bucket is full. writeTime limits each write to the store.
@@ -115,7 +132,15 @@ func (b *shared) putOnce(entries []entry, writeTime time.Duration) (refused []en
 	for i, e := range entries {
 		writes[i] = drivers.BucketWrite{Key: e.key.inBucket(), Value: e.value, TTL: e.ttl}
 	}
-	errs := b.write(ctx, writes)
+	var errs []error
+	for step := range slices.Chunk(writes, stepEntries) {
+		errs = append(errs, b.write(ctx, step)...)
+		// A refusal costs as much as a write, so the remaining entries wait for room.
+		if errors.Is(errs[len(errs)-1], drivers.ErrQuota) {
+			errs = append(errs, slices.Repeat([]error{drivers.ErrQuota}, len(writes)-len(errs))...)
+			break
+		}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, e := range entries {
@@ -164,64 +189,4 @@ func inParallel(n int, call func(i int) error) []error {
 	}
 	_ = calls.Wait() // the errors are in errs
 	return errs
-}
-
-// makeRoom drops the oldest entries, until it has freed about twice bytes. The caller holds changing.
-func (b *shared) makeRoom(ctx context.Context, bytes int) error {
-	tail, err := b.hint(ctx, tailKey)
-	if err != nil {
-		return err
-	}
-	freed := 0
-	for freed < 2*bytes {
-		oldest, number, err := b.oldest(ctx, tail)
-		if err != nil {
-			return err
-		}
-		var page []byte
-		if oldest != nil {
-			page, tail = pageKey(number), number+1
-		} else if oldest, _ = b.takeUnlisted(1); len(oldest) == 0 {
-			break
-		}
-		dropped, err := b.drop(ctx, oldest, page)
-		if err != nil {
-			return err
-		}
-		freed += dropped + 1
-	}
-	if freed == 0 {
-		return fmt.Errorf("bucket %s has no room for %d bytes, and no entry to drop: %w", BucketName, bytes, drivers.ErrQuota)
-	}
-	if err := b.setHint(ctx, tailKey, tail); !errors.Is(err, drivers.ErrQuota) { // another host may have taken the room
-		return err
-	}
-	return nil
-}
-
-// drop deletes listed entries and their page, which may be nil. It spares entries that were written again since.
-func (b *shared) drop(ctx context.Context, entries []listed, page []byte) (bytes int, err error) {
-	values := make([][]byte, len(entries))
-	err = cmp.Or(inParallel(len(entries), func(i int) (err error) {
-		values[i], err = b.get(ctx, entries[i].key)
-		return err
-	})...)
-	if err != nil {
-		return 0, err
-	}
-	var deletes []drivers.BucketWrite
-	for i, e := range entries {
-		if values[i] != nil && crc32.ChecksumIEEE(values[i]) == e.sum {
-			deletes = append(deletes, drivers.BucketWrite{Key: e.key.inBucket(), Delete: true})
-			bytes += len(values[i]) + entrySize
-		}
-	}
-	b.gauge.Dropped(len(deletes))
-	if page != nil {
-		deletes = append(deletes, drivers.BucketWrite{Key: page, Delete: true})
-	}
-	if len(deletes) == 0 {
-		return 0, nil
-	}
-	return bytes, cmp.Or(b.write(ctx, deletes)...)
 }
