@@ -27,6 +27,9 @@ func TestStoresShowFromTheStart(t *testing.T) {
 }
 
 func TestRefusedCancellationShows(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only repeats one call until a store is large")
+	}
 	t.Parallel()
 	r := newRig(t, quick+"[ledger]\ndriver = 'none'\n")
 	r.likeRabbit(undated)

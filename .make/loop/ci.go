@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/.make/summary"
@@ -28,6 +29,7 @@ func (r *runner) ci(ctx context.Context) bool {
 
 	// The later parts download what they need while the first ones run.
 	all := slices.Concat(r.table.Parts[:1], []*part{checks}, r.table.Parts[1:])
+	all = slices.DeleteFunc(all, func(p *part) bool { return r.only != nil && !slices.Contains(r.only, p.Name) })
 	needs := map[*part]chan provided{}
 	for _, p := range all {
 		needs[p] = make(chan provided, 1)
@@ -40,9 +42,13 @@ func (r *runner) ci(ctx context.Context) bool {
 	}()
 	// Many tests wait for their brokers, so the checks run meanwhile on the processors that are idle.
 	checked := make(chan checkResult, 1)
-	go func() { checked <- check(ctx, passes, <-needs[checks]) }()
+	if needs[checks] == nil {
+		checked <- checkResult{}
+	} else {
+		go func() { checked <- check(ctx, passes, <-needs[checks]) }()
+	}
 
-	for _, p := range r.table.Parts {
+	for _, p := range slices.DeleteFunc(slices.Clone(all), func(p *part) bool { return p == checks }) {
 		need := <-needs[p]
 		switch {
 		case ctx.Err() != nil:
@@ -60,6 +66,9 @@ func (r *runner) ci(ctx context.Context) bool {
 	fmt.Fprint(r.out, result.output)
 	r.ending.Failures = append(r.ending.Failures, result.failures...)
 	r.ending.Left = passes.reused
+	if r.only != nil {
+		r.ending.Left = append(r.ending.Left, "left to .ci/run without names: all but "+strings.Join(r.only, ", "))
+	}
 	return r.finish(ctx)
 }
 

@@ -25,6 +25,15 @@ func TestPassesAreReusedForTheSameTreeOnly(t *testing.T) {
 	p.run("another setting of Go", ci, true, everything)
 }
 
+func TestChosenPartsLeaveTheirPasses(t *testing.T) {
+	p := newProject(t)
+	p.run("one part", func(r *runner, ctx context.Context) bool {
+		r.only = []string{"more"}
+		return r.ci(ctx)
+	}, true, "more", "all but more")
+	p.run("the rest", (*runner).ci, true, "check main", "reused: more passed at")
+}
+
 func TestCIListsEveryFailure(t *testing.T) {
 	p := newProject(t)
 	ci := (*runner).ci

@@ -20,7 +20,7 @@ WHAT is one of these, or the names of parts in .make/parts.toml. The default is 
   quick   the changed packages and their importers
   all     the part "test", and all parts of make test-all
   whole   the same tests in one go, for a profile of the coverage
-  ci      all parts and the checks, except those that have passed for this tree
+  ci      all parts and the checks, except those that have passed for this tree; before ci, names choose some of them
 
 `
 
@@ -79,7 +79,13 @@ func loop(ctx context.Context, o options, what []string) (passed bool, err error
 	switch {
 	case slices.Equal(what, []string{"quick"}):
 		return r.quick(ctx)
-	case slices.Equal(what, []string{"ci"}):
+	case len(what) > 0 && what[len(what)-1] == "ci":
+		for _, name := range what[:len(what)-1] {
+			if name != checks.Name && !slices.ContainsFunc(r.table.Parts, func(p *part) bool { return p.Name == name }) {
+				return false, fmt.Errorf("%s has no part %q", tableFile, name)
+			}
+			r.only = append(r.only, name)
+		}
 		return r.ci(ctx), nil
 	}
 	parts, err := r.table.choose(what)

@@ -27,6 +27,7 @@ type runner struct {
 	ending    summary.Ending
 	meter     *summary.Costs // nil without -costs
 	cpu       atomic.Int64   // nanoseconds, of all go commands
+	only      []string       // the parts to which ci is limited
 	findFlaky bool           // run each failed test once more
 }
 

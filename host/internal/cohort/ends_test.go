@@ -207,6 +207,9 @@ func (m metered) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 }
 
 func TestManyOpenCohortsCostTheSameEach(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only repeats one call until a store is large")
+	}
 	each := func(n int) int {
 		w, bytes := newWorld(t), 0
 		h := w.host()

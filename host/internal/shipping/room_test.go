@@ -13,6 +13,9 @@ import (
 )
 
 func TestCustomersCannotFillAValueOfTheStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only repeats one call until a store is large")
+	}
 	f := planning(t)
 	a := f.join("")
 	shard := record.Key("job")[:2]
