@@ -20,6 +20,8 @@ import (
 // again, for at most a second. That allowance is called the grant.
 type quota struct {
 	keys, bytes int64 // the limits, 0 for none
+	// last is the room that a grant does not halve. A bucket that sheds is always near its quota, where each halving costs a question.
+	last room
 
 	// mu is locked for reading while a write uses the grant, and for writing while a new grant is made. So the
 	// server's figures include every earlier write of this host.
@@ -48,6 +50,9 @@ func newQuota(o drivers.BucketOptions) *quota {
 	case q.bytes > 0:
 		q.bytes += q.bytes / 4
 	}
+	if o.Expendable && !o.LeaveRoom {
+		q.last = room{q.keys / shedShare, q.bytes / shedShare}
+	}
 	return q
 }
 
@@ -61,11 +66,12 @@ type room struct{ keys, bytes int64 }
 
 func (r room) takes(size int64) bool { return r.keys >= 1 && r.bytes >= size }
 
-// give sets the grant to half of the space that remains after a message of the given size. The caller holds q.mu for
-// writing.
+// give sets the grant to half of the space that remains after a message of the given size, or to all of the last space.
+// The caller holds q.mu for writing.
 func (q *quota) give(r room, size int64) {
-	q.grant.keys.Store((r.keys - 1) / 2)
-	q.grant.bytes.Store((r.bytes - size) / 2)
+	share := func(free, last int64) int64 { return max(free/2, min(free, last)) }
+	q.grant.keys.Store(share(r.keys-1, q.last.keys))
+	q.grant.bytes.Store(share(r.bytes-size, q.last.bytes))
 	q.grant.until = time.Now().Add(grantTime)
 }
 
@@ -182,7 +188,7 @@ func (b *bucket) Size(ctx context.Context) (size drivers.BucketSize, err error) 
 var _ drivers.Shedder = (*bucket)(nil)
 
 // shedShare: Shed deletes at least this part of the values, because each write near the quota has to ask the server for room.
-const shedShare = 32
+const shedShare = 16
 
 // Shed implements drivers.Shedder. The stream has the values in the order of their writes, so it loses its beginning.
 func (b *bucket) Shed(ctx context.Context, bytes int64) (deleted int, err error) {

@@ -28,7 +28,7 @@ const (
 	// parallel is how many calls go to the store at once.
 	parallel = 64
 	// stepEntries is how many entries are written before a refusal is noticed.
-	stepEntries = 256
+	stepEntries = 128
 )
 
 // BucketOptions describes the bucket for a Store of max bytes.
