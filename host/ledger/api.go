@@ -90,7 +90,7 @@ type Filter struct {
 	Failed                  bool      // only failures
 	Dead                    bool      // only runs after which the message became a dead letter
 	Text                    string    // only rows with this text in their id, key, customer, signal or error, in any case
-	Deep                    bool      // Text is also sought in payloads, headers and logs
+	Deep                    bool      // Text is also sought in payloads, headers, logs and results
 	Logged                  bool      // only rows that have a Log, and with it
 	Customer                string    // only rows of this customer
 	JobPrefix               string    // only rows whose job begins with this

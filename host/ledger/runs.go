@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,7 +123,11 @@ func (r *reader) eachPlain(ctx context.Context, clauses string, args []any, use 
 	if r.store.hasDetails && (r.f.withDetails() || r.f.deep()) {
 		details = ", CAST(x'01' || payload AS BLOB), details" // the driver cannot tell an empty value from NULL
 	}
-	rows, err := r.tx.QueryContext(ctx, "SELECT "+r.store.selected+details+" FROM runs"+clauses, append([]any{r.f.maxResult()}, args...)...)
+	maxResult := r.f.maxResult()
+	if r.f.deep() {
+		maxResult = math.MaxInt
+	}
+	rows, err := r.tx.QueryContext(ctx, "SELECT "+r.store.selected+details+" FROM runs"+clauses, append([]any{maxResult}, args...)...)
 	if err != nil {
 		return err
 	}

@@ -145,7 +145,7 @@ func (r *reader) searchParts(ctx context.Context, parts []part) (rows []Row, err
 		switch {
 		case p.err != nil && p.n != 0:
 			r.noteDamage(p.n, p.err)
-		case p.err != nil: // a damaged copy loses nothing
+		case p.err != nil: // a damaged or earlier copy loses nothing
 			p.rows, err = r.among(ctx, "n BETWEEN ? AND ?", p.low, p.high)
 		case len(p.candidates) > 0:
 			var list []byte
@@ -172,13 +172,13 @@ func (r *reader) sift(p *part) (err error) {
 		return err
 	}
 	*buffer = append((*buffer)[:0], p.block.rows...)
-	may := r.query.mayOccurIn(*buffer)
+	may := r.query.MayOccurIn(*buffer)
 	for _, column := range [][]byte{p.block.logs, p.block.details} {
 		if !may && column != nil {
 			if *buffer, err = inflate(*buffer, column); err != nil {
 				return err
 			}
-			may = r.query.mayOccurIn(*buffer)
+			may = r.query.MayOccurIn(*buffer)
 		}
 	}
 	if may {

@@ -29,7 +29,7 @@ func TestLogsUseTheirIndex(t *testing.T) {
 
 // Each pass over such a text takes out only one escape. Without a bound, the search would need the square of its length.
 func TestSearchUndoesFewEscapings(t *testing.T) {
-	for escapings, want := range map[int]bool{1: true, maxEscapings: true, maxEscapings + 1: false} {
+	for escapings, want := range map[int]bool{1: true, 4: true, 5: false} {
 		payload := `order\` + strings.Repeat("u005c", escapings-1) + "u002f1"
 		if got := newQuery("order/1").finds(&Row{Message: &Message{Payload: []byte(payload)}}); got != want {
 			t.Errorf("a search for order/1 finds %s: %v, want %v", payload, got, want)

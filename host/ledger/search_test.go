@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/s2"
+
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/ledger"
 )
@@ -137,6 +139,8 @@ func TestDeepSearch(t *testing.T) {
 	rows[16].Error = "no such coupon"
 	rows[17].Message = withPayload(strings.Repeat("a ", 100) + "middle" + strings.Repeat(" z", 100))
 	rows[18].Links = &ledger.Links{FollowUps: []ledger.Link{{ID: "only-a-link"}}}
+	rows[19].Result = []byte(`{"tracking":"1Z999AA"}`)
+	rows[20].Result = []byte("parcel-77" + strings.Repeat(" ", 5000) + "too-far")
 	rows[1500].Job = "other"
 	for name, batch := range layouts {
 		t.Run(name, func(t *testing.T) {
@@ -170,6 +174,10 @@ func TestDeepSearch(t *testing.T) {
 				{ledger.Filter{Text: "discount"}, []int{15}, "log: INFO start WARN the Discount was ignored"},
 				{ledger.Filter{Text: "COUPON"}, []int{16}, ""},
 				{ledger.Filter{Text: "middle"}, []int{17}, "payload: ..." + strings.Repeat("a ", 20) + "middle" + strings.Repeat(" z", 20) + "..."},
+				{ledger.Filter{Text: `"order": 2023 `}, []int{1023}, `payload: {"order":2023}`},
+				{ledger.Filter{Text: "1z999aa"}, []int{19}, `result: {"tracking":"1Z999AA"}`},
+				{ledger.Filter{Text: "parcel-77", MaxResult: 100}, []int{20}, "result: parcel-77..."},
+				{ledger.Filter{Text: "too-far"}, nil, ""},
 				{ledger.Filter{Text: "only-a-link"}, nil, ""},
 				{ledger.Filter{Text: "[order"}, nil, ""}, // folding makes [ and { equal
 			} {
@@ -219,6 +227,29 @@ func TestCopiesOfRowsThatAreGone(t *testing.T) {
 	if got := runs(t, reading, ledger.Filter{Text: "written later", Deep: true}); len(got) != 1 {
 		t.Errorf("with a damaged copy, the search found %d runs, want 1", len(got))
 	}
+}
+
+func TestCopiesOfAnOlderHostHideNoResult(t *testing.T) {
+	path, rows := filepath.Join(t.TempDir(), "ledger.db"), orders(1100)
+	rows[7].Result = []byte("1Z999AA")
+	l := openAt(t, path, 0)
+	recordAll(t, l, rows, 50)
+	awaitCopies(t, path, 1)
+	closed(t, l)
+	earlier := fmt.Sprintf("x'%x'", s2.Encode(nil, []byte("\x00\x04maaa")))
+	number(t, path, "UPDATE run_texts SET texts = "+earlier+" RETURNING low")
+	search := func(l *ledger.Ledger) {
+		t.Helper()
+		if got := runs(t, l, ledger.Filter{Text: "1Z999AA", Deep: true}); len(got) != 1 {
+			t.Errorf("the search found %d runs, want 1", len(got))
+		}
+	}
+	search(opened(t, func(o *ledger.Options) { o.Path, o.ReadOnly = path, true }))
+	l = openAt(t, path, 0)
+	hosttest.Eventually(t, time.Minute, "a new copy", func() bool {
+		return number(t, path, "SELECT count(*) FROM run_texts WHERE texts <> "+earlier) == 1
+	})
+	search(l)
 }
 
 func TestDetailsStayWithinTheSize(t *testing.T) {

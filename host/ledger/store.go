@@ -146,8 +146,9 @@ type store struct {
 	hasDetails bool
 
 	// Only the writer uses these.
-	packer      packer
-	copiesTried int64 // the newest n when there were too few rows for a copy
+	packer        packer
+	copiesTried   int64 // the newest n when there were too few rows for a copy
+	copiesChecked bool  // no copy is from an older host
 }
 
 // openStore opens the file, creates or checks its tables, and prepares the statements.

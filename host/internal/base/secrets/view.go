@@ -22,11 +22,14 @@ func Views(text []byte) (views []View) {
 	if v, ok := Unescaped(text); ok {
 		views = append(views, v)
 	}
-	if v, ok := decode(text, '%', percent); ok {
+	if v, ok := WithoutPercent(text); ok {
 		views = append(views, v)
 	}
 	return views
 }
+
+// WithoutPercent undoes the percent escapes of URLs. ok is false if the text has none.
+func WithoutPercent(text []byte) (v View, ok bool) { return decode(text, '%', percent) }
 
 // Unescaped undoes the backslash escapes of JSON, Go, JavaScript and Python. ok is false if the text has none.
 func Unescaped(text []byte) (v View, ok bool) { return decode(text, '\\', backslash) }
