@@ -49,7 +49,7 @@ async function messageView(show, id, params) {
   let f, at, calls = {items: []}, relatives = new Map();
   const trace = () => f.now || f.runs[0] || f.dead[0];
   const customer = () => f.now?.customer || f.runs.find((r) => r.customer)?.customer;
-  const draw = () => show(heading(['Message ', el('span', {class: 'mono'}, clip(id))], copy('Copy id', id), copy('Copy link', location.href), f.now && steer(f.now, refresh)),
+  const draw = () => show(heading(['Message ', el('span', {class: 'mono'}, id.replace(/^(.{24}).{2,}(.{48})$/su, '$1\u2026$2'))], copy('Copy id', id), copy('Copy link', location.href), f.now && steer(f.now, refresh)),
     el('p', {}, badge(f.state, kinds[f.state]), ' ', trace() && el('strong', {}, where(trace()), '. '), f.now ? waitText(f.now) : stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state],
       f.runs[0]?.key && muted(' Key: ', f.runs[0].key),
       customer() && [' Customer: ', customerLink(customer(), '#/runs')]),

@@ -2,8 +2,16 @@
 
 const outcomes = ['success', 'retry', 'retry-after', 'delay', 'permanent', 'reject', 'pause', 'interrupted', 'stalled', 'lease-lost', 'cancelled', 'merged'];
 const page = 100;
-// Ids begin with the time, so those of one list differ at the end.
-const messageLink = (id, queue) => el('a', {class: 'mono', href: address('#/runs/' + q(id), {queue}), title: id}, id.length > 12 ? '\u2026' + id.slice(-8) : id);
+/**
+ * shortID returns the end of an id. Ids begin with the time, and a follow-up message has its parent's id with more numbers.
+ * @param {string} id
+ */
+function shortID(id) {
+  const at = id.search(/\.(\d|end\b)/), first = at < 0 ? id : id.slice(0, at), rest = id.slice(first.length);
+  return (first.length > 12 ? '\u2026' + first.slice(-8) : first) + (rest.length > 16 ? '\u2026' + rest.slice(-15) : rest);
+}
+
+const messageLink = (id, queue) => el('a', {class: 'mono', href: address('#/runs/' + q(id), {queue}), title: id}, shortID(id));
 
 const runHeads = [['Finished'], ['Result'], ['Job'], ['Customer'], ['Queue', 'minor'], ['Attempt', 'number minor'],
   ['Took', 'number minor', 'From the start of the run until the broker confirmed the settlement'], ['Message'], ['Error']];
@@ -62,7 +70,7 @@ async function runsView(show, params) {
   const time = (name, label) => el('label', {}, label, el('input', {type: 'datetime-local', step: 1, value: filter[name] && toField(filter[name]),
     onchange: (e) => { if (!e.target.value.startsWith('0')) go({[name]: fromField(e.target.value)}); }})); // not while the year is being typed
   const bar = () => [heading('Runs'), el('div', {class: 'filters'},
-    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: may('inspect') ? 'payload, log, error or id, then Enter' : 'id, key, customer or error, then Enter', value: filter.text, autocomplete: 'off'}))),
+    el('form', {onsubmit: find}, el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: may('inspect') ? 'payload, log, result or id, then Enter' : 'id, key, customer or error, then Enter', value: filter.text, autocomplete: 'off'}))),
     pick('queue', 'Queue', overview.queues.map((x) => x.queue)),
     crowded() ? el('label', {}, 'Job', jobField(filter.job, (e) => go({job: e.target.value.trim()}))) : pick('job', 'Job', overview.handlers.map((h) => h.job)),
     result(), time('since', 'Finished since'), time('before', 'Finished before'))];
@@ -80,7 +88,8 @@ async function runsView(show, params) {
       el('p', {class: 'slot muted'}, newer
         ? act('Show newer runs', async () => { scrollTo(0, 0); await refresh(); })
         : filter.before || still ? 'Newest first.' : 'Newest first, live.'),
-      rows.length ? table('Runs', headsOf(rows, customers), rows.map((r) => runRow(r, customers, filter)), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.'),
+      rows.length ? table('Runs', headsOf(rows, customers), rows.map((r) => runRow(r, customers, filter)), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.',
+        filter.text && ' There may have been some: a host takes its runs along when it goes, a ledger drops its oldest runs, and the search reads only the beginning of a long payload or result.'),
       more ? el('p', {}, act('Older runs', async () => {
         const next = await load(rows[rows.length - 1].finished);
         older = true;

@@ -10,6 +10,17 @@ function base64(text) {
 // headerLines returns the headers that a producer has set, a line for each.
 const headerLines = (headers) => Object.entries(headers).filter(([name]) => !/^guesthand-/i.test(name)).flatMap(([name, all]) => all.map((v) => `${name}: ${v}`)).join('\n');
 
+/**
+ * withLineEnds gives an edited text the ends of lines that it had before, because a field turns all of them into line feeds.
+ * @param {string} edited
+ * @param {string} old
+ */
+function withLineEnds(edited, old) {
+  const parts = old.split(/(\r\n?|\n)/); // lines, with their ends in between
+  const ends = new Map(parts.flatMap((line, i) => (i % 2 === 0 && parts[i + 1] ? [[line, parts[i + 1]]] : [])));
+  return edited.split('\n').map((line, i, all) => (i === all.length - 1 ? line : line + (ends.get(line) || parts[1] || '\n'))).join('');
+}
+
 let lastSent = null; // fills the form the next time
 
 /**
@@ -69,7 +80,8 @@ async function sendView(show, from, params) {
       if (at < 1) return note(`The header "${line}" has no colon.`, 'bad');
       headers[name] = (headers[name] || []).concat(line.slice(at + 1).trim());
     }
-    if (f.payload === old?.payload?.replace(/\r\n?/g, '\n')) f.payload = old.payload; // the field changes the ends of lines
+    if (f.payload === old?.payload?.replace(/\r\n?/g, '\n')) f.payload = old.payload;
+    else if (old?.payload) f.payload = withLineEnds(f.payload, old.payload);
     const binary = old && old.payload == null && !f.payload;
     const m = {job: f.job.trim(), key: f.key, headers, payload_base64: binary ? old.payload_base64 : base64(f.payload)};
     if (kept && !kept.whole && (binary || f.payload === kept.payload)) return note('This is only a part of the payload. Enter all of it.', 'bad');

@@ -35,7 +35,8 @@ func (l Lookup) addDelayed(ctx context.Context, f ledger.Filter, all *ask.Gather
 		case errs[i] != nil:
 			all.Silent = append(all.Silent, fmt.Sprintf("the broker of queue %s (%v)", queues[i], errs[i]))
 		case page.Next != "" && len(page.Items) < min(f.Limit, defaultWaiting):
-			all.Silent = append(all.Silent, fmt.Sprintf("the end of the long queue %s (for its delayed messages: %s)", queues[i],
+			all.Silent = append(all.Silent, fmt.Sprintf("the broker of queue %s about further delayed messages (one request reads "+
+				"only a part of a long or large queue; to list all: %s)", queues[i],
 				hint.Command("guesthand messages --delayed", queues[i])))
 		}
 		for _, item := range page.Items {

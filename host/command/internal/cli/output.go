@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 
@@ -104,8 +105,12 @@ func PrintLog(w io.Writer, log string) {
 }
 
 func withoutControls(s, but string) string {
+	var last rune
 	return strings.Map(func(r rune) rune {
-		if steers(r) && !strings.ContainsRune(but, r) {
+		// Persian, the scripts of India and emoji need joiners. After ASCII, a joiner could only hide a difference.
+		joins := (r == '\u200c' || r == '\u200d') && last >= utf8.RuneSelf && !steers(last)
+		last = r
+		if steers(r) && !joins && !strings.ContainsRune(but, r) {
 			return '\u00b7'
 		}
 		return r

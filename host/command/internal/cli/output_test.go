@@ -46,3 +46,10 @@ func TestLinesOfAnErrorAreMarked(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestJoinersStayInTheirWords(t *testing.T) {
+	const words = "می\u200cخواهم 👩\u200d💻 "
+	if got, want := Printable(words+"ad\u200dmin é\u200d\u200d"), words+"ad·min é\u200d·"; got != want {
+		t.Errorf("Printable() = %+q, want %+q", got, want)
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
@@ -182,6 +183,9 @@ func edited(ctx context.Context, payload []byte, bound cli.Bound) (changed []byt
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	file := filepath.Join(dir, "payload")
+	if utf8.Valid(payload) { // with this extension, ReadPayload warns if the editor saves another encoding
+		file += ".txt"
+	}
 	if err := os.WriteFile(file, payload, 0o600); err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func ByUrgency(all []Problem) []Problem {
 		return slices.Index(order, Unkept) // a kind of a feature's own
 	}
 	slices.SortFunc(list, func(a, b Problem) int {
-		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, strings.Compare(a.ID, b.ID))
+		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, b.Last.Compare(a.Last), strings.Compare(a.ID, b.ID))
 	})
 	return list
 }

@@ -71,6 +71,15 @@ func TestPageSendsASignal(t *testing.T) {
 	b.Follow("Unfinished")
 	b.Sees("approval/"+order+" until ", "approval/8 until ", "approval/[secret.token] until ", "3 messages")
 	b.Until("[...document.querySelectorAll('button')].filter((e) => e.innerText === 'Send signal').length === 2")
+	// The buttons stay in view when the table is wider than the window.
+	b.Until(`(() => {
+		const table = document.querySelector('table[aria-label=Unfinished]');
+		table.style.minWidth = '200vw';
+		const inView = table.querySelector('td.actions button:last-child').getBoundingClientRect().right <= innerWidth;
+		table.style.minWidth = '';
+		return inView;
+	})()`)
+	s.Says("runs --waiting", 0, "ERROR-OR-SIGNAL")
 	b.Inspect("#/waiting?text=APPROVAL/%3Cb")
 	lists(b, "Unfinished", 1)
 	b.Follow("…" + sitetest.Tail(id))

@@ -67,8 +67,8 @@ roles = ["inspect"]
 	s.Says("runs --search müller", 0, id, `payload: {"order":4711,"name":"Müller"}`)
 	s.Says("runs --search :4712", 0, card, `"card":"redacted","key":"[secret.KEY]"`)
 	for _, text := range []string{"41112222", "a-secret-key", "unseen"} {
-		if found := s.Runs("--search", text); len(found) > 0 {
-			t.Errorf("a search for %s found %+v, want nothing", text, found)
+		if found := s.Runs("--search", text); len(found) != 1 || !strings.HasPrefix(found[0].Match, "result: ") {
+			t.Errorf("a search for %s found %+v, want it only in the result, where the handler has repeated it", text, found)
 		}
 	}
 	if out := s.Must("runs", "--search", "clear"); strings.Contains(out, "\x1b") || !strings.Contains(out, keyed) {
@@ -90,6 +90,9 @@ roles = ["inspect"]
 	s.Says("resend "+id+" --wait --payload= --header X-Shop=", 0, " for none")
 	if out := s.Shell("guesthand resend "+id+" --wait --edit", "VISUAL=sed -i s/4711/4799/"); !strings.Contains(out, `{"order":4799,`) {
 		t.Errorf("a resend after an edit printed %q, want the order 4799", out)
+	}
+	if out := s.Shell("guesthand resend "+id+" --edit 2>&1", `VISUAL=printf 'Zo\353' >`); !strings.Contains(out, "perhaps Windows-1252") {
+		t.Errorf("a resend after an edit in Windows-1252 printed %q, want a warning", out)
 	}
 	if out := s.Shell("! guesthand resend "+id+" --edit", "VISUAL=true"); !strings.Contains(out, "nothing was sent") {
 		t.Errorf("a resend without a change in the editor printed %q, want that nothing was sent", out)
@@ -156,4 +159,14 @@ func TestPageSearchesAndResends(t *testing.T) {
 	if runs := s.Runs("--search", ":4712}"); len(runs) != 1 || runs[0].ID == id || string(runs[0].Result) != `{"order":4712} for north` {
 		t.Errorf("the edited message has the runs %+v, want one with a new id and the earlier header", runs)
 	}
+
+	b.Open("#/send?queue=q&rerun=" + ranWith(s, "echo", nil, "a,1\r\nb,2\nc,3\r\n"))
+	b.Until(`document.querySelector('[name=payload]')?.value.startsWith('a,1') === true`)
+	b.Until(`(document.querySelector('[name=payload]').value = 'a,9\nb,2\nc,3\n') !== ''`)
+	b.Click("Send")
+	b.Sees("Attempt 1: succeeded")
+	if runs := s.Runs("--search", "a,9"); len(runs) != 1 || !strings.HasPrefix(string(runs[0].Result), "a,9\r\nb,2\nc,3\r\n") {
+		t.Errorf("the edited lines have the runs %+v, want one with the earlier ends of lines", runs)
+	}
+	b.Until(`shortID('0123456789abcdef.0.103.0') === '…89abcdef.0.103.0' && shortID('order-1') === 'order-1'`)
 }
