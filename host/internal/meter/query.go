@@ -11,13 +11,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/times"
 )
 
 // Query selects usage, and says how to group it. It has the parameters of GET /v1/usage as they were written.
 type Query struct {
 	Month        string // 2026-01, this or last; "" with Since, and otherwise this
-	Since, Until string // a date, a time in RFC 3339, or a duration before now
+	Since, Until string // as package times reads them, in UTC
 	By           string // some of groupings, with commas; "": job and customer
 	Top          string // the most items; "": all
 
@@ -103,6 +103,7 @@ func (q Query) selects(a Account) bool {
 // period returns the period that the query names. A period that depends on now is widened to the hours or days for which there
 // are sums.
 func (q Query) period(now time.Time) (since, until time.Time, err error) {
+	dated := false
 	switch {
 	case q.Since == "" && q.Until == "":
 		since, err = parseMonth(q.Month, now)
@@ -112,10 +113,10 @@ func (q Query) period(now time.Time) (since, until time.Time, err error) {
 	case q.Since == "":
 		err = errors.New("until: needs since")
 	default:
-		until = now
-		if since, err = parseTime("since", q.Since, now); err == nil && q.Until != "" {
-			until, err = parseTime("until", q.Until, now)
-		}
+		from, fromErr := parseTime("since", q.Since, now)
+		to, toErr := parseTime("until", cmp.Or(q.Until, "now"), now)
+		since, until, err = from.Time, to.Time, cmp.Or(fromErr, toErr)
+		dated = !from.FromNow && !to.FromNow
 	}
 	if err != nil {
 		return since, until, err
@@ -137,7 +138,7 @@ func (q Query) period(now time.Time) (since, until time.Time, err error) {
 		return day
 	}
 	// Bills follow each other. If their periods were widened, they would overlap.
-	if isDated(q.Since) && isDated(q.Until) {
+	if dated {
 		if err := cmp.Or(checkEdge("since", since, grain(since)), checkEdge("until", until, grain(until))); err != nil {
 			return since, until, err
 		}
@@ -155,21 +156,6 @@ func checkEdge(name string, t time.Time, grain time.Duration) error {
 		name, keepHours/day, t.Format(time.RFC3339), before.Format(time.RFC3339), before.Add(grain).Format(time.RFC3339))
 }
 
-// isDated reports whether a text is a date or a time, and not a duration before now.
-func isDated(text string) bool {
-	_, ok := parseDated(text)
-	return ok
-}
-
-func parseDated(text string) (time.Time, bool) {
-	for _, layout := range []string{time.DateOnly, time.RFC3339} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, true
-		}
-	}
-	return time.Time{}, false
-}
-
 func parseMonth(text string, now time.Time) (time.Time, error) {
 	first := dayOf(now).AddDate(0, 0, 1-now.UTC().Day())
 	switch text {
@@ -185,13 +171,10 @@ func parseMonth(text string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-func parseTime(name, text string, now time.Time) (time.Time, error) {
-	if t, ok := parseDated(text); ok {
-		return t, nil
+func parseTime(name, text string, now time.Time) (times.Time, error) {
+	t, err := times.Read(text, now.UTC())
+	if err != nil {
+		return t, fmt.Errorf("%s: %w", name, err)
 	}
-	hasUnit := strings.Trim(text, "0123456789") != "" // 2026 would be seconds
-	if d, err := config.ParseDuration(text); err == nil && d > 0 && hasUnit {
-		return now.Add(-d), nil
-	}
-	return now, fmt.Errorf("%s: %.40q is not a time; write 2026-01-31, 2026-01-31T12:00:00Z, or 24h for so long ago", name, text)
+	return t, nil
 }

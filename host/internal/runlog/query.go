@@ -22,6 +22,7 @@ type Query struct {
 	Queue, Job, ID, Customer string
 	Level                    string    // the lowest one: debug, info, warn or error
 	Since                    time.Time // only lines from this time on
+	Until                    time.Time // only lines before this time
 	// Active selects only the runs that had not ended at this time, by the clock of the answering host. A reader that
 	// follows the log needs that, because the lines of a run can be much older than its row in the ledger.
 	Active time.Time
@@ -60,7 +61,7 @@ func (q Query) Values() url.Values {
 			v.Set(name, text)
 		}
 	}
-	for name, t := range map[string]time.Time{"since": q.Since, "active": q.Active} {
+	for name, t := range map[string]time.Time{"since": q.Since, "until": q.Until, "active": q.Active} {
 		if !t.IsZero() {
 			v.Set(name, t.Format(time.RFC3339Nano))
 		}
@@ -71,7 +72,7 @@ func (q Query) Values() url.Values {
 // QueryOf reads and validates what Values writes.
 func QueryOf(v url.Values) (q Query, err error) {
 	q = Query{Queue: v.Get("queue"), Job: v.Get("job"), ID: v.Get("id"), Customer: v.Get("customer"), Level: v.Get("level")}
-	for name, t := range map[string]*time.Time{"since": &q.Since, "active": &q.Active} {
+	for name, t := range map[string]*time.Time{"since": &q.Since, "until": &q.Until, "active": &q.Active} {
 		if text := v.Get(name); text != "" {
 			if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
 				return q, fmt.Errorf("%s: %.40q is not a time; write 2026-01-31T12:00:00Z", name, text)

@@ -41,29 +41,47 @@ func (runs Runs) Read(ctx context.Context, q Query) (Page, error) {
 		return Page{}, err
 	}
 	began := time.Now()
-	r := reading{since: q.Since, lowest: lowest, wanted: cmp.Or(q.Lines, DefaultLines), had: map[runKey]bool{},
+	r := reading{began: began, since: q.Since, until: q.Until, lowest: lowest, wanted: cmp.Or(q.Lines, DefaultLines), had: map[runKey]bool{},
 		page: Page{Items: []Line{}, Now: began.UTC()}}
 	f := ledger.Filter{Queue: q.Queue, Job: q.Job, ID: q.ID, Customer: q.Customer, Since: q.Since,
 		Logged: true, Level: lowest.String(), Running: true, Limit: min(r.wanted+1, pageRuns), MaxResult: 1}
 	if q.Active.After(f.Since) {
 		f.Since = q.Active
 	}
+	// A run that has ended after Until can have earlier lines. Most runs are short, so the periods just after it come first.
+	ends := []time.Time{{}}
+	if !q.Until.IsZero() {
+		ends = []time.Time{q.Until, q.Until.Add(time.Minute), q.Until.Add(time.Hour), {}}
+	}
+	for _, f.Before = range ends {
+		if err := r.read(ctx, runs, f); err != nil {
+			return Page{}, err
+		}
+		if f.Before.After(f.Since) {
+			f.Since = f.Before
+		}
+	}
+	return r.page, nil
+}
+
+// read adds the lines of the runs that a filter selects, until the page is full or the time is over.
+func (r *reading) read(ctx context.Context, runs Runs, f ledger.Filter) error {
 	for {
 		rows, err := runs(ctx, f)
 		if err != nil {
-			return Page{}, err
+			return err
 		}
 		r.page.Silent = slices.Compact(slices.Sorted(slices.Values(append(r.page.Silent, rows.Silent...))))
 		anyNew := r.add(rows.Items)
 		if len(rows.Items) < f.Limit {
-			return r.page, nil
+			return nil
 		}
 		oldest := slices.MinFunc(rows.Items, func(a, b ledger.Row) int { return a.Finished.Compare(b.Finished) }).Finished
 		full := len(r.page.Items) == r.wanted && !oldest.After(r.page.Items[0].Time) // earlier runs have only earlier lines
 		stuck := !anyNew && f.Limit == pageRuns                                      // a whole page has ended at the same moment
-		if full || stuck || r.bytes > maxBytes || time.Since(began) > patience {
+		if full || stuck || r.bytes > maxBytes || time.Since(r.began) > patience {
 			r.page.More = true
-			return r.page, nil
+			return nil
 		}
 		f.Before = oldest.Add(1) // again with the runs that ended at the same moment
 		f.Limit = pageRuns
@@ -73,12 +91,12 @@ func (runs Runs) Read(ctx context.Context, q Query) (Page, error) {
 
 // reading is the state of Read.
 type reading struct {
-	since  time.Time
-	lowest slog.Level
-	wanted int
-	had    map[runKey]bool
-	bytes  int // of the texts in page
-	page   Page
+	began, since, until time.Time
+	lowest              slog.Level
+	wanted              int
+	had                 map[runKey]bool
+	bytes               int // of the texts in page
+	page                Page
 }
 
 // add adds the lines of runs to the page, and keeps the newest ones. It reports whether any of the runs was new.
@@ -96,7 +114,7 @@ func (r *reading) add(rows []ledger.Row) (anyNew bool) {
 			lines = append(lines, linesOf(&rows[i], r.lowest)...)
 		}
 	}
-	lines = slices.DeleteFunc(lines, func(l Line) bool { return l.Time.Before(r.since) })
+	lines = slices.DeleteFunc(lines, func(l Line) bool { return l.Time.Before(r.since) || (!r.until.IsZero() && !l.Time.Before(r.until)) })
 	lines = append(lines, r.page.Items...)
 	slices.SortStableFunc(lines, func(a, b Line) int { return a.Time.Compare(b.Time) })
 	if extra := len(lines) - r.wanted; extra > 0 {

@@ -69,6 +69,36 @@ func TestOldWarningIsFound(t *testing.T) {
 	}
 }
 
+func TestUntilFindsTheLinesOfLongRuns(t *testing.T) {
+	l, err := ledger.Open(t.Context(), ledger.Options{Path: filepath.Join(t.TempDir(), "ledger.db"), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close(t.Context())
+	until := time.Now().Add(-24 * time.Hour)
+	for i, took := range []time.Duration{time.Second, 30 * time.Second, 30 * time.Minute, 2 * time.Hour} {
+		row := success(fmt.Sprint(i), time.Time{}, fmt.Sprintf("+0.000s INFO in %s\n+20.000s INFO too late", took))
+		row.Started = until.Add(time.Duration(i-10) * time.Second)
+		row.Finished = row.Started.Add(took)
+		l.Record(row)
+	}
+	for i := range 2500 {
+		l.Record(success(fmt.Sprint("later", i), until.Add(time.Duration(i+1)*2*time.Second), "+0.000s INFO later"))
+	}
+	runs := runlog.Runs(func(ctx context.Context, f ledger.Filter) (all ask.Gathered[ledger.Row], err error) {
+		all.Items, err = l.Runs(ctx, f)
+		return all, err
+	})
+	q, err := runlog.QueryOf(runlog.Query{Until: until}.Values())
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := runs.Read(t.Context(), q)
+	if got, want := texts(page), "in 1s, in 30s, in 30m0s, in 2h0m0s"; got != want || err != nil || page.More {
+		t.Errorf("Read() = %q, more: %t, %v; want %q", got, page.More, err, want)
+	}
+}
+
 func TestFollower(t *testing.T) {
 	var rows []ledger.Row
 	var silent []string

@@ -2,19 +2,18 @@ package operate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/runlog"
 )
@@ -22,7 +21,7 @@ import (
 // NewLogs returns the command `logs`.
 func NewLogs(g *cli.Globals) *cobra.Command {
 	var q runlog.Query
-	var since string
+	var when period
 	var follow bool
 	c := &cobra.Command{
 		Use: "logs [JOB]", Short: "Show what handlers have logged on all hosts, oldest first", Args: cobra.MaximumNArgs(1),
@@ -32,8 +31,8 @@ func NewLogs(g *cli.Globals) *cobra.Command {
 		ValidArgsFunction: g.CompleteJob,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			q.Job = append(args, "")[0]
-			if q.Since, err = parseSince(since, time.Now()); err != nil {
-				return cli.Fail(cli.ExitUsage, "", err)
+			if q.Since, q.Until, err = when.read(follow); err != nil {
+				return err
 			}
 			if q.Lines == 0 {
 				return cli.Fail(cli.ExitUsage, "", fmt.Errorf("--limit must be from 1 to %d", runlog.MaxLines))
@@ -42,7 +41,7 @@ func NewLogs(g *cli.Globals) *cobra.Command {
 				return cli.Fail(cli.ExitUsage, "", err)
 			}
 			limited := c.Flags().Changed("limit")
-			if !limited && (q.ID != "" || since != "") {
+			if !limited && (q.ID != "" || when.since != "") {
 				q.Lines = runlog.MaxLines
 			}
 			s, done, err := g.Connect(c.Context())
@@ -61,7 +60,7 @@ func NewLogs(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&q.ID, "id", "", "only the message with this `id`")
 	fl.StringVar(&q.Customer, "customer", "", "only this `customer`")
 	fl.StringVar(&q.Level, "level", "", "only this `level` and higher ones: debug, info, warn or error")
-	fl.StringVar(&since, "since", "", "only lines from this `time` on: 10m for so long ago, 2026-01-31, or \"2026-01-31 12:00\"")
+	when.addFlags(c, "lines")
 	fl.BoolVarP(&follow, "follow", "f", false, "keep printing new lines, until Ctrl-C")
 	fl.IntVarP(&q.Lines, "limit", "n", runlog.DefaultLines,
 		fmt.Sprintf("at most this `number` of the newest lines; up to %d, which is the default with --id or --since", runlog.MaxLines))
@@ -70,23 +69,6 @@ func NewLogs(g *cli.Globals) *cobra.Command {
 		panic(err) // the flag is defined above
 	}
 	return c
-}
-
-// parseSince reads --since. A time without a zone is local, like the times that the command prints.
-func parseSince(text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	for _, layout := range []string{time.RFC3339, time.DateOnly, "2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), time.Local); err == nil {
-			return t, nil
-		}
-	}
-	hasUnit := strings.Trim(text, "0123456789") != "" // 2026 would be seconds
-	if d, err := config.ParseDuration(text); err == nil && d > 0 && hasUnit {
-		return now.Add(-d), nil
-	}
-	return now, fmt.Errorf(`since: %.40q is not a time; write 10m for so long ago, 2026-01-31, or "2026-01-31 12:00"`, text)
 }
 
 // logsOf returns the source of a service's lines.
@@ -102,6 +84,9 @@ func printLogs(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	page, err := logsOf(s)(ctx, q)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(page.Items, func(l runlog.Line) bool { return !q.Until.IsZero() && !l.Time.Before(q.Until) }) {
+		return errors.New("this host is too old for --until; upgrade it")
 	}
 	if err := printLogLines(g, out, page.Items); err != nil {
 		return err

@@ -17,13 +17,15 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/ledger"
 )
 
 type runsFlags struct {
-	filter                            ledger.Filter
-	since, timeout                    string
+	filter ledger.Filter
+	period
+	timeout                           string
 	longest                           time.Duration // the parsed timeout
 	follow, waiting, unfinished, wait bool
 	here                              bool
@@ -68,8 +70,8 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(append(abi.Words(), ledger.Merged), ", "))
 	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
 	fl.StringVar(&f.filter.Customer, "customer", "", "only the messages of this `customer`")
-	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, error, id or idempotency key, in any case")
-	fl.StringVar(&f.since, "since", "", "only runs that ended within this `duration`, for example 10m")
+	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, result, error, id or idempotency key, in any case")
+	f.period.addFlags(c, "runs that ended")
 	fl.BoolVar(&f.unfinished, "unfinished", false, "messages that are running or waiting, with the reason "+
 		"(running, cancelled, paused, no-handler, delayed, retry, limit, budget, database, unique, debounce, turn)")
 	fl.BoolVar(&f.waiting, "waiting", false, "like --unfinished, without running messages")
@@ -82,9 +84,12 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	return c
 }
 
+// bareSeconds matches a number that is neither a date nor a Unix time. Scripts give it to `runs --since`, and mean seconds.
+var bareSeconds = lazy.Regexp(`^(\d{1,7}|\d{9}|([^2\D]\d|2[1-9])\d{6})$`)
+
 // validate checks and parses the flags.
 func (f *runsFlags) validate() (err error) {
-	ended := f.follow || f.since != "" || f.filter.Outcome != "" || f.filter.Deep
+	ended := f.follow || f.period != (period{}) || f.filter.Outcome != "" || f.filter.Deep
 	switch {
 	case f.filter.Limit < 1:
 		return cli.Fail(cli.ExitUsage, "", errors.New("--limit must be at least 1"))
@@ -98,12 +103,11 @@ func (f *runsFlags) validate() (err error) {
 	if err := f.filter.Validate(); err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
-	if f.since != "" {
-		d, err := cli.Positive("since", f.since)
-		if err != nil {
-			return err
-		}
-		f.filter.Since = time.Now().Add(-d)
+	if bareSeconds.MatchString(f.since) {
+		f.since += "s"
+	}
+	if f.filter.Since, f.filter.Before, err = f.period.read(f.follow); err != nil {
+		return err
 	}
 	f.longest, err = cli.Positive("timeout", f.timeout)
 	return err
@@ -115,11 +119,16 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 		return err
 	}
 	defer noteSilent(all.Silent)
-	rows := all.Items
-	if g.JSON {
-		return cli.JSONLines(out, rows)
+	rows, kept := all.Items, false
+	if len(rows) == 0 {
+		rows, kept = withoutRuns(ctx, s, f)
 	}
-	if f.ID != "" {
+	switch {
+	case g.JSON:
+		return cli.JSONLines(out, rows)
+	case kept:
+		defer printKept(out, rows[0])
+	case f.ID != "":
 		defer printStory(ctx, out, s, rows)
 	}
 	heading := "FINISHED QUEUE JOB ATTEMPT FAILURES DELAYS OUTCOME CAUSE SETTLEMENT MS CPU-MS ID ERROR"
@@ -129,6 +138,8 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	}
 	if f.Deep {
 		heading += "-OR-MATCH"
+	} else if slices.ContainsFunc(rows, func(r ledger.Row) bool { return r.Awaits != "" }) {
+		heading += "-OR-SIGNAL"
 	}
 	return cli.Table(out, heading, func(add func(...any)) {
 		for _, r := range rows {
@@ -293,7 +304,11 @@ func waiting(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service,
 		return cli.JSONLines(out, all)
 	}
 	defer noteSleepers(ctx, s, all)
-	return cli.Table(out, "UNTIL WHY QUEUE JOB ATTEMPT FAILURES DELAYS SINCE ID ERROR", func(add func(...any)) {
+	heading := "UNTIL WHY QUEUE JOB ATTEMPT FAILURES DELAYS SINCE ID ERROR"
+	if slices.ContainsFunc(all, func(w worker.Waiting) bool { return w.Awaits != "" }) {
+		heading += "-OR-SIGNAL"
+	}
+	return cli.Table(out, heading, func(add func(...any)) {
 		for _, w := range all {
 			until := "-"
 			if !w.Until.IsZero() {

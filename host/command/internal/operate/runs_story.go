@@ -26,7 +26,7 @@ const maxLookups = 10
 func printStory(ctx context.Context, out io.Writer, s host.Service, rows []ledger.Row) {
 	if len(rows) == 0 {
 		fmt.Fprintln(os.Stderr, "note: no run of this message was found. If it waits or runs, "+
-			"see guesthand runs --unfinished or guesthand messages QUEUE")
+			"see guesthand runs --unfinished or guesthand messages QUEUE. It may also have run: "+missingRuns)
 	}
 	var queues []string
 	byQueue := map[string][]ledger.Row{}
@@ -64,12 +64,7 @@ func printMessage(out io.Writer, runs []ledger.Row) {
 	if !m.Whole {
 		about += fmt.Sprintf(", %d kept: it is cut off, or secrets or redacted fields are masked", len(m.Payload))
 	}
-	text := string(m.Payload)
-	if !utf8.Valid(m.Payload) {
-		about += ", in base64"
-		text = base64.StdEncoding.EncodeToString(m.Payload)
-	}
-	fmt.Fprintf(out, "\npayload (%s):%s\n", about, cli.Marked("\n"+text))
+	printBytes(out, "payload", about, m.Payload)
 	if len(m.Headers) > 0 {
 		fmt.Fprintln(out, "headers:")
 	}
@@ -81,6 +76,15 @@ func printMessage(out io.Writer, runs []ledger.Row) {
 	if len(m.Withheld) > 0 {
 		fmt.Fprintf(out, "headers that were not kept: %s\n", cli.Printable(strings.Join(m.Withheld, ", ")))
 	}
+}
+
+func printBytes(out io.Writer, name, about string, value []byte) {
+	text := string(value)
+	if !utf8.Valid(value) {
+		about += ", in base64"
+		text = base64.StdEncoding.EncodeToString(value)
+	}
+	fmt.Fprintf(out, "\n%s (%s):%s\n", name, about, cli.Marked("\n"+text))
 }
 
 func printAttempt(out io.Writer, r ledger.Row) {

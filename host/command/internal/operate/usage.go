@@ -17,13 +17,15 @@ import (
 // NewUsage returns the command `usage`.
 func NewUsage(g *cli.Globals) *cobra.Command {
 	var q meter.Query
+	var when period
 	c := &cobra.Command{
 		Use: "usage", Short: "Show the processor time of jobs and customers on all hosts", Args: cobra.NoArgs,
-		Long: "Show the processor time of jobs and customers on all hosts, by default for this month. Months and dates are in UTC.\n" +
+		Long: "Show the processor time of jobs and customers on all hosts, by default for this month. Months and times are in UTC.\n" +
 			"There are sums for whole hours, and after a week for whole days. A period between two times must fit them, and other periods are\n" +
 			"widened. The exit status is 1 if a host did not answer.",
 		Example: "  guesthand usage --month last --by customer --json\n  guesthand usage --since 24h --by job",
 		RunE: func(c *cobra.Command, _ []string) error {
+			q.Since, q.Until = when.since, when.until
 			if err := q.Validate(); err != nil {
 				return cli.Fail(cli.ExitUsage, "", fmt.Errorf("--%w", err))
 			}
@@ -50,8 +52,7 @@ func NewUsage(g *cli.Globals) *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.StringVar(&q.Month, "month", "", "the calendar `month`: 2026-01, this or last")
-	fl.StringVar(&q.Since, "since", "", "from this `time` on: 2026-01-31, 2026-01-31T12:00:00Z, or 24h for so long ago")
-	fl.StringVar(&q.Until, "until", "", "only before this `time`, written like --since")
+	when.addFlags(c, "usage")
 	fl.StringVar(&q.By, "by", "job,customer", "one line for each of these `groups`: day, queue, job or customer, or several with commas")
 	fl.StringVar(&q.Queue, "queue", "", "only runs in this `queue`")
 	fl.StringVar(&q.Job, "job", "", "only this `job`")

@@ -16,7 +16,6 @@ var routes = []api.Route{
 		ID: "getUsage", Summary: "The processor time of jobs and customers, on all hosts", Answer: meter.Report{},
 		Parameters: "month since until by top queue job customer", Own: map[string]api.Parameter{
 			"month": api.Query("string", "A calendar month in UTC, such as 2026-01, or this or last"),
-			"until": api.Query("string", "Only before this time, in RFC 3339"),
 			"top":   api.Query("integer", "The most items; all by default"),
 		}}},
 }
