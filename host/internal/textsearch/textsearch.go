@@ -35,8 +35,14 @@ type Query struct {
 func New(text string) *Query {
 	text = strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
 	form, _ := compared(composed([]byte(text)), math.MaxInt)
+	if strings.ContainsFunc(text, isVariant) { // an empty sieve excludes nothing
+		return &Query{form: form}
+	}
 	return &Query{form: form, sieve: newSieve(string(form))}
 }
+
+// isVariant reports whether a character is a rare twin of another one, such as the sign for ohm. The sieve does not know these.
+func isVariant(r rune) bool { return r == 'ſ' || !norm.NFC.IsNormalString(string(r)) }
 
 // Find reports whether a text has the query, and returns the text around it as one line.
 func (q *Query) Find(text []byte) (excerpt string, found bool) {

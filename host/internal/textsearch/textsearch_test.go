@@ -127,6 +127,7 @@ func TestExcerptIsFromTheText(t *testing.T) {
 // The sieve must not lose what the comparison finds.
 func FuzzSieve(f *testing.F) {
 	f.Add("\x8d", "")
+	f.Add("\u2126 \ufa10", "")
 	f.Add("ss s x", "ß s x")
 	f.Add("12:30 13", `12%3A30+13`)
 	f.Add(`"a": [1, "b"]`, `{\"a\":[1,\"b\"]}`)

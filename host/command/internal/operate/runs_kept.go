@@ -68,7 +68,9 @@ func keptEnd(ctx context.Context, s host.Service, r host.Ref) (*ledger.Row, erro
 }
 
 func printKept(out io.Writer, r ledger.Row) {
-	printAttempt(out, r)
+	if r.Error != "" {
+		printAttempt(out, r)
+	}
 	if len(r.Result) > 0 {
 		printBytes(out, "result", fmt.Sprintf("%d bytes", len(r.Result)), r.Result)
 	}
