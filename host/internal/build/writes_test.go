@@ -81,6 +81,14 @@ var peers = map[string]peer{
 	"closes at once": {lost: " ", serve: func(*net.TCPConn, <-chan struct{}) int { return 0 }},
 }
 
+// takesOnePiece acknowledges all that the host has got of a long write, and then resets the connection.
+var takesOnePiece = peer{serve: func(c *net.TCPConn, _ <-chan struct{}) int {
+	n, _ := io.CopyN(io.Discard, c, 64<<10)
+	time.Sleep(100 * time.Millisecond) // a system delays its acknowledgement
+	c.SetLinger(0)
+	return int(n)
+}}
+
 // writers runs a test for each language, with a way to start its handler that may reach some addresses.
 func writers(t *testing.T, test func(t *testing.T, language string, start func(instances string, addresses ...string) *engine.Module)) {
 	buildtest.SkipIfShort(t)
@@ -171,6 +179,11 @@ func TestSuccessIncludesTheBytesOnASocket(t *testing.T) {
 		}
 		if r, _ := talk(m, l, peers["resets early"], "caught", written); string(r.Output) != "caught" || r.End.Outcome.Kind != abi.Success {
 			t.Errorf("a handler that catches the reset ends with %+v and %q, want a success", r.End, r.Output)
+		}
+		if language != "go" { // its relay writes piece after piece, without a turn of the handler in between
+			if r, _ := talk(m, l, takesOnePiece, "compute", written); r.End.Outcome.Kind != abi.Retry {
+				t.Errorf("a reset after the first piece ends the run with %+v, want a retry", r.End)
+			}
 		}
 		if language == "javascript" {
 			if r, _ := talk(m, l, peers["reads slowly"], "destroy", written); !strings.Contains(r.End.Text, "destroyed before its bytes were sent") {

@@ -19,9 +19,9 @@ HEARTBEAT = 1024  # fewer bytes that come unasked leave a connection idle
 numbers = itertools.count(1)
 
 
-def ask(name: str, target: str) -> str:
+def ask(name: str, target: str, body: bytes = b"") -> str:
     """Makes a call that never waits. The answer is empty if the host refuses it."""
-    call = host.call_start(name, target, b"", 0)
+    call = host.call_start(name, target, body, 0)
     answer = host.call_wait(call) if call > 0 else call
     return answer.decode() if isinstance(answer, bytes) else ""
 
@@ -103,9 +103,9 @@ class Connection:
         if name in self.calls:
             host.cancel(self.calls.pop(name))
 
-    def unseen(self) -> None:
-        """Tells the host that the handler does not learn of the connection's error."""
-        ask("tcp_unseen", self.target)
+    def unseen(self, unsent: bool = False) -> None:
+        """Tells the host that the handler does not learn of the connection's error, and whether bytes are left."""
+        ask("tcp_unseen", self.target, b"unsent" if unsent else b"")
 
     def error(self) -> OSError:
         import socket

@@ -67,7 +67,7 @@ class Transport(asyncio.Transport):
                 if unseen and (self.unsent or work == self.send):
                     _unfinished.failed(f"a write to {self.connection.address}", self.place, e)
                 if not self.is_watched():
-                    self.connection.unseen()
+                    self.connection.unseen(bool(self.unsent))
                 self.abort(e)
 
         task = self.tasks.get(work.__name__)

@@ -24,7 +24,10 @@ const (
 	firstPause, longestPause = 50 * time.Microsecond, 10 * time.Millisecond
 )
 
-var errReset = errors.New("connection reset by peer")
+var (
+	errReset  = errors.New("connection reset by peer")
+	errUnsent = errors.New("the connection failed before all were sent")
+)
 
 // delivery is what a connection knows of the bytes that the current message has written. The connection's mu guards it.
 type delivery struct {
@@ -37,11 +40,20 @@ type delivery struct {
 	ended   bool // the guest has got an error, or the end of the stream
 	failed  bool // it was an error
 	unseen  bool // the guest's runtime has said that the handler has not learned of the error
-	excused bool // the guest has given up a write, or has connected to the same server again after the end
+	gaveUp  bool // the guest has given up a write
+	excused bool // the guest has connected to the same server again after the end
 }
 
-// known reports whether the handler knows that bytes may not arrive.
-func (d *delivery) known() bool { return d.excused || (d.failed && !d.unseen) }
+// known reports whether the handler knows that bytes may not arrive. After an unseen error, it is the runtime that gives up a write.
+func (d *delivery) known() bool { return d.excused || ((d.failed || d.gaveUp) && !d.unseen) }
+
+// missed notes an error that the handler has not learned of. unsent says whether the guest's runtime still had bytes to write.
+func (d *delivery) missed(unsent bool) {
+	d.unseen = true
+	if unsent {
+		d.lost = cmp.Or(d.lost, errUnsent)
+	}
+}
 
 // wrote follows a write. count is the socket's, and cancelled says whether the guest has given up the write.
 func (d *delivery) wrote(count int64, err error, cancelled bool) {
@@ -49,9 +61,8 @@ func (d *delivery) wrote(count int64, err error, cancelled bool) {
 	case !d.writing: // an earlier message has begun the write
 	case err == nil:
 		d.owed = count
-	case cancelled:
-		d.excused = true
 	default:
+		d.gaveUp = d.gaveUp || cancelled
 		d.lost = cmp.Or(d.lost, bare(err))
 	}
 	d.writing = false

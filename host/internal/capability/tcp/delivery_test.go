@@ -116,3 +116,38 @@ func TestAnUnreadAlertOfTLSIsNoLoss(t *testing.T) {
 		t.Errorf("Deliver() = %q, want no error", got)
 	}
 }
+
+func TestBytesThatOnlyTheGuestHadAreLost(t *testing.T) {
+	for body, want := range map[string]string{"": "", "unsent": "the connection failed before all were sent"} {
+		l, address, _ := silent(t)
+		r := begin(t, address, drivers.Settings{})
+		r.want("connect", "", "", "")
+		server, err := l.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		server.(*net.TCPConn).SetLinger(0)
+		server.Close()
+		r.want("read", "", "ECONNRESET", "")
+		r.want("unseen", body, "", "")
+		if got := r.deliver(); !strings.HasSuffix(got, want) || (got == "") != (want == "") {
+			t.Errorf("after tcp_unseen with %q, Deliver() = %q, want %q", body, got, want)
+		}
+	}
+}
+
+func TestAWriteThatTheRuntimeGivesUpIsLost(t *testing.T) {
+	for calls, isLost := range map[string]bool{"read": false, "read unseen": true} {
+		r, server := stalled(t, drivers.Settings{})
+		server.Close()
+		for verb := range strings.FieldsSeq(calls) {
+			r.call(verb, "")
+		}
+		if err := r.cancelled("write", "more"); err == nil {
+			t.Fatal("a write after a reset has succeeded")
+		}
+		if got := r.deliver(); (got != "") != isLost {
+			t.Errorf("after %q, Deliver() = %q, want an error: %t", calls, got, isLost)
+		}
+	}
+}

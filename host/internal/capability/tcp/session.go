@@ -120,7 +120,7 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (a capability.
 		a.Body = []byte(s.explain(x.Target))
 	case unseenOp:
 		if c := s.find(x.Target); c != nil {
-			c.note(func(d *delivery) { d.unseen = true })
+			c.note(func(d *delivery) { d.missed(len(x.Body) > 0) })
 		}
 	case closeOp:
 		if c := s.find(x.Target); c != nil {

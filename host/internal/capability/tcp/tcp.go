@@ -49,7 +49,8 @@ var (
 
 	// errorOp returns why the connection's latest call has failed, because a call itself returns only a number.
 	errorOp = &capability.Op{Name: "tcp_error", Effect: capability.Relays}
-	// unseenOp says that the connection's error has reached only the guest's runtime, and not the handler.
+	// unseenOp says that the connection's error has reached only the guest's runtime, and not the handler. A body says
+	// that the runtime drops bytes which the host has not got.
 	unseenOp = &capability.Op{Name: "tcp_unseen", Effect: capability.Relays}
 )
 

@@ -24,8 +24,8 @@ const promising = ["@redis/client", "ioredis", "iovalkey"];
 const begin = (verb, target, body) => host.callStart(`tcp_${verb}`, target, body, 0);
 
 /** Makes a call that never waits. @param {string} verb @param {string} target @returns {string} "" if it is refused */
-function ask(verb, target) {
-  const id = begin(verb, target, "");
+function ask(verb, target, body = "") {
+  const id = begin(verb, target, body);
   const answer = id < 0 ? id : host.callWait(id);
   return typeof answer === "number" ? "" : host.text(answer);
 }
@@ -132,12 +132,17 @@ class TCPTransport {
     const [code, ...words] = (ask("error", this.#target) || "ENOSYS this host has no tcp; a newer one may").split(" ");
     const error = Object.assign(new Error(words.join(" ")), { code, syscall, address: this.#name, port: this.#port });
     this.#readable = false;
-    if (shared.loop.ending || this.#peer.confirms()) ask("unseen", this.#target);
+    if (shared.loop.ending || this.#peer.confirms()) ask("unseen", this.#target, this.#hasUnsent() ? "unsent" : "");
     shared.finish.unreachable.set(this.#address, error);
     const report = this.#speaker.follow(() => this.#closed || this.#peer.failed(error));
     // Libraries add their listeners some promises after connect has returned.
     if (syscall === "connect") shared.loop.askTurn(report);
     else nextTick(report);
+  }
+
+  /** Reports whether bytes wait that the host has not got. @returns {boolean} */
+  #hasUnsent() {
+    return Boolean(this.#written) && this.#peer.unwritten() > this.#handed;
   }
 
   /** @returns {void} */
@@ -205,7 +210,7 @@ class TCPTransport {
     this.#readable = false;
     this.#closed = true;
     // Node gives the system more bytes at once, so code that destroys a socket after its writes works there.
-    if (!error && this.#written && this.#peer.unwritten() > this.#handed) {
+    if (!error && this.#hasUnsent()) {
       shared.finish.writeFailed(`a socket to ${this.#address} was destroyed before its bytes were sent; call end instead`);
     }
     for (const verb of this.#calls.keys()) this.#cancel(verb);

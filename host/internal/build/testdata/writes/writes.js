@@ -10,6 +10,13 @@ const commands = {
     const socket = connect(address).on("error", reject).resume();
     socket.end(bytes, () => resolve(undefined));
   }),
+  // The server's reset and the end of the first write arrive together.
+  compute: (address, bytes) => new Promise((resolve, reject) => {
+    const socket = connect(address).on("error", reject).resume().on("connect", () => setTimeout(() => {
+      socket.end(bytes, () => resolve(undefined));
+      for (const end = Date.now() + 300; Date.now() < end;);
+    }));
+  }),
   caught: (address, bytes) => new Promise((resolve) => {
     connect(address).on("error", () => resolve("caught")).resume().write(bytes);
   }),

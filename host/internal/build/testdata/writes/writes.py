@@ -2,6 +2,7 @@
 import asyncio
 import socket
 import threading
+import time
 
 import guesthand
 
@@ -20,6 +21,14 @@ async def stream(address, size):
     await asyncio.sleep(0.2)
 
 
+async def compute(address, size):
+    _, writer = await asyncio.open_connection("127.0.0.1", int(address.partition(":")[2]))
+    await asyncio.sleep(0.01)
+    writer.write(bytes(size))
+    time.sleep(0.3)  # the server's reset and the end of the first write arrive together
+    await asyncio.sleep(0.2)
+
+
 async def in_task(address):
     return asyncio.create_task(guesthand.fetch_async(f"http://{address}", method="POST")) and None
 
@@ -32,6 +41,8 @@ def handle(message):
                 s.sendall(bytes(int(size)))
         case "stream":
             return stream(address, int(size))
+        case "compute":
+            return compute(address, int(size))
         case "caught":
             with connect(address) as s:
                 try:
