@@ -218,29 +218,46 @@ func TestLostClaim(t *testing.T) {
 		drivers.QueueOptions{Lease: time.Hour})
 	other := worker(t, s, pgdriver.Options{}, drivers.QueueOptions{})
 	c := client(t, s.URL)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	send(t, other, drivers.Message{ID: "first"}, drivers.Message{ID: "m"})
-	settle(t, q, drivers.Ack, receive(t, q, 1)...) // the worker is known, and its connection warm
-	p.LoseAnswers()
-	received := make(chan []*drivers.Delivery, 1)
-	go func() {
-		ds, err := q.Receive(ctx, 1)
-		if err != nil {
-			t.Error(err)
-		}
-		received <- ds
-	}()
-	eventually(t, "it is claimed", func() bool {
-		return value[int](t, c, "SELECT count(*) FROM guesthand.messages WHERE worker IS NOT NULL") == 1
+	loseClaim(t, p, q, other, func() (ds []*drivers.Delivery, claimed bool) {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		received := make(chan []*drivers.Delivery, 1)
+		go func() {
+			ds, err := q.Receive(ctx, 1)
+			if err != nil {
+				t.Error(err)
+			}
+			received <- ds
+		}()
+		began := time.Now()
+		eventually(t, "it is claimed, or the driver has given up", func() bool {
+			claimed = value[int](t, c, "SELECT count(*) FROM guesthand.messages WHERE worker IS NOT NULL") == 1
+			return claimed || time.Since(began) > queuetest.ShortTimeout
+		})
+		p.Cut()
+		return <-received, claimed
 	})
-	p.Cut()
-	ds := <-received
-	if len(ds) != 1 || ds[0].ID != "m" || ds[0].Carry.Stalls != 0 {
-		t.Fatalf("received %+v", ds)
+}
+
+// loseClaim lets the proxy lose answers while a message is ready. receiveAgain cuts the connection, and reports whether the server had
+// carried out the claim by then. If the driver has needed another statement first, such as for its lease, loseClaim tries again.
+func loseClaim(t *testing.T, p *servertest.Proxy, q, other drivers.Queue, receiveAgain func() (ds []*drivers.Delivery, claimed bool)) {
+	t.Helper()
+	for range 5 {
+		send(t, other, drivers.Message{ID: "first"}, drivers.Message{ID: "m"})
+		settle(t, q, drivers.Ack, receive(t, q, 1)...) // the worker is known, and its connection warm
+		p.LoseAnswers()
+		ds, claimed := receiveAgain()
+		if len(ds) != 1 || ds[0].ID != "m" || ds[0].Carry.Stalls != 0 {
+			t.Fatalf("received %+v", ds)
+		}
+		settle(t, q, drivers.Ack, ds...)
+		hasCounts(t, other, drivers.Counts{})
+		if claimed {
+			return
+		}
 	}
-	settle(t, q, drivers.Ack, ds...)
-	hasCounts(t, other, drivers.Counts{})
+	t.Error("no claim has reached the server")
 }
 
 // TestLostClaimAndServerAway: as TestLostClaim, but the server stays unreachable for longer than the driver normally
@@ -252,18 +269,15 @@ func TestLostClaimAndServerAway(t *testing.T) {
 	const lease = 40 * queuetest.ShortTimeout // it is extended after a tenth of that
 	q := worker(t, s, pgdriver.Options{URL: p.URL, AnswerTimeout: lease / 40}, drivers.QueueOptions{Lease: lease})
 	other := worker(t, s, pgdriver.Options{}, drivers.QueueOptions{})
-	send(t, other, drivers.Message{ID: "first"}, drivers.Message{ID: "m"})
-	settle(t, q, drivers.Ack, receive(t, q, 1)...) // the worker is known, and its connection warm
-	p.LoseAnswers()
-	empty(t, q, lease/8)
-	hasCounts(t, other, drivers.Counts{Depth: 1, InFlight: 1})
-	p.Cut()
-	d := receive(t, q, 1)
-	if d[0].ID != "m" || d[0].Carry.Stalls != 0 {
-		t.Errorf("received %s with %+v", d[0].ID, d[0].Carry.Tally)
-	}
-	settle(t, q, drivers.Ack, d...)
-	hasCounts(t, other, drivers.Counts{})
+	loseClaim(t, p, q, other, func() ([]*drivers.Delivery, bool) {
+		empty(t, q, lease/8)
+		counts, err := other.Counts(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Cut()
+		return receive(t, q, 1), counts.InFlight == 1
+	})
 }
 
 // TestHalfOpen: if packets vanish, all connections are replaced, including the one that listens.
