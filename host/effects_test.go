@@ -20,8 +20,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/worker"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // OpenBucket implements drivers.KeyValue.

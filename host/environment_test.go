@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 func TestDurableEnvironment(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // stub is a queue with some methods replaced.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/worker"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // History is how runs ended over time: its Items, oldest first, and the Versions of modules that began to serve.

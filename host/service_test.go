@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // patient is a broker whose calls return ctx's error: at once, or only when ctx ends if mute is set.

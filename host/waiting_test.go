@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/worker"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // A message that must wait goes back and forth between broker and host. Its wait does not begin again each time.

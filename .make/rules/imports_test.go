@@ -155,7 +155,7 @@ const (
 )
 
 // workerMayImport has the packages of the host that the worker uses. None of them is a feature: a feature is a stage.
-var workerMayImport = []string{"host/internal/config", "host/engine", "host/events", "host/ledger", "host/limit", "host/logkey", "host/metrics",
+var workerMayImport = []string{"host/internal/config", "host/engine", "host/events", "host/internal/ledger", "host/limit", "host/logkey", "host/metrics",
 	"host/plugindir", "host/tracing", "host/internal/admit", "host/internal/capability/builtin", "host/internal/diagnose/health",
 	"host/internal/runtag", "host/internal/stage", policy}
 

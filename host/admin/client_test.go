@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/admin"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 func TestClientComesBackToARestartedHost(t *testing.T) {

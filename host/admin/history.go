@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // history handles GET /v1/history?step=minute&queue=Q&job=J&since=TIME&by=time,queue.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // The number of waiting requests is limited, and they are answered when the host stops. A client that may not

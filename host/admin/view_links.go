@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/host/internal/feature/builtin"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // linkFilter takes out of links what a limited caller may not know. It remembers its lookups, because all runs of a message have

@@ -5,7 +5,7 @@ package api
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // Route is an operation of the API. A caller needs one of its roles.

@@ -13,9 +13,9 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/journal"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // Site is what this package needs from its caller, which is a running host, or a command while no host runs.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/peers/ask/asktest"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 func TestReadAdaptsItsRequests(t *testing.T) {

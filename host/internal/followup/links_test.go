@@ -8,8 +8,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/capability/send"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 func TestOnlyConfirmedMessagesAreLinked(t *testing.T) {

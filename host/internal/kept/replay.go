@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // replayKey names the note that the dead letter of an end was replayed. The note has its own entry, because rewriting the end

@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/worker"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // addDelayed adds the delayed messages that only their brokers know to a list of unfinished messages. A broker that fails

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // History is how runs ended over time, oldest first. Periods without runs are left out.

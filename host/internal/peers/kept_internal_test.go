@@ -8,10 +8,10 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/worker"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 const someUUID = "01890000-0000-7000-8000-000000000000"

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/worker"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // An id alone does not identify a message. Two queues or jobs may use the same id, and so may a message that is sent

@@ -9,8 +9,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/worker"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // Becoming a dead letter ends a message only until the letter is replayed. No ledger records a replay, and a dead

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 // maxListedResult is the largest result in a list of many runs, in bytes. A list of one message's runs has them in

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 

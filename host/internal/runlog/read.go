@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 const (

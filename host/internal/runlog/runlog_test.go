@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/logtext"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/runlog"
-	"github.com/guesthand/guesthand/host/ledger"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/meter/usage"
 	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 var (

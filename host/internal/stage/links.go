@@ -3,7 +3,7 @@ package stage
 import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 const (

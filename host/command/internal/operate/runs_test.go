@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // runs --follow keeps a handler's control characters from the terminal.

@@ -16,10 +16,10 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/followup"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
-	"github.com/guesthand/guesthand/host/ledger"
 )
 
 var (

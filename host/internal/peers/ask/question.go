@@ -3,7 +3,7 @@ package ask
 import (
 	"time"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // Question is what hosts ask each other. Its fields select the kind of question, and only one kind is asked at a time.

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/setup"
 	"github.com/guesthand/guesthand/host/engine/extismtest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // A plug-in that was built with Extism's development kit works like any other handler, including its outcomes,

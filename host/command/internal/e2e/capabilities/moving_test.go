@@ -20,7 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/sqsdriver/sqstest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // endsAs waits for the end of a message, compares its history, and returns its last run.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // This is the model of TestGuarantees. A new feature joins it with a setting in modelFeatures, with what a user can do in

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // Small batches become plain rows, and large ones blocks. In any mix of them, a full ledger keeps exactly its newest runs.

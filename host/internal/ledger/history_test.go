@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // The history has the counts and run times of each minute and hour. It survives a restart.

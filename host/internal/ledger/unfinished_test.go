@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // Unfinished returns the latest run of each message that is to run again, and leaves out messages

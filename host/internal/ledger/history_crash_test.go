@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // A copy of the open files is what kill -9 leaves. Its history counts each run that it has, and only once.

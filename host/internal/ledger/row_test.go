@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 func TestRowJSON(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // childRole is set in the environment of a child process, which runs this test binary.

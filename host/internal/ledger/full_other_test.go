@@ -5,7 +5,7 @@ package ledger_test
 import (
 	"errors"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 const canFillDisk = false

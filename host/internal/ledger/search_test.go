@@ -15,7 +15,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 func withPayload(payload string) *ledger.Message {

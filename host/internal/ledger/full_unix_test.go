@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 const canFillDisk = true

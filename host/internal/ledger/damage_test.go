@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 func TestCorruptFileIsSetAside(t *testing.T) {

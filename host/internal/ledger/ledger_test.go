@@ -22,7 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 

@@ -1,6 +1,4 @@
-// Package ledger is kept only for compatibility: it is public, but it is an inner part of the host.
-//
-// The package keeps a record of every run in a SQLite file, for people and tools to read. It
+// Package ledger keeps a record of every run in a SQLite file, for people and tools to read. It
 // never makes a run wait, and its errors never stop the host. So it can lack any run, and the host
 // must not need a row to treat a message correctly.
 //
@@ -12,6 +10,8 @@
 // same time, they are packed instead, about a thousand into one row of the table blocks: a row with
 // its indexes for each would cost the host more than the runs themselves. Runs reads both tables.
 // Other processes may read the file while the host writes.
+//
+// host/ledger has aliases for the released types, which therefore get no new methods. What came later is a function.
 package ledger
 
 import (

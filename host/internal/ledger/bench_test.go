@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/ledger"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 func success(id string) ledger.Row {
