@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -115,6 +117,13 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue string, m worker.
 		return o.cancelLater(ctx, q, queue, m, drivers.ErrUnsupported)
 	}
 	removed, err := c.DropWaiting(ctx, m.ID)
+	if errors.Is(err, drivers.ErrNotFound) && o.config().Queues[queue].Format == "celery" {
+		task, failed := peers.WithAlias(ctx, q, m.ID)
+		if err = cmp.Or(failed, err); task != nil {
+			m.ID = task.ID
+			return o.cancel(ctx, queue, m)
+		}
+	}
 	if err != nil {
 		return o.cancelLater(ctx, q, queue, m, err)
 	}

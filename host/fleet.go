@@ -83,7 +83,7 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 		return h.fullReport(ctx), nil
 	case q.History != nil:
 		own, err := h.lookup().OwnHistory(ctx, *q.History)
-		return []History{own}, err
+		return []peers.OwnHistory{own}, err
 	case q.Calls != nil:
 		return h.calls(ctx, *q.Calls, h.worker.Holds(q.Calls.Queue, q.Calls.ID))
 	case q.Batches:
@@ -101,6 +101,9 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 		return h.report(), nil
 	case q.Runs != nil, q.Waiting != nil, q.Last != nil:
 		return h.lookup().Answer(ctx, q)
+	}
+	if answer, err := h.Features().Answer(ctx, &q); answer != nil || err != nil {
+		return answer, err
 	}
 	return nil, fmt.Errorf("this version does not know the question %s", text)
 }

@@ -3,6 +3,8 @@ package host
 import (
 	"context"
 
+	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/history"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers"
@@ -24,7 +26,7 @@ func (o *Operations) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, e
 
 // AllRuns implements Service.
 func (o *Operations) AllRuns(ctx context.Context, f ledger.Filter) (Gathered[ledger.Row], error) {
-	return o.lookup().AllRuns(ctx, f)
+	return feature.Of[history.History](o.Features()).Runs(ctx, f)
 }
 
 // Waiting implements Service.
@@ -39,7 +41,7 @@ func (o *Operations) AllWaiting(ctx context.Context, f ledger.Filter) (Gathered[
 
 // History adds up the histories of all hosts.
 func (h *Host) History(ctx context.Context, f ledger.HistoryFilter) (History, error) {
-	return h.lookup().History(ctx, f)
+	return feature.Of[history.History](h.Features()).Periods(ctx, f)
 }
 
 // Ref names a message: by its Queue, Job, ID and the Ticket from its send. Without a ticket, it names the latest message with

@@ -26,7 +26,7 @@ type Service interface {
 	Handlers(ctx context.Context) ([]plugindir.Status, error)
 	// Runs reads this host's ledger, newest first, or returns ErrNoLedger.
 	Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error)
-	// AllRuns is Runs for the ledgers of all hosts.
+	// AllRuns is Runs for the ledgers of all hosts, and for the history if one is configured. An ID may also be Celery's.
 	AllRuns(ctx context.Context, f ledger.Filter) (Gathered[ledger.Row], error)
 	// End waits until a message has ended and returns its last run, on whatever host. If ctx ends first, it returns ctx's
 	// error. If queue is not "", End looks only there. A message whose dead letter was replayed has not ended, as far as
@@ -74,7 +74,7 @@ type Service interface {
 	Dead(ctx context.Context, queue string) (drivers.DeadLetters, error)
 }
 
-// Gathered is what all hosts together answered: the Items, and the hosts that were Silent, whose part is missing.
+// Gathered is what all hosts together answered: the Items, the hosts that were Silent, and what else may be Missing.
 type Gathered[T any] = ask.Gathered[T]
 
 var (

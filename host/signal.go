@@ -8,6 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/durable/signals"
+	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/journal"
 )
 
@@ -72,6 +74,7 @@ func (o *Operations) Wake(ctx context.Context, queue, name string, payload []byt
 			return nil
 		})
 	}
+	feature.Of[signals.Signals](o.Features()).Note(ctx, queue, name, payload, ids)
 	err = all.Wait()
 	s := Signalled{Waited: ids}
 	for i, err := range errs {

@@ -15,6 +15,9 @@ var exceptions = []string{
 	"./host/records.Run.QueueARN: added",
 	// So is the start of a run in a journal.
 	"./host/engine.RunStart.Origin: added",
+	// The ledger stores a Row, and hosts send each other its JSON.
+	"./host/ledger.Row.Alias: added",
+	"./host/ledger.Row.Tree: added",
 	// journal.Message embeds a drivers.Delivery, whose package is not frozen.
 	"./host/journal.Message.Numbered: added",
 	"./drivers.(*Delivery).NumberedAt: added",

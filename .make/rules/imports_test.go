@@ -134,7 +134,7 @@ func TestHostNamesNoDriver(t *testing.T) {
 		t.Fatalf("found only the drivers %q", names)
 	}
 	// The refusals of components know other platforms' interfaces, which are named after the same servers.
-	allowed := []string{sqlCapability, builders, "host/bundle", "host/engine/rewrite/component_refusals.go", "host/engine/rewrite/component_test.go"}
+	allowed := []string{sqlCapability, history, builders, "host/bundle", "host/engine/rewrite/component_refusals.go", "host/engine/rewrite/component_test.go"}
 	named := regexp.MustCompile(`\b(` + strings.Join(names, "|") + `)\b`)
 	for _, s := range sources(t) {
 		for _, text := range s.strings {
@@ -157,7 +157,7 @@ const (
 // workerMayImport has the packages of the host that the worker uses. None of them is a feature: a feature is a stage.
 var workerMayImport = []string{"host/internal/config", "host/engine", "host/events", "host/internal/ledger", "host/limit", "host/logkey", "host/metrics",
 	"host/plugindir", "host/tracing", "host/internal/admit", "host/internal/capability/builtin", "host/internal/diagnose/health",
-	"host/internal/runtag", "host/internal/stage", policy}
+	"host/internal/followup/tree", "host/internal/runtag", "host/internal/stage", policy}
 
 // features has the list of the features. Its test adds one to a whole host.
 const features = "host/internal/feature/builtin"
@@ -171,13 +171,16 @@ func inHost(p string) bool { return under(p, "host") && !under(p, commands) }
 // sqlCapability lets handlers use PostgreSQL, whatever their broker is.
 const sqlCapability = "host/internal/capability/sql"
 
+// history keeps the runs of all hosts in PostgreSQL, whatever their broker is.
+const history = "host/internal/history"
+
 // brokerClients are the clients of the brokers, and the packages that may import them. Add a line for a
 // new driver.
 var brokerClients = map[string][]string{
 	"github.com/nats-io/":                 {"drivers/natsdriver", "drivers/embeddeddriver"},
 	"github.com/rabbitmq/":                {"drivers/rabbitdriver"},
 	"github.com/redis/":                   {"drivers/redisdriver"},
-	"github.com/jackc/":                   {"drivers/pgdriver", sqlCapability},
+	"github.com/jackc/":                   {"drivers/pgdriver", sqlCapability, history},
 	"github.com/aws/":                     {"drivers/sqsdriver", "host/internal/outbound/awssign"},
 	"github.com/cloudflare/cloudflare-go": {"drivers/cfdriver"},
 }
@@ -222,7 +225,7 @@ func ownBreaks(dir, own string, test bool) string {
 		return "only tests may import packages whose name ends in test"
 	}
 	switch {
-	case own == barrier && test, own == "drivers/pgdriver/pgtest" && under(dir, path.Dir(sqlCapability)):
+	case own == barrier && test, own == "drivers/pgdriver/pgtest" && underAny(dir, []string{path.Dir(sqlCapability), history}):
 		return ""
 	case under(dir, "abi") && !under(own, "abi"):
 		return "abi imports the standard library only"

@@ -50,6 +50,8 @@ type Fate struct {
 	ResultLost bool `json:"result_lost,omitempty"`
 	// Silent names the hosts that did not answer.
 	Silent []string `json:"silent,omitempty"`
+	// Missing says why runs may be missing for other reasons.
+	Missing []string `json:"missing,omitempty"`
 	// TimedOut: the request waited for the end of the message, and its time was over first.
 	TimedOut bool `json:"timed_out,omitempty"`
 	// Redacted: the token may not see the results of the runs.
@@ -285,7 +287,7 @@ func (s *Server) fate(ctx context.Context, q question) (Fate, error) {
 	if err != nil && !(errors.Is(err, host.ErrNoLedger) && (len(now) > 0 || queue != "")) {
 		return f, err
 	}
-	f.Runs, f.Silent = append(f.Runs, rows...), runs.Silent
+	f.Runs, f.Silent, f.Missing = append(f.Runs, rows...), runs.Silent, runs.Missing
 	var queues []string
 	acked := len(rows) > 0 && rows[0].Settlement == ledger.Acked
 	if queue != "" && len(now) == 0 && !acked { // the search may read all dead letters

@@ -163,7 +163,7 @@ func (s *Server) addRuns(ctx context.Context, l peers.Lookup, q question, m *kep
 	if err != nil && !errors.Is(err, host.ErrNoLedger) {
 		return err
 	}
-	f.Silent = union(f.Silent, runs.Silent)
+	f.Silent, f.Missing = union(f.Silent, runs.Silent), runs.Missing
 	f.Runs = keep(runs.Items, func(r ledger.Row) bool { return l.IsRunOf(m, r) })
 	if q.browses && q.Job == "" {
 		f.Runs = append(f.Runs, keep(runs.Items, func(r ledger.Row) bool { return !l.IsRunOf(m, r) })...)

@@ -45,7 +45,7 @@ var schemaNames = map[reflect.Type]string{
 // ownJSON lists the fields of the types with a MarshalJSON method: their names, and a value of their type.
 var ownJSON = map[reflect.Type]map[string]any{
 	reflect.TypeFor[ledger.Row](): {
-		"id key queue job name outcome cause error summary log settlement digest worker customer awaits result match": "",
+		"id key queue job name outcome cause error summary log settlement digest worker customer awaits tree alias result match": "",
 
 		"attempt failures delays code delay_ms": 0,
 		"cpu_ms":                                0.0,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/durable/signals"
 )
 
 // signal handles POST /v1/queues/Q/signals/NAME. The body is the payload.
@@ -16,7 +17,12 @@ func (s *Server) signal(w http.ResponseWriter, r *http.Request) {
 		s.badBody(w, err)
 		return
 	}
-	answer, err := host.Wake(r.Context(), s.host, r.PathValue("queue"), pathName(r, "name"), payload)
+	client := r.RemoteAddr
+	if isLocal(r) {
+		client = ""
+	}
+	answer, err := host.Wake(signals.From(r.Context(), callerOf(r).Name, client), s.host, r.PathValue("queue"), pathName(r, "name"), payload)
+	auditDetails(w, "waiting", len(answer.Waited))
 	respond(s, w, answer, err)
 }
 
@@ -31,4 +37,9 @@ func (c *Client) Wake(ctx context.Context, queue, name string, payload []byte) (
 	var answer host.Signalled
 	err := c.once(ctx, http.MethodPost, "/v1/queues/"+segment(queue)+"/signals/"+segment(name), payload, &answer)
 	return answer, err
+}
+
+// Signals lists the signals that were sent, for the commands. Its types are internal, and may change.
+func (c *Client) Signals(ctx context.Context, q signals.Query) ([]signals.Trace, error) {
+	return get[signals.Trace](ctx, c, "/v1/queues/"+segment(q.Queue)+"/signals?"+q.Values().Encode())
 }

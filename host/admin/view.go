@@ -162,7 +162,7 @@ func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], jobOf f
 			part.Items = keep(part.Items, func(item T) bool { return jobname.Matches(job, jobOf(item)) && c.Owns(jobOf(item)) })
 		}
 		all.Items = append(all.Items, part.Items...)
-		all.Silent = union(all.Silent, part.Silent)
+		all.Silent, all.Missing = union(all.Silent, part.Silent), union(all.Missing, part.Missing)
 		return err
 	})
 	slices.SortStableFunc(all.Items, order)
@@ -271,7 +271,7 @@ func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History
 	err := c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
 		part, err := v.historyOf(ctx, f, queue, job)
 		all.Items = append(all.Items, part.Items...)
-		all.Silent = union(all.Silent, part.Silent)
+		all.Silent, all.Missing = union(all.Silent, part.Silent), union(all.Missing, part.Missing)
 		all.Versions = append(all.Versions, keep(part.Versions, func(v ledger.Version) bool {
 			return own(v.Job) && !slices.Contains(all.Versions, v)
 		})...)

@@ -129,7 +129,8 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 	group("Ship a handler", operate.NewDeploy(g), operate.NewCanary(g), operate.NewVersions(g), operate.NewRollback(g),
 		operate.NewSecrets(g), operate.NewRemove(g))
 	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewLogs(g),
-		operate.NewUsage(g), operate.NewHosts(g), operate.NewMessages(g), operate.NewSchedules(g), operate.NewCohorts(g))
+		operate.NewUsage(g), operate.NewHosts(g), operate.NewMessages(g), operate.NewSchedules(g), operate.NewCohorts(g),
+		operate.NewSignals(g))
 	group("Send and control messages", operate.NewSend(g), operate.NewResend(g), operate.NewSignal(g), operate.NewCancel(g),
 		operate.NewPromote(g), operate.NewPause(g), operate.NewResume(g), operate.NewDead(g))
 	root.AddCommand(newVersion(g), cli.NewCompile(), bench.NewAnswer())

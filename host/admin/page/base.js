@@ -116,6 +116,7 @@ const fact = (name, ...value) => el('div', {}, el('dt', {}, name), el('dd', {}, 
 const version = (digest) => el('span', {class: 'mono', title: digest}, digest.slice(0, 12));
 const link = (text, href) => el('a', {key: text, class: 'button', href}, text);
 const unanswered = (silent) => silent?.length > 0 && el('p', {class: 'warn'}, `No answer from ${silent.join(', ')}, so something may be missing here.`);
+const incomplete = (missing) => missing?.map((text) => el('p', {class: 'warn'}, `${text[0].toUpperCase()}${text.slice(1)}.`));
 
 // address returns a path with the parameters that have a value.
 function address(path, params) {

@@ -126,7 +126,7 @@ function historyPart(params, changed) {
       figure(h, 'Run time, estimated', slots.map(([p]) => ({median: p?.median_ms || 0, p95: p ? p.p95_ms - p.median_ms : 0})), length, {median: 'median', p95: 'p95'})),
     el('p', {'aria-live': 'polite'}, at < 0 ? muted(`Point at a picture, or use the arrow keys there, to read one ${unit}.`) : reading(h, slots[at])),
     versions.length > 0 && el('p', {class: 'versions muted'}, el('span', {}, 'New versions'), versions.slice(-3).reverse().map((v) => el('span', {}, when(v.loaded), ` ${v.job} `, version(v.digest))),
-      versions.length > 3 && `and ${count(versions.length - 3)} more`), unanswered(h.silent)];
+      versions.length > 3 && `and ${count(versions.length - 3)} more`), unanswered(h.silent), incomplete(h.missing)];
   };
   return () => {
     const h = chosen ? latest() : fitted(latest());

@@ -41,9 +41,9 @@ async function logsView(show, _, params) {
     el('label', {}, 'Since', el('input', {type: 'datetime-local', step: 1, value: filter.since && toField(filter.since), onchange: setSince})));
 
   let lines = logLines;
-  /** @type {{items: LogLine[], more: boolean, silent?: string[]}} */
+  /** @type {{items: LogLine[], more: boolean, silent?: string[], missing?: string[]}} */
   let answer;
-  const draw = (/** @type {boolean} */ moving) => show(heading('Logs'), bar(), unanswered(answer.silent),
+  const draw = (/** @type {boolean} */ moving) => show(heading('Logs'), bar(), unanswered(answer.silent), incomplete(answer.missing),
     filter.customer && only(`of ${filter.customer}`, address('#/logs', {...filter, customer: ''})),
     el('p', {key: 'state', class: 'slot muted'}, moving ? 'Newest first, live.' : 'Newest first. The list stands still while you read it.'),
     answer.items.length ? table('Logs', [['Time'], ['Level'], ['Job'], ['Message'], ['Text']], answer.items.map(logRow).reverse(), 'list')

@@ -46,21 +46,24 @@ function life(id, runs, transcripts) {
 }
 
 async function messageView(show, id, params) {
-  let f, at, calls = {items: []}, relatives = new Map();
+  let f, at, calls = {items: []}, relatives = new Map(), tree = null, signals = [];
   const trace = () => f.now || f.runs[0] || f.dead[0];
   const customer = () => f.now?.customer || f.runs.find((r) => r.customer)?.customer;
   const draw = () => show(heading(['Message ', el('span', {class: 'mono'}, id.replace(/^(.{24}).{2,}(.{48})$/su, '$1\u2026$2'))], copy('Copy id', id), copy('Copy link', location.href), f.now && steer(f.now, refresh)),
     el('p', {}, badge(f.state, kinds[f.state]), ' ', trace() && el('strong', {}, where(trace()), '. '), f.now ? waitText(f.now) : stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state],
       f.runs[0]?.key && muted(' Key: ', f.runs[0].key),
       customer() && [' Customer: ', customerLink(customer(), '#/runs')]),
-    progressOf(f.now), unanswered(f.silent || calls.silent), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),
+    progressOf(f.now), unanswered(f.silent || calls.silent), incomplete(f.missing), treePanel(tree), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),
     el('div', {key: 'parts', class: 'figures'}, life(id, f.runs.toReversed(), calls.items),
       payloadPanel(f), f.dead.map((d) => el('section', {key: d.entry, class: 'panel'}, el('h2', {}, 'Dead letter'), letter(d, refresh)))),
-    relativesPanel(f, relatives));
+    signals.length > 0 && [heading('Signals'), signalTable(signals)], relativesPanel(f, relatives, tree));
   const refresh = async () => {
     const runs = f?.runs.length;
     at = ended();
     f = await api(named('/v1/messages/{id}', 'id', id, {queue: params.get('queue')}));
+    draw();
+    tree = await treeOf(f).catch((err) => { note('Cannot read its tree: ' + err.message, 'bad'); return tree; });
+    signals = await signalsOf(f).catch((err) => { note('Cannot read its signals: ' + err.message, 'bad'); return signals; });
     draw();
     relatives = await lookUpRelatives(f).catch((err) => { note('Cannot read the runs of related messages: ' + err.message, 'bad'); return relatives; });
     draw();
@@ -72,6 +75,6 @@ async function messageView(show, id, params) {
   const live = paced(refresh, 5000), final = () => ['succeeded', 'merged', 'cancelled', 'rejected'].includes(f.state) || f.dead.length > 0;
   // The ledger gets a run's details a moment after its result is known, and follow-up messages end even later.
   const justEnded = () => now() - new Date(f.runs[0]?.finished) < 5000;
-  const relativesRun = () => [...relatives.values()].some((r) => !['acked', 'dead', 'rejected'].includes(r?.settlement));
+  const relativesRun = () => tree?.ended === false || [...relatives.values()].some((r) => !['acked', 'dead', 'rejected'].includes(r?.settlement));
   return () => { if (f.now || justEnded() || ended() !== at && (!final() || relativesRun())) return live(); };
 }

@@ -76,20 +76,20 @@ async function runsView(show, params) {
     result(), time('since', 'Finished since'), time('before', 'Finished before'))];
 
   const still = filter.text || filter.end || filter.customer; // such a search may read whole ledgers, so it is not repeated by itself
-  let rows = [], silent, more = false, older = false, at = 0;
+  let rows = [], silent, missing, more = false, older = false, at = 0;
   const load = async (before) => {
     const answer = await api(address('/v1/runs', {...filter, deep: filter.text && may('inspect'), limit: page, ...(before && {before})}));
-    [more, silent] = [answer.items.length === page, answer.silent];
+    [more, silent, missing] = [answer.items.length === page, answer.silent, answer.missing];
     return answer.items;
   };
   const draw = () => {
     const newer = !filter.before && ended() !== at, customers = rows.some((r) => r.customer);
-    show(bar(), unanswered(silent), filter.customer ? only(`of ${filter.customer}`, address('#/runs', {...filter, customer: ''})) : customers && runsByCustomer(rows, filter),
+    show(bar(), unanswered(silent), incomplete(missing), filter.customer ? only(`of ${filter.customer}`, address('#/runs', {...filter, customer: ''})) : customers && runsByCustomer(rows, filter),
       el('p', {class: 'slot muted'}, newer
         ? act('Show newer runs', async () => { scrollTo(0, 0); await refresh(); })
         : filter.before || still ? 'Newest first.' : 'Newest first, live.'),
       rows.length ? table('Runs', headsOf(rows, customers), rows.map((r) => runRow(r, customers, filter)), 'list') : empty(Object.keys(filter).length ? 'No runs match.' : 'There are no runs yet.',
-        filter.text && ' There may have been some: a host takes its runs along when it goes, a ledger drops its oldest runs, and the search reads only the beginning of a long payload or result.'),
+        filter.text && ' There may have been some: runs are kept only for a time, and the search leaves out unfinished messages.'),
       more ? el('p', {}, act('Older runs', async () => {
         const next = await load(rows[rows.length - 1].finished);
         older = true;
@@ -177,7 +177,8 @@ async function waitingView(show, _, params) {
       el('label', {}, 'Search', el('input', {name: 'text', type: 'search', placeholder: 'id, customer, signal or error, then Enter', value: filter.text, autocomplete: 'off'})))),
     (limits.length > 0 || filter.job) && only(limits.join(', ') || 'of this job', '#/waiting'), unanswered(silent),
     items.length ? list() : empty(Object.values(filter).some(Boolean) ? 'No unfinished messages match.' : 'The hosts know no unfinished messages.'),
-    el('p', {class: 'muted'}, `The queues have ${many(sum(overview.queues.map((s) => s.depth)), 'unfinished message')}. This list has ${full ? `at most the first ${count(most)}` : 'those'} that a host has received, and delayed ones.`), backlogLinks(filter.queue));
+    el('p', {class: 'muted'}, `The queues have ${many(sum(overview.queues.map((s) => s.depth)), 'unfinished message')}. This list has ${full ? `at most the first ${count(most)}` : 'those'} that a host has received, and delayed ones.`), backlogLinks(filter.queue),
+    el('p', {}, el('a', {href: address('#/signals', {queue: filter.queue})}, 'Signals that were sent')));
   const refresh = async () => {
     asked = Date.now();
     ({items, silent} = await api(address('/v1/waiting', {...filter, why: '', nobody: '', limit: most})));

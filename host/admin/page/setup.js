@@ -38,7 +38,7 @@ async function handlersView(show, params) {
     const trouble = (h) => (h.state !== 'ready' ? 0 : h.error ? 1 : 2);
     const listed = page || overview;
     const history = byJob(), days = new Map(history.items.map((p) => [p.job, p]));
-    show(heading('Handlers', muted(history.failed || 'Runs on all hosts in the last 24 hours. Times are estimated to within 40 %.')), unanswered(history.silent),
+    show(heading('Handlers', muted(history.failed || 'Runs on all hosts in the last 24 hours. Times are estimated to within 40 %.')), unanswered(history.silent), incomplete(history.missing),
       (inPages() || listed.total > 10) && finder('#/handlers', params, listed),
       table('Handlers', [['Handler'], ['Version', 'minor'], ['Runs', 'number'], ['Failed', 'number'], ['Median', 'number', 'Half of the runs took no longer. Estimated to within 40 %'], ['p95', 'number', '95 % of the runs took no longer. Estimated to within 40 %'], ['Latest failure'], ['']],
         listed.handlers.toSorted((a, b) => trouble(a) - trouble(b)).map((h) => handlerRow(h, days.get(h.job), listed.serving))));

@@ -7,12 +7,13 @@
  *   follow_ups?: MessageLink[], opened?: string[], more?: number}} RunLinks
  * @typedef {{payload?: string, payload_base64?: string, size?: number, whole?: boolean, headers?: Record<string, string[]>,
  *   withheld?: string[]}} KeptMessage
- * @typedef {{queue: string, job: string, name?: string, outcome: string, settlement: string, links?: RunLinks, message?: KeptMessage}} StoryRun
+ * @typedef {{queue: string, job: string, name?: string, outcome: string, settlement: string, tree?: string, awaits?: string,
+ *   links?: RunLinks, message?: KeptMessage}} StoryRun
  * @typedef {{id: string, state: string, merged_into?: string, now?: {queue: string}, runs: StoryRun[], dead: KeptMessage[], message?: KeptMessage}} Story
  * @typedef {MessageLink & {relation: string, isCohort?: boolean}} Relative
  */
 
-const maxLookups = 10; // relatives that get their state; each is a question to all hosts
+const maxLookups = 10; // relatives that get their latest run; each is a question to all hosts. The tree has the state of the others
 const maxIndent = 20; // deeper levels would make a short payload huge
 
 /**
@@ -124,22 +125,25 @@ async function lookUpRelatives(f) {
  * @param {string} key
  * @param {Relative} r
  * @param {StoryRun | null | undefined} run undefined if it was not looked up
+ * @param {Tree | null} tree
  */
-function relativeRow(key, r, run) {
+function relativeRow(key, r, run, tree) {
   if (r.isCohort) return el('tr', {key}, cell(r.relation), cell(el('a', {class: 'mono', href: '#/cohorts/' + q(r.id)}, clip(r.id))), cell(), cell());
   const queue = run?.queue || r.queue;
   const job = run?.name || run?.job || r.job;
-  const [word, kind] = run ? verdict(run) : [];
+  const state = tree?.follow_ups.find((m) => m.id === r.id)?.state;
+  const [word, kind] = run ? verdict(run) : [state, state && stateKinds[state]];
   return el('tr', {key}, cell(r.relation), cell(messageLink(r.id, queue)), cell(job && `${clip(job)} on ${queue}`),
-    cell(run && badge(word, kind), run === null && muted('no run is known'), r.duplicate && muted(' its key was a duplicate')));
+    cell(run === null ? muted('no run is known') : word ? badge(word, kind) : muted('not looked up'), r.duplicate && muted(' its key was a duplicate')));
 }
 
 /**
  * @param {Story} f
  * @param {Map<string, StoryRun | null>} latest
+ * @param {Tree | null} tree
  */
-function relativesPanel(f, latest) {
-  const rows = [...relativesOf(f)].map(([key, r]) => relativeRow(key, r, latest.get(key)));
+function relativesPanel(f, latest, tree) {
+  const rows = [...relativesOf(f)].map(([key, r]) => relativeRow(key, r, latest.get(key), tree));
   const more = sum(f.runs.map((r) => r.links?.more || 0));
   return [rows.length > 0 && [heading('Related'), table('Related', [['Relation'], ['Id'], ['Job'], ['Latest run']], rows, 'list')],
     more > 0 && el('p', {class: 'muted'}, `Its runs have sent ${count(more)} more, which the ledger has only counted.`)];

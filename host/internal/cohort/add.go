@@ -237,6 +237,7 @@ func (s *Store) sendMembers(ctx context.Context, h *head, first int, ms []*Messa
 		m.ID = cmp.Or(m.ID, h.ID+"."+strconv.Itoa(first+i))
 		m.Headers = m.Headers.Clone()
 		Ref{life: h.life(), number: first + i}.writeTo(m.Headers)
+		h.life().root(m.Headers)
 		numbered[i] = &m
 	}
 	return s.send(ctx, numbered)

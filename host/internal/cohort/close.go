@@ -34,6 +34,14 @@ func (l life) stamp(h drivers.Header) {
 	if _, ofRun := h.Get(abi.HeaderParent); !ofRun {
 		h.Set(abi.HeaderTicket, l.ticket())
 	}
+	l.root(h)
+}
+
+// root puts a message that no run has sent into the tree of its cohort.
+func (l life) root(h drivers.Header) {
+	if _, ofRun := h.Get(abi.HeaderParent); !ofRun {
+		h.Set(tree.RootHeader, tree.Name(l.key("tree", "")))
+	}
 }
 
 // Closing returns the closing message of a cohort that was opened with then, with the id and the ticket that it will have.

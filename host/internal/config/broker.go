@@ -96,6 +96,15 @@ func readSettings(n Node, known Fields, owner string, described []drivers.Settin
 	}
 }
 
+// Described returns the Setter of a feature's key that has one of the forms of a driver's settings.
+func Described(owner string, s drivers.Setting, p *string) Setter {
+	return func(n Node) {
+		into := drivers.Settings{}
+		readSetting(owner, s, into)(n)
+		*p = into.Text(s.Name)
+	}
+}
+
 func readSetting(owner string, s drivers.Setting, into drivers.Settings) Setter {
 	check := func(v string) (string, error) { return v, s.Check(v) }
 	return func(n Node) {

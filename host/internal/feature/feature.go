@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
 
@@ -40,6 +41,8 @@ type Part struct {
 
 	// Entry is a struct whose fields the host adds to what it announces to other hosts. See Entries.
 	Entry any
+	// Answer answers another host. It returns nil if the question is not for this feature.
+	Answer func(context.Context, *ask.Question) (any, error)
 	// Run works in the background from before the first message until the last one is settled, when its context ends.
 	Run func(context.Context) error
 	// Serve starts new work. It is called when the handlers are loaded, and its context ends when the host begins to stop.

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
 
@@ -101,6 +102,18 @@ func Entries[T any](ctx context.Context, f *fleet.Fleet) ([]T, error) {
 		all = append(all, e)
 	}
 	return all, nil
+}
+
+// Answer returns the first answer of a Part.Answer, or nil.
+func (parts Parts) Answer(ctx context.Context, q *ask.Question) (any, error) {
+	for _, p := range parts {
+		if p.Answer != nil {
+			if answer, err := p.Answer(ctx, q); answer != nil || err != nil {
+				return answer, err
+			}
+		}
+	}
+	return nil, nil
 }
 
 // Run calls each Part.Run at the same time, and waits for them.

@@ -93,7 +93,7 @@ type lineage struct {
 
 // address gives the messages of a run their ids, and the headers that they inherit from their parent. Delays count from now.
 func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.Time) []stage.FollowUp {
-	parent, numbered := printable(a.ID), a.NumberedAt()
+	parent, numbered, root := printable(a.ID), a.NumberedAt(), tree.Root(a.Queue.Name, a.Delivery)
 	followUps := make([]stage.FollowUp, len(sends))
 	for i, s := range sends {
 		m := s.Message
@@ -109,6 +109,7 @@ func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.
 		inheritCustomer(a, s.Queue, m.Headers)
 		a.Sign(s.Queue, &m)
 		m.Headers.Set(tree.Header, inherited.place.Heir(suffix).String())
+		m.Headers.Set(tree.RootHeader, root)
 		if inherited.share != nil {
 			m.Headers.Set(abi.HeaderFollowUps, strconv.Itoa(inherited.share(&s)))
 		}

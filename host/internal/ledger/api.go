@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/causes"
 )
 
 // Row is one run as this host saw it. The worker that notices a stall writes the row of the stalled
@@ -51,6 +52,11 @@ type Row struct {
 	Awaits     string // the name of the signal for which the message waits after this run
 	// CPU is the processor time of the run, with the start of an instance for it. It is 0 if it is unknown.
 	CPU time.Duration
+	// Tree is the mark of the tree that the message belongs to. It is "" for the run of an older host, and may be so for a message
+	// that is a tree of its own and has needed only this run.
+	Tree string
+	// Alias is Celery's id of a task that another task has sent.
+	Alias string
 
 	Message *Message // nil unless the configuration keeps payloads; of the runs with the same one, only the latest has it
 	Links   *Links   // nil if the run has none
@@ -103,8 +109,26 @@ type Filter struct {
 	// Running makes a host add its runs in progress that have a log. The ledger itself ignores it.
 	Running bool
 
-	again bool // select only rows after which the message was to run again
+	again   bool   // select only rows after which the message was to run again
+	orAlias bool   // ID also selects by Alias
+	tree    string // select only rows of this tree
 }
+
+// OrAlias returns a filter whose ID may also be the Alias of a row.
+func OrAlias(f Filter) Filter {
+	f.orAlias = f.ID != ""
+	return f
+}
+
+// TakesAlias reports whether a filter is from OrAlias.
+func TakesAlias(f Filter) bool { return f.orAlias }
+
+// OfTree returns the filter for the latest rows of a tree. They have their links and one line of their error, but no payload,
+// log or result.
+func OfTree(mark string, limit int) Filter { return Filter{tree: mark, Limit: limit} }
+
+// TreeOf returns the mark that OfTree has got, or "".
+func TreeOf(f Filter) string { return f.tree }
 
 // Validate returns an error for an unknown outcome. It would match no row, which looks like good
 // news.
@@ -125,7 +149,7 @@ func (f Filter) limit() int {
 // maxResult returns the size of the largest result to read, in bytes, or -1 to read none.
 func (f Filter) maxResult() int {
 	switch {
-	case f.again: // Unfinished does not need results
+	case f.again, f.tree != "":
 		return -1
 	case f.MaxResult <= 0:
 		return math.MaxInt
@@ -142,14 +166,37 @@ func (f Filter) withLogs() bool { return f.ID != "" || f.Logged }
 // has no use for them.
 func (f Filter) withDetails() bool { return f.ID != "" && f.MaxResult <= 0 && !f.again }
 
+func (f Filter) withLinks() bool { return f.withDetails() || f.tree != "" }
+
+// listed takes out of a matching row what the filter does not ask for.
+func (f Filter) listed(row Row) Row {
+	if !f.withLogs() {
+		row.Log = ""
+	}
+	if !f.withDetails() {
+		row.Message = nil
+	}
+	if !f.withLinks() {
+		row.Links = nil
+	}
+	if len(row.Result) > f.maxResult() {
+		row.Result = nil
+	}
+	if f.tree != "" && row.Error != "" {
+		row.Error = causes.First(row.Error)
+	}
+	return row
+}
+
 // listedTexts returns the texts in which every search looks.
 func (r *Row) listedTexts() []string {
-	return []string{r.ID, r.Key, r.Error, r.Customer, r.Awaits, r.Name}
+	return []string{r.ID, r.Key, r.Error, r.Customer, r.Awaits, r.Name, r.Alias}
 }
 
 func (f Filter) matches(r *Row) bool {
 	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) && strings.HasPrefix(r.Job, f.JobPrefix) &&
-		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID) &&
+		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID || (f.orAlias && f.ID == r.Alias)) &&
+		(f.tree == "" || f.tree == r.Tree) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
 		(!f.Logged || f.matchesLog(r)) && (!f.Dead || r.Settlement == DeadLettered) &&
 		(f.Customer == "" || f.Customer == r.Customer) &&

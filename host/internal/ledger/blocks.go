@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -18,7 +19,7 @@ func (r *reader) packed(ctx context.Context, rows []Row) ([]Row, error) {
 		if r.enough(&rows, last) {
 			return false, nil
 		}
-		b, err := r.readBlock(ctx, n, r.f.withLogs(), r.f.withDetails())
+		b, err := r.readBlock(ctx, n, r.f.withLogs(), r.f.withLinks())
 		if err != nil {
 			return false, err
 		}
@@ -33,9 +34,10 @@ func (r *reader) packed(ctx context.Context, rows []Row) ([]Row, error) {
 // eachBlock calls use for each block that may have matching rows, the latest first, until use wants no more.
 func (r *reader) eachBlock(ctx context.Context, use func(n, last int64) (more bool, err error)) error {
 	query, args := "SELECT n, last, names, NULL FROM blocks WHERE last >= ?", []any{unixNano(r.f.Since)}
-	if r.f.ID != "" {
+	sought := cmp.Or(r.f.ID, r.f.tree)
+	if sought != "" {
 		query = "SELECT n, last, names, ids FROM blocks JOIN block_rows USING (n) WHERE last >= ?"
-		if r.store.version >= 3 {
+		if r.f.ID != "" && r.store.version >= 3 {
 			query, args = query+" AND ? BETWEEN low_id AND high_id", append(args, r.f.ID)
 		}
 	}
@@ -53,7 +55,7 @@ func (r *reader) eachBlock(ctx context.Context, use func(n, last int64) (more bo
 		return err
 	}
 	defer blocks.Close()
-	id := hashID(r.f.ID)
+	id := hashID(sought)
 	for blocks.Next() {
 		var n, last int64
 		var names string
@@ -64,7 +66,7 @@ func (r *reader) eachBlock(ctx context.Context, use func(n, last int64) (more bo
 		if last < r.floor {
 			return nil
 		}
-		if r.f.ID != "" && !mayHave(ids, id) {
+		if sought != "" && !mayHave(ids, id) {
 			continue
 		}
 		if ok, err := named(r.f, names); err != nil {
@@ -94,26 +96,35 @@ func (r *reader) readBlock(ctx context.Context, n int64, withLogs, withDetails b
 	return b, err
 }
 
-// matching returns a block's matching rows, last written first, or an error if the block is damaged.
-func (r *reader) matching(b block) ([]Row, error) {
+// unpack returns the block's rows, and the details of the wanted ones.
+func (b block) unpack(wanted func(*Row) bool) ([]Row, error) {
 	rows, err := unpack(b.rows)
 	if err == nil {
 		err = unpackLogs(rows, b.logs)
 	}
+	if err == nil {
+		err = unpackDetails(rows, b.details, wanted)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return rows, nil
+}
+
+// matching returns a block's matching rows, last written first, or an error if the block is damaged.
+func (r *reader) matching(b block) ([]Row, error) {
 	f := r.f
 	if r.query != nil {
 		f.Text = ""
 	}
-	if err == nil {
-		err = unpackDetails(rows, b.details, f.matches)
-	}
+	rows, err := b.unpack(f.matches)
 	if err != nil {
 		return nil, err
 	}
 	var found []Row
 	for i := len(rows) - 1; i >= 0; i-- {
 		if row := &rows[i]; f.matches(row) && (r.query == nil || r.query.finds(row)) {
-			found = append(found, r.listed(*row))
+			found = append(found, r.f.listed(*row))
 		}
 	}
 	return found, nil

@@ -91,8 +91,8 @@ type textCopy struct {
 }
 
 func (s *store) readTexts(ctx context.Context, after int64) (c textCopy, err error) {
-	rows, err := s.write.QueryContext(ctx, `SELECT n, finished, concat(id, key, error, customer, awaits, name, log, details), payload,
-		substr(result, 1, ?) FROM runs WHERE n > ? ORDER BY n LIMIT ?`, searchedResult, after, blockRows)
+	rows, err := s.write.QueryContext(ctx, `SELECT n, finished, concat(id, key, error, customer, awaits, name, alias, log, details),
+		payload, substr(result, 1, ?) FROM runs WHERE n > ? ORDER BY n LIMIT ?`, searchedResult, after, blockRows)
 	if err != nil {
 		return c, err
 	}

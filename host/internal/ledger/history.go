@@ -175,8 +175,8 @@ func (m *minutes) counts(key periodKey) *counts {
 	return m.periods[key]
 }
 
-// sums returns the counts of all jobs together, by minute.
-func (m *minutes) sums() map[periodKey]*counts {
+// withSums returns the counts, and those of all jobs together by minute.
+func (m *minutes) withSums() map[periodKey]*counts {
 	sums := map[periodKey]*counts{}
 	for key, c := range m.periods {
 		all := periodKey{minute: key.minute}
@@ -184,6 +184,9 @@ func (m *minutes) sums() map[periodKey]*counts {
 			sums[all] = &counts{}
 		}
 		sums[all].add(c)
+		if key != all {
+			sums[key] = c
+		}
 	}
 	return sums
 }
@@ -248,13 +251,7 @@ func (s *store) addHistory(ctx context.Context, r recent) error {
 	if err != nil {
 		return err
 	}
-	all := m.sums()
-	for key, c := range m.periods {
-		if key.queue != "" || key.job != "" {
-			all[key] = c
-		}
-	}
-	for key, c := range all {
+	for key, c := range m.withSums() {
 		for _, step := range []time.Duration{Minute, Hour} {
 			if err := addPeriod(ctx, tx, int64(step.Seconds()), key, c); err != nil {
 				return err

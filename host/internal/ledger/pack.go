@@ -26,6 +26,7 @@ import (
 //	  Readers that do not know this part stop before it, so it needs no new version.
 //	only if a row has a name: the previous part in any case, then for each row the index of its name.
 //	only if a row has processor time: both previous parts in any case, then that time for each row, in ns.
+//	only if a row has a tree or an alias: all previous parts in any case, then both for each row (length, bytes).
 
 const packVersion = 4
 
@@ -36,8 +37,8 @@ type packed struct {
 	first, last int64 // finished, Unix ns
 	rows        int
 	names       map[name]struct{}
-	ids         []byte // a Bloom filter
-	// lowID and highID are the first and the last id in alphabetical order. Most ids begin with the time of sending,
+	ids         []byte // a Bloom filter of ids, aliases and trees
+	// lowID and highID are the first and the last id or alias in alphabetical order. Most ids begin with the time of sending,
 	// so few blocks can have a given one.
 	lowID, highID string
 	data          []byte
@@ -54,7 +55,11 @@ type text struct {
 
 // pack makes a block of rows. There must be at least one.
 func pack(rows []Row) packed {
-	p := packed{rows: len(rows), names: map[name]struct{}{}, ids: newIDs(len(rows))}
+	marks := 0
+	for i := range rows {
+		marks += min(1, len(rows[i].Tree)) + min(1, len(rows[i].Alias))
+	}
+	p := packed{rows: len(rows), names: map[name]struct{}{}, ids: newIDs(len(rows) + marks)}
 	var texts []string
 	index := map[string]uint64{}
 	ref := func(s string) uint64 {
@@ -104,7 +109,7 @@ func pack(rows []Row) packed {
 		}
 		body = appendText(body, r.Key)
 	}
-	metered := slices.ContainsFunc(rows, func(r Row) bool { return r.CPU != 0 })
+	metered := marks > 0 || slices.ContainsFunc(rows, func(r Row) bool { return r.CPU != 0 })
 	named := metered || slices.ContainsFunc(rows, func(r Row) bool { return r.Name != "" })
 	// Most of the following texts are empty, and need no lookup.
 	empty := sync.OnceValue(func() uint64 { return ref("") })
@@ -130,6 +135,12 @@ func pack(rows []Row) packed {
 			body = binary.AppendVarint(body, int64(rows[i].CPU))
 		}
 	}
+	if marks > 0 {
+		for i := range rows {
+			body = appendText(appendText(body, rows[i].Tree), rows[i].Alias)
+			p.index(&rows[i])
+		}
+	}
 	p.data = binary.AppendUvarint(nil, packVersion)
 	p.data = binary.AppendUvarint(p.data, uint64(len(texts)))
 	for _, s := range texts {
@@ -138,6 +149,17 @@ func pack(rows []Row) packed {
 	p.data = binary.AppendUvarint(p.data, uint64(len(rows)))
 	p.data = append(p.data, body...)
 	return p
+}
+
+// index lets a search find a row by its tree and its alias.
+func (p *packed) index(r *Row) {
+	if r.Tree != "" {
+		addID(p.ids, r.Tree)
+	}
+	if r.Alias != "" {
+		addID(p.ids, r.Alias)
+		p.lowID, p.highID = min(p.lowID, r.Alias), max(p.highID, r.Alias)
+	}
 }
 
 func appendText(b []byte, s string) []byte {
@@ -216,6 +238,12 @@ func unpack(data []byte) ([]Row, error) {
 	if len(d.b) > 0 {
 		for i := range rows {
 			rows[i].CPU = time.Duration(d.varint())
+		}
+	}
+	if len(d.b) > 0 {
+		for i := range rows {
+			rows[i].Tree = d.text()
+			rows[i].Alias = d.text()
 		}
 	}
 	if d.err != nil {

@@ -104,9 +104,9 @@ type victim struct {
 
 // oldestRows and oldestBlocks select the first victims that finished before a time.
 const (
-	oldestRows = `SELECT n, finished, 300 + octet_length(error) + coalesce(length(result), 0) + octet_length(log) +
-		coalesce(length(payload), 0) + octet_length(details), 1, false
-		FROM runs WHERE finished < ? ORDER BY finished, n LIMIT ?`
+	plainSizes = `SELECT n, finished, 300 + octet_length(error) + coalesce(length(result), 0) + octet_length(log) +
+		coalesce(length(payload), 0) + octet_length(details), 1, false FROM runs`
+	oldestRows   = plainSizes + " WHERE finished < ? ORDER BY finished, n LIMIT ?"
 	oldestBlocks = `SELECT n, last, length(ids) + length(block_rows.rows) + coalesce(length(logs), 0) + coalesce(length(details), 0),
 		blocks.rows, true
 		FROM blocks JOIN block_rows USING (n) WHERE last < ? ORDER BY last, n LIMIT ?`
@@ -150,7 +150,14 @@ func (s *store) drop(ctx context.Context, before, bytes int64) ([]victim, error)
 	if _, err := tx.ExecContext(ctx, dropStaleCopies); err != nil {
 		return nil, err
 	}
-	if err := tx.Commit(); err != nil {
+	err = changeAbout(ctx, tx, func(a *About) {
+		a.Deleted = later(a.Deleted, fromUnixNano(victims[len(victims)-1].finished))
+		a.Full = before == math.MaxInt64
+	})
+	if err == nil {
+		err = tx.Commit()
+	}
+	if err != nil {
 		return nil, err
 	}
 	return victims, nil

@@ -23,7 +23,7 @@ func (r *Row) plainSuccess() bool {
 func (r *Row) size() int {
 	const fixed = 256
 	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits) + len(r.Name) +
-		r.Message.size() + r.Links.size()
+		len(r.Tree) + len(r.Alias) + r.Message.size() + r.Links.size()
 }
 
 // timeFormat is RFC 3339, always with nine digits of nanoseconds.
@@ -53,6 +53,8 @@ type rowJSON struct {
 	Worker       string  `json:"worker"`
 	Customer     string  `json:"customer,omitempty"`
 	Awaits       string  `json:"awaits,omitempty"`
+	Tree         string  `json:"tree,omitempty"`
+	Alias        string  `json:"alias,omitempty"`
 	Result       string  `json:"result"`
 	ResultBase64 *string `json:"result_base64,omitempty"`
 
@@ -61,7 +63,7 @@ type rowJSON struct {
 	Match   string   `json:"match,omitempty"`
 }
 
-// MarshalJSON writes every field, except for an empty key, name, log, customer, signal or processor time.
+// MarshalJSON writes every field, except for an empty key, name, log, customer, signal, processor time, tree or alias.
 // Times are in UTC, or null if unknown,
 // and the delay is in milliseconds. If the result is not UTF-8, it goes into result_base64 and result is empty.
 func (r Row) MarshalJSON() ([]byte, error) {
@@ -72,7 +74,7 @@ func (r Row) MarshalJSON() ([]byte, error) {
 		Summary: causes.Summary(r.Error), Log: r.Log,
 		Started: timeText(r.Started), Finished: timeText(r.Finished), CPUMS: float64(r.CPU) / float64(time.Millisecond),
 		Settlement: r.Settlement, Digest: r.Digest, Worker: r.Worker, Customer: r.Customer, Awaits: r.Awaits,
-		Message: r.Message, Links: r.Links, Match: r.Match,
+		Tree: r.Tree, Alias: r.Alias, Message: r.Message, Links: r.Links, Match: r.Match,
 	}
 	if utf8.Valid(r.Result) {
 		j.Result = string(r.Result)
@@ -95,7 +97,7 @@ func (r *Row) UnmarshalJSON(b []byte) error {
 		Outcome: j.Outcome, Cause: j.Cause, Code: j.Code, Delay: time.Duration(j.DelayMS) * time.Millisecond, Error: j.Error,
 		Log: j.Log, CPU: time.Duration(math.Round(j.CPUMS * float64(time.Millisecond))),
 		Settlement: j.Settlement, Digest: j.Digest, Worker: j.Worker, Customer: j.Customer, Awaits: j.Awaits,
-		Message: j.Message, Links: j.Links, Match: j.Match,
+		Tree: j.Tree, Alias: j.Alias, Message: j.Message, Links: j.Links, Match: j.Match,
 	}
 	var err error
 	if row.Started, err = parseTime(j.Started); err != nil {

@@ -75,6 +75,7 @@ type reader struct {
 	store *store
 	log   *slog.Logger
 	query *query // nil unless the search is deep
+	whole bool   // plain rows have all their parts, whatever the filter asks for
 	floor int64  // the result is full of rows that have finished at this time or later; 0 while it has room
 }
 
@@ -87,21 +88,6 @@ func (r *reader) enough(rows *[]Row, finished int64) bool {
 	return finished < r.floor
 }
 
-// listed takes out of a matching row what the filter does not ask for.
-func (r *reader) listed(row Row) Row {
-	if !r.f.withLogs() {
-		row.Log = ""
-	}
-	if !r.f.withDetails() {
-		row.Message = nil
-		row.Links = nil
-	}
-	if len(row.Result) > r.f.maxResult() {
-		row.Result = nil
-	}
-	return row
-}
-
 // latest sorts rows, latest finished first, and cuts them to limit.
 func latest(rows []Row, limit int) []Row {
 	slices.SortStableFunc(rows, func(a, b Row) int { return b.Finished.Compare(a.Finished) })
@@ -112,7 +98,7 @@ func latest(rows []Row, limit int) []Row {
 func (r *reader) plain(ctx context.Context) (list []Row, err error) {
 	where, args := conditions(r.f)
 	err = r.eachPlain(ctx, where+" ORDER BY finished DESC, n DESC LIMIT ?", append(args, r.f.limit()), func(row Row) {
-		list = append(list, r.listed(row))
+		list = append(list, r.f.listed(row))
 	})
 	return list, err
 }
@@ -120,7 +106,7 @@ func (r *reader) plain(ctx context.Context) (list []Row, err error) {
 // eachPlain calls use for each row that the end of a statement selects from the table runs.
 func (r *reader) eachPlain(ctx context.Context, clauses string, args []any, use func(Row)) error {
 	details := ", NULL, ''"
-	if r.store.hasDetails && (r.f.withDetails() || r.f.deep()) {
+	if r.store.hasDetails && (r.f.withLinks() || r.f.deep() || r.whole) {
 		details = ", CAST(x'01' || payload AS BLOB), details" // the driver cannot tell an empty value from NULL
 	}
 	maxResult := r.f.maxResult()
@@ -140,7 +126,8 @@ func (r *reader) eachPlain(ctx context.Context, clauses string, args []any, use 
 		var payload, extra sql.RawBytes
 		err := rows.Scan(&row.ID, &row.Queue, &row.Job, &row.Attempt, &row.Outcome, &row.Cause, &row.Code, &row.Delay,
 			&row.Error, &row.Result, &started, &finished, &row.Settlement, &row.Digest, &row.Worker,
-			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits, &row.Name, &cpu, &payload, &extra)
+			&row.Failures, &row.Delays, &row.Log, &row.Key, &row.Customer, &row.Awaits, &row.Name, &cpu,
+			&row.Tree, &row.Alias, &payload, &extra)
 		if err != nil {
 			return err
 		}
@@ -172,8 +159,8 @@ func conditions(f Filter) (where string, args []any) {
 	switch {
 	case f.ID != "":
 		index = "id"
-	case f.again, f.Logged:
-		index = "" // the index runs_again or runs_logged
+	case f.again, f.Logged, f.tree != "":
+		index = "" // the index runs_again, runs_logged or runs_tree
 	case f.Outcome != "" && f.Outcome != abi.Success.String():
 	case f.Job != "":
 		index = "job"
@@ -181,6 +168,15 @@ func conditions(f Filter) (where string, args []any) {
 		index = "queue"
 	}
 	var parts []string
+	if f.orAlias {
+		parts = append(parts, "(id = ? OR (alias = ? AND alias != ''))")
+		args = append(args, f.ID, f.ID)
+		f.ID = ""
+	}
+	if f.tree != "" {
+		parts = append(parts, "tree = ? AND tree != ''")
+		args = append(args, f.tree)
+	}
 	for _, c := range []struct{ column, value string }{
 		{"queue", f.Queue}, {"job", f.Job}, {"outcome", f.Outcome}, {"id", f.ID}, {"customer", f.Customer},
 	} {
@@ -218,7 +214,7 @@ func conditions(f Filter) (where string, args []any) {
 	}
 	if f.Text != "" {
 		var searches []string
-		for _, column := range []string{"id", "key", "error", "customer", "awaits", "name"} {
+		for _, column := range []string{"id", "key", "error", "customer", "awaits", "name", "alias"} {
 			searches = append(searches, "instr(lower("+column+"), lower(?))")
 			args = append(args, f.Text)
 		}

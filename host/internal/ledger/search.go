@@ -117,7 +117,7 @@ func (r *reader) among(ctx context.Context, condition string, conditionArgs ...a
 	}
 	err = r.eachPlain(ctx, " NOT INDEXED"+where+" AND "+condition+" ORDER BY n DESC", append(args, conditionArgs...), func(row Row) {
 		if !r.enough(&rows, unixNano(row.Finished)) && r.query.finds(&row) {
-			rows = append(rows, r.listed(row))
+			rows = append(rows, r.f.listed(row))
 		}
 	})
 	return rows, err

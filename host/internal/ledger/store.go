@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"encoding/json"
 	"errors"
@@ -92,7 +93,7 @@ ALTER TABLE runs ADD COLUMN key TEXT NOT NULL DEFAULT '';
 
 // addedColumns are texts that came without a new version. Older hosts name the columns that they read and write, so they can
 // start again on a file that has them.
-var addedColumns = []string{"customer", "awaits", "name", "cpu"}
+var addedColumns = []string{"customer", "awaits", "name", "cpu", "tree", "alias"}
 
 // detailColumns came in the same way, together with copiesTable. details.go describes them.
 var detailColumns = []struct{ table, name, kind string }{
@@ -111,13 +112,15 @@ CREATE INDEX IF NOT EXISTS runs_of_job ON runs (job, finished);
 CREATE INDEX IF NOT EXISTS runs_outcome ON runs (outcome, finished);
 CREATE INDEX IF NOT EXISTS runs_logged ON runs (finished, n, job, queue) WHERE ` + logged + `;
 CREATE INDEX IF NOT EXISTS runs_again ON runs (finished) WHERE ` + again + `;
+CREATE INDEX IF NOT EXISTS runs_tree ON runs (tree) WHERE tree != '';
+CREATE INDEX IF NOT EXISTS runs_alias ON runs (alias) WHERE alias != '';
 `
 
 // again selects rows after which a message may have been meant to run again.
 const again = "settlement IN ('" + Retried + "', '" + Delayed + "', '" + None + "', '" + Failed + "')"
 
 const columns = `id, queue, job, attempt, outcome, cause, code, delay, error, result, started, finished, settlement,
-	digest, worker, failures, delays, log, key, customer, awaits, name, cpu, payload, details`
+	digest, worker, failures, delays, log, key, customer, awaits, name, cpu, tree, alias, payload, details`
 
 // These are the columns to read, with results up to a given size. A command may read a file of
 // an earlier version before the first new host has upgraded it.
@@ -144,11 +147,14 @@ type store struct {
 	rows     *sql.Stmt
 	// hasDetails is true if the file has detailColumns.
 	hasDetails bool
+	// hasAbout is true if the file has aboutTables.
+	hasAbout bool
 
 	// Only the writer uses these.
 	packer        packer
-	copiesTried   int64 // the newest n when there were too few rows for a copy
-	copiesChecked bool  // no copy is from an older host
+	segment       string // the id of the segment that this process has written last
+	copiesTried   int64  // the newest n when there were too few rows for a copy
+	copiesChecked bool   // no copy is from an older host
 }
 
 // openStore opens the file, creates or checks its tables, and prepares the statements.
@@ -217,6 +223,9 @@ func (s *store) openReader(ctx context.Context) (err error) {
 		}
 		s.selected += ", " + column
 	}
+	if s.hasAbout, err = hasColumn(ctx, s.read, "about", "value"); err != nil {
+		return err
+	}
 	s.hasDetails, err = hasColumn(ctx, s.read, "runs", "payload")
 	return err
 }
@@ -284,7 +293,7 @@ func (s *store) migrate(ctx context.Context) error {
 	default:
 		return versionError(s.path, v)
 	}
-	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+indexes+historyTables+copiesTable); err != nil {
+	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+historyTables+copiesTable+aboutTables); err != nil {
 		return err
 	}
 	for _, column := range addedColumns {
@@ -297,7 +306,10 @@ func (s *store) migrate(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := tx.ExecContext(ctx, dropStaleCopies); err != nil {
+	if _, err := tx.ExecContext(ctx, indexes+dropStaleCopies); err != nil {
+		return err
+	}
+	if err := resume(ctx, tx); err != nil {
 		return err
 	}
 	return tx.Commit()
@@ -340,8 +352,8 @@ func (s *store) prepare(ctx context.Context) (err error) {
 		to  **sql.Stmt
 		sql string
 	}{
-		{&s.insert, "INSERT INTO runs (" + columns + ") VALUES (?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"},
-		{&s.block, "INSERT INTO blocks (first, last, rows, successes, names, low_id, high_id) VALUES (?, ?, ?, ?, ?, ?, ?)"},
+		{&s.insert, "INSERT INTO runs (" + columns + ", n) VALUES (?, ?" + strings.Repeat(", ?", strings.Count(columns, ",")) + ")"},
+		{&s.block, "INSERT INTO blocks (n, first, last, rows, successes, names, low_id, high_id) VALUES (?, ?, ?, ?, ?, ?, ?, ?)"},
 		{&s.rows, "INSERT INTO block_rows (n, ids, rows, logs, details) VALUES (?, ?, ?, ?, ?)"},
 	} {
 		if *p.to, err = s.write.PrepareContext(ctx, p.sql); err != nil {
@@ -366,14 +378,19 @@ func (s *store) add(ctx context.Context, b batch) error {
 		return err
 	}
 	defer tx.Rollback() //nolint:errcheck // does nothing after Commit
+	began, segment, err := lastSegment(ctx, tx)
+	if err != nil {
+		return err
+	}
+	at := began
 	for _, kind := range []struct {
 		rows      []Row
 		successes bool
 	}{{b.others, false}, {b.successes, true}} {
 		if len(kind.rows) < packFrom {
-			err = s.addRows(ctx, tx, kind.rows)
+			err = s.addRows(ctx, tx, &at, kind.rows)
 		} else {
-			err = s.addBlocks(ctx, tx, kind.rows, kind.successes)
+			err = s.addBlocks(ctx, tx, &at, kind.rows, kind.successes)
 		}
 		if err != nil {
 			return err
@@ -382,15 +399,25 @@ func (s *store) add(ctx context.Context, b batch) error {
 	if err := addUnsummed(ctx, tx, b); err != nil {
 		return err
 	}
+	if segment == "" || segment != s.segment {
+		s.segment = rand.Text()
+	}
+	if err := extendSegment(ctx, tx, s.segment, began, at); err != nil {
+		return err
+	}
+	if err := changeAbout(ctx, tx, func(a *About) { a.add(b) }); err != nil {
+		return err
+	}
 	return tx.Commit()
 }
 
-func (s *store) addRows(ctx context.Context, tx *sql.Tx, rows []Row) error {
+func (s *store) addRows(ctx context.Context, tx *sql.Tx, at *Position, rows []Row) error {
 	insert := tx.StmtContext(ctx, s.insert)
 	for i := range rows {
 		list, err := values(&rows[i])
 		if err == nil {
-			_, err = insert.ExecContext(ctx, list...)
+			at.Run++
+			_, err = insert.ExecContext(ctx, append(list, at.Run)...)
 		}
 		if err != nil {
 			return err
@@ -413,17 +440,18 @@ func values(r *Row) ([]any, error) {
 	}
 	return []any{r.ID, r.Queue, r.Job, r.Attempt, r.Outcome, r.Cause, r.Code, int64(r.Delay), r.Error,
 		r.Result, started, unixNano(r.Finished), r.Settlement, r.Digest, r.Worker, r.Failures, r.Delays,
-		r.Log, r.Key, r.Customer, r.Awaits, r.Name, strconv.FormatInt(int64(r.CPU), 10), payload, string(extra)}, nil
+		r.Log, r.Key, r.Customer, r.Awaits, r.Name, strconv.FormatInt(int64(r.CPU), 10), r.Tree, r.Alias, payload, string(extra)}, nil
 }
 
-func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {
+func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, at *Position, rows []Row, successes bool) error {
 	for len(rows) > 0 {
 		n, bytes := 0, 0
 		for n < min(len(rows), blockRows) && bytes < blockBytes {
 			bytes += rows[n].size()
 			n++
 		}
-		if err := s.addBlock(ctx, tx, rows[:n], successes); err != nil {
+		at.Block++
+		if err := s.addBlock(ctx, tx, at.Block, rows[:n], successes); err != nil {
 			return err
 		}
 		rows = rows[n:]
@@ -431,7 +459,7 @@ func (s *store) addBlocks(ctx context.Context, tx *sql.Tx, rows []Row, successes
 	return nil
 }
 
-func (s *store) addBlock(ctx context.Context, tx *sql.Tx, rows []Row, successes bool) error {
+func (s *store) addBlock(ctx context.Context, tx *sql.Tx, n int64, rows []Row, successes bool) error {
 	p := pack(rows)
 	var logs []byte
 	if successes {
@@ -449,12 +477,7 @@ func (s *store) addBlock(ctx context.Context, tx *sql.Tx, rows []Row, successes 
 	if err != nil {
 		return err
 	}
-	result, err := tx.StmtContext(ctx, s.block).ExecContext(ctx, p.first, p.last, p.rows, successes, string(names),
-		p.lowID, p.highID)
-	if err != nil {
-		return err
-	}
-	n, err := result.LastInsertId()
+	_, err = tx.StmtContext(ctx, s.block).ExecContext(ctx, n, p.first, p.last, p.rows, successes, string(names), p.lowID, p.highID)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,9 @@ type writing struct {
 	recent                   recent
 	historyAt, historyPruned time.Time // when the history was last written and pruned
 
+	dropsNoted   uint64    // how many dropped rows the file knows of
+	dropsNotedAt time.Time // when that was last true
+
 	reported          time.Time // when drops were last logged
 	reportedSuccesses uint64
 	reportedOthers    uint64
@@ -30,7 +33,7 @@ type writing struct {
 func (l *Ledger) writer(ctx context.Context) {
 	defer close(l.done)
 	defer l.cancel()
-	w := &writing{Ledger: l, retain: retainer{probe: probe.Of(l.log)}}
+	w := &writing{Ledger: l, retain: retainer{probe: probe.Of(l.log)}, dropsNotedAt: time.Now()}
 	ticker := time.NewTicker(retainEvery)
 	defer ticker.Stop()
 	due := time.After(0) // an earlier process may have left a file over its limits
@@ -53,7 +56,7 @@ func (l *Ledger) writer(ctx context.Context) {
 		case reply = <-l.flushes:
 		case <-l.closing:
 			l.historyWanted.Store(true)
-			l.failure = errors.Join(w.write(ctx), w.end())
+			l.failure = errors.Join(w.writeLast(ctx), w.end())
 			return
 		}
 		due = nil
@@ -88,6 +91,9 @@ func (w *writing) write(ctx context.Context) error {
 		err = w.writePending(ctx)
 	}
 	if err == nil {
+		err = w.noteDrops(ctx)
+	}
+	if err == nil {
 		if err = w.writeHistory(ctx, time.Now(), wanted); corrupt(err) {
 			w.broken = err
 		}
@@ -97,6 +103,27 @@ func (w *writing) write(ctx context.Context) error {
 		w.historyWanted.CompareAndSwap(false, wanted)
 	}
 	return err
+}
+
+// writeLast is the last write. It notes in the file that no row was left behind.
+func (w *writing) writeLast(ctx context.Context) error {
+	if err := w.write(ctx); err != nil {
+		return err
+	}
+	return w.store.Load().changeAbout(ctx, func(a *About) { a.Open = false })
+}
+
+// noteDrops notes a gap if the buffer has dropped rows since the last call.
+func (w *writing) noteDrops(ctx context.Context) error {
+	now := time.Now()
+	successes, others := w.Dropped()
+	if successes+others > w.dropsNoted {
+		if err := w.store.Load().changeAbout(ctx, func(a *About) { a.Note(Gap{Dropped, w.dropsNotedAt, now}) }); err != nil {
+			return err
+		}
+	}
+	w.dropsNoted, w.dropsNotedAt = successes+others, now
+	return nil
 }
 
 func (w *writing) writePending(ctx context.Context) error {

@@ -109,7 +109,7 @@ func (s *site) other() *site {
 	s.others(map[string]asktest.Host{"other": func(q ask.Question) (any, error) {
 		if q.History != nil {
 			own, err := o.OwnHistory(context.Background(), *q.History)
-			return []History{own}, err
+			return []OwnHistory{own}, err
 		}
 		return o.Answer(context.Background(), q)
 	}})
@@ -226,3 +226,5 @@ func soon(t *testing.T) context.Context {
 
 // stillWaits is how runs describes a wait that its context has ended.
 const stillWaits = "it still waits"
+
+func noMore(_, _ []string) ([]ledger.Period, []string) { return nil, nil }

@@ -14,9 +14,18 @@ type History struct {
 	Versions []ledger.Version `json:"versions"` // modules that began to serve in this time
 }
 
+// OwnHistory is the history of one host, with the versions of all times.
+type OwnHistory struct {
+	History
+	Ledger string `json:"ledger,omitempty"` // its ledger.About.ID
+}
+
+// MorePeriods returns the periods of all ledgers except those that have answered. asked are the processes that were asked.
+type MorePeriods func(answered, asked []string) (periods []ledger.Period, missing []string)
+
 // History adds up the histories of all hosts.
-func (l Lookup) History(ctx context.Context, f ledger.HistoryFilter) (History, error) {
-	others, err := ask.Gather[History](ctx, l.Peers, ask.Question{History: &f})
+func (l Lookup) History(ctx context.Context, f ledger.HistoryFilter, more MorePeriods) (History, error) {
+	others, asked, err := ask.GatherFrom[OwnHistory](ctx, l.Peers, ask.Question{History: &f})
 	if err != nil {
 		return History{}, err
 	}
@@ -29,13 +38,19 @@ func (l Lookup) History(ctx context.Context, f ledger.HistoryFilter) (History, e
 	}
 	sums := ledger.Periods{}
 	versions := []ledger.Version{}
+	var answered []string
 	for _, one := range append(others.Items, own) {
+		answered = append(answered, one.Ledger)
 		for _, p := range one.Items {
 			sums.Add(p)
 		}
 		versions = append(versions, one.Versions...)
 	}
-	periods := sums.List()
+	periods, missing := more(answered, asked)
+	for _, p := range periods {
+		sums.Add(p)
+	}
+	periods = sums.List()
 	for i := range periods {
 		periods[i].Took = nil // only needed for adding
 	}
@@ -47,11 +62,16 @@ func (l Lookup) History(ctx context.Context, f ledger.HistoryFilter) (History, e
 		serving[v.Job] = v.Digest
 		return known || v.Loaded.Before(f.Since)
 	})
-	return History{ask.Gathered[ledger.Period]{Items: periods, Silent: others.Silent}, versions}, nil
+	return History{ask.Gathered[ledger.Period]{Items: periods, Silent: others.Silent, Missing: missing}, versions}, nil
 }
 
-// OwnHistory returns the history of this host, with the versions of all times.
-func (l Lookup) OwnHistory(ctx context.Context, f ledger.HistoryFilter) (own History, err error) {
+// OwnHistory reads this host's ledger.
+func (l Lookup) OwnHistory(ctx context.Context, f ledger.HistoryFilter) (own OwnHistory, err error) {
+	about, err := ledger.Describe(ctx, l.Ledger)
+	if err != nil {
+		return own, err
+	}
+	own.Ledger = about.ID
 	if own.Items, err = l.Ledger.History(ctx, f); err != nil {
 		return own, err
 	}

@@ -46,7 +46,7 @@ func TestRuns(t *testing.T) {
 	})
 	scenario(t, "have large results only for one message", func(t *testing.T, s *site) {
 		r := row("a", 1, ledger.Acked)
-		r.Result = make([]byte, maxListedResult+1)
+		r.Result = make([]byte, MaxListedResult+1)
 		s.record(r)
 		for id, want := range map[string]int{"": 0, "a": len(r.Result)} {
 			rows, err := s.Runs(t.Context(), ledger.Filter{ID: id})
@@ -65,7 +65,7 @@ func TestRuns(t *testing.T) {
 		_, runsErr := s.AllRuns(t.Context(), ledger.Filter{})
 		_, lastErr := s.LastRuns(t.Context(), "q", "a")
 		_, waitingErr := s.AllWaiting(t.Context(), ledger.Filter{})
-		_, historyErr := s.History(t.Context(), ledger.HistoryFilter{})
+		_, historyErr := s.History(t.Context(), ledger.HistoryFilter{}, noMore)
 		_, hostsErr := Hosts(t.Context(), s.Peers)
 		for i, err := range []error{runsErr, lastErr, waitingErr, historyErr, hostsErr} {
 			equal(t, fmt.Sprint("the beginning of error ", i), fmt.Sprintf("%.22v", err), "the answer of host odd")
@@ -86,13 +86,13 @@ func TestHistory(t *testing.T) {
 		other.Ledger.Loaded(version("new", time.Second))
 		s.record(row("a", 1, ledger.Acked))
 		other.record(row("b", 1, ledger.Acked), row("c", 1, ledger.DeadLettered))
-		h, err := s.History(t.Context(), ledger.HistoryFilter{Step: ledger.Minute, Since: began})
+		h, err := s.History(t.Context(), ledger.HistoryFilter{Step: ledger.Minute, Since: began}, noMore)
 		is(t, "History()", err, nil)
 		equal(t, "the periods, outcomes, deaths and durations", fmt.Sprint(len(h.Items), h.Items[0].Outcomes, h.Items[0].Dead, h.Items[0].Took),
 			"1 map[retry:1 success:2] 1 map[]")
 		equal(t, "Versions", h.Versions, []ledger.Version{version("new", time.Second)})
 	})
-	_, err := Lookup{}.History(t.Context(), ledger.HistoryFilter{})
+	_, err := Lookup{}.History(t.Context(), ledger.HistoryFilter{}, noMore)
 	is(t, "History() without a ledger", err, ErrNoLedger)
 }
 

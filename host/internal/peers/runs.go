@@ -11,9 +11,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 )
 
-// maxListedResult is the largest result in a list of many runs, in bytes. A list of one message's runs has them in
+// MaxListedResult is the largest result in a list of many runs, in bytes. A list of one message's runs has them in
 // full.
-const maxListedResult = 4 << 10
+const MaxListedResult = 4 << 10
 
 // Runs reads this host's ledger, newest first.
 func (l Lookup) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
@@ -24,7 +24,7 @@ func (l Lookup) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error)
 		return nil, nil
 	}
 	if f.ID == "" {
-		f.MaxResult = maxListedResult
+		f.MaxResult = MaxListedResult
 	}
 	var running []ledger.Row
 	if f.Running && l.Worker != nil { // before the ledger, or a run that ends meanwhile would be in neither list
@@ -39,29 +39,44 @@ func (l Lookup) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error)
 
 // AllRuns is like Runs, but reads the ledgers of all hosts.
 func (l Lookup) AllRuns(ctx context.Context, f ledger.Filter) (ask.Gathered[ledger.Row], error) {
+	all, _, err := l.RunsOfHosts(ctx, f)
+	all.Items = Newest(all.Items, f)
+	return all, err
+}
+
+// RunsOfHosts returns what each host has for a filter, in no order, and the ids of the processes that it has asked.
+func (l Lookup) RunsOfHosts(ctx context.Context, f ledger.Filter) (all ask.Gathered[ledger.Row], asked []string, err error) {
 	var own []ledger.Row
 	var ownErr error
 	var reading sync.WaitGroup // a search can take a second on each host
 	reading.Go(func() { own, ownErr = l.Runs(ctx, f) })
-	all, err := ask.Gather[ledger.Row](ctx, l.Peers, ask.Question{Runs: &f})
+	all, asked, err = ask.GatherFrom[ledger.Row](ctx, l.Peers, ask.Question{Runs: &f, OrAlias: ledger.TakesAlias(f)})
 	reading.Wait()
 	if err != nil {
-		return all, err
+		return all, asked, err
 	}
 	if ownErr != nil && !(errors.Is(ownErr, ErrNoLedger) && len(all.Items) > 0) {
-		return all, ownErr
+		return all, asked, ownErr
 	}
 	// A host of an older version ignores the customer.
 	all.Items = slices.DeleteFunc(all.Items, func(r ledger.Row) bool { return f.Customer != "" && f.Customer != r.Customer })
 	all.Items = append(all.Items, own...)
-	slices.SortStableFunc(all.Items, func(a, b ledger.Row) int {
+	return all, asked, nil
+}
+
+// Newest sorts rows, the newest first, and cuts them to a filter's limit. An alias counts only if no message has that id: the
+// retries of a Celery task have its id as their alias.
+func Newest(rows []ledger.Row, f ledger.Filter) []ledger.Row {
+	if f.ID != "" && slices.ContainsFunc(rows, func(r ledger.Row) bool { return r.ID == f.ID }) {
+		rows = slices.DeleteFunc(rows, func(r ledger.Row) bool { return r.ID != f.ID })
+	}
+	slices.SortStableFunc(rows, func(a, b ledger.Row) int {
 		if f.ID == "" || a.ID != b.ID {
 			return b.Finished.Compare(a.Finished)
 		}
 		return lastAttemptFirst(a, b)
 	})
-	all.Items = all.Items[:min(len(all.Items), cmp.Or(max(f.Limit, 0), ledger.DefaultLimit))]
-	return all, nil
+	return rows[:min(len(rows), cmp.Or(max(f.Limit, 0), ledger.DefaultLimit))]
 }
 
 // lastAttemptFirst orders the runs of a message, the latest first. It compares attempt numbers before times, because

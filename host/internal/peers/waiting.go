@@ -203,6 +203,31 @@ func (l Lookup) find(ctx context.Context, f ledger.Filter, last []ledger.Row) ([
 }
 
 func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []worker.Waiting, err error) {
+	ds, err := l.waitingWithID(ctx, c, id)
+	for _, d := range ds {
+		all = append(all, l.atBroker(c, d))
+	}
+	return all, err
+}
+
+// RowsAtBrokers returns a worker.UnfinishedRow for each message with an id that a broker finds in time. queue may be "".
+func (l Lookup) RowsAtBrokers(ctx context.Context, queue, id string) (rows []ledger.Row, err error) {
+	ctx, cancel := context.WithTimeout(ctx, findBudget)
+	defer cancel()
+	for name, c := range l.Config().Queues {
+		if queue != "" && queue != name {
+			continue
+		}
+		ds, failed := l.waitingWithID(ctx, c, id)
+		err = errors.Join(err, failed)
+		for _, d := range ds {
+			rows = append(rows, worker.UnfinishedRow(l.atBroker(c, d), d))
+		}
+	}
+	return rows, err
+}
+
+func (l Lookup) waitingWithID(ctx context.Context, c config.Queue, id string) ([]*drivers.Delivery, error) {
 	q, err := l.Queue(ctx, c.Name)
 	if err != nil {
 		return nil, err
@@ -212,14 +237,17 @@ func (l Lookup) findIn(ctx context.Context, c config.Queue, id string) (all []wo
 		return nil, nil
 	}
 	ds, err := finder.FindWaiting(ctx, id)
+	if errors.Is(err, drivers.ErrNotFound) && c.Format == "celery" {
+		var task *drivers.Delivery
+		if task, err = WithAlias(ctx, q, id); task != nil {
+			ds = append(ds, task)
+		}
+	}
 	switch {
 	case errors.Is(err, drivers.ErrNotFound), errors.Is(err, drivers.ErrUnsupported), errors.Is(err, context.DeadlineExceeded):
 		return nil, nil // the message is not there, or there are too many messages to search
 	}
-	for _, d := range ds {
-		all = append(all, l.atBroker(c, d))
-	}
-	return all, err
+	return ds, err
 }
 
 // atBroker describes a message that waits at the broker of a queue, with the customer that it names.

@@ -29,6 +29,8 @@ type Page struct {
 	Now time.Time `json:"now"`
 	// Silent names the hosts that did not answer. Their lines are missing.
 	Silent []string `json:"silent,omitempty"`
+	// Missing says why the lines of some runs may be missing for other reasons.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // Runs lists the runs of all hosts.
@@ -72,6 +74,7 @@ func (r *reading) read(ctx context.Context, runs Runs, f ledger.Filter) error {
 			return err
 		}
 		r.page.Silent = slices.Compact(slices.Sorted(slices.Values(append(r.page.Silent, rows.Silent...))))
+		r.page.Missing = slices.Compact(slices.Sorted(slices.Values(append(r.page.Missing, rows.Missing...))))
 		anyNew := r.add(rows.Items)
 		if len(rows.Items) < f.Limit {
 			return nil

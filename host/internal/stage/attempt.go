@@ -63,6 +63,8 @@ type Attempt struct {
 	KeepState bool
 	// MustRun is true if a stage needs the message's own run, so that it cannot be merged into another message.
 	MustRun bool
+	// TreeCancelled reports whether the tree with a mark was cancelled. It is nil while none was.
+	TreeCancelled func(mark string) bool
 	// Deduplicated is true if a database lets only one of the messages with this Fingerprint succeed.
 	Deduplicated bool
 	// Committed is true if a database may have committed the run. The follow-up messages must then be sent, so a

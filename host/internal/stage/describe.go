@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
@@ -29,6 +30,11 @@ func (a *Attempt) LedgerRow() ledger.Row {
 	row := a.Row()
 	row.Links = a.links()
 	row.Log = a.Result.KeptLog
+	// Most messages succeed at once and send nothing. They are trees of their own, and the mark would slow a drain.
+	if row.Attempt != 1 || !Succeeded(a.end.End) || a.Repeated || a.sent != nil || tree.Named(a.Delivery) {
+		row.Tree = tree.Root(a.Queue.Name, a.Delivery)
+	}
+	row.Alias = tree.Alias(a.Delivery)
 	return row
 }
 

@@ -16,11 +16,12 @@ const (
 // Sent notes for the ledger that a follow-up message was sent.
 func (a *Attempt) Sent(m ledger.Link) {
 	sent := a.ownLinks()
-	if len(sent.FollowUps) == maxLinked {
+	switch {
+	case len(sent.FollowUps) < maxLinked:
+		sent.FollowUps = append(sent.FollowUps, m)
+	case !m.Duplicate: // its tree would wait for it
 		sent.More++
-		return
 	}
-	sent.FollowUps = append(sent.FollowUps, m)
 }
 
 // Opened notes for the ledger that the run has opened a group of messages.

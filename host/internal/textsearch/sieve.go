@@ -21,6 +21,21 @@ type sieve struct {
 	needs [][]anchor
 	// caseless is true if the anchors have no letters. They are then not folded, and neither is the text.
 	caseless bool
+	// texts are what the needs are made of.
+	texts Needs
+}
+
+// Needs lets a database exclude texts. A text that has a query has one entry of each list, once its ASCII is in lower case.
+type Needs [][]string
+
+// Needs returns the sieve for a database.
+func (s sieve) Needs() Needs { return s.texts }
+
+func lowerASCII(r rune) rune {
+	if isWide(r) {
+		return r
+	}
+	return unicode.ToLower(r)
 }
 
 const (
@@ -48,9 +63,12 @@ func newSieve(form string) sieve {
 	s := sieve{caseless: at < 0 && !strings.ContainsFunc(form, unicode.IsLetter)}
 	for _, need := range needs {
 		var anchors []anchor
+		var texts []string
 		for _, text := range slices.Compact(slices.Sorted(slices.Values(need))) {
 			anchors = append(anchors, anchorOf(s.folded(text)))
+			texts = append(texts, strings.Map(lowerASCII, text))
 		}
+		s.texts = append(s.texts, texts)
 		s.needs = append(s.needs, anchors)
 	}
 	if len(parts) > 1 { // every text may have all the words of a phrase, but in another order

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/events"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -43,6 +44,7 @@ func (a *attempt) report(err error) {
 	row := a.LedgerRow()
 	if err != nil {
 		row.Settlement = ledger.Failed
+		row.Tree = tree.Root(q.Name, a.Delivery) // the message may run again
 		a.logUnsettled(err)
 	}
 	if a.Trace != nil {
@@ -223,7 +225,7 @@ func (q *queue) recordStalls(d *delivery) {
 		q.worker.Ledger.Record(ledger.Row{
 			ID: d.ID, Queue: q.Name, Job: job, Attempt: last - i, Failures: d.Carry.Failures, Delays: d.Carry.Delays,
 			Outcome: string(abi.Stalled), Code: -1, Finished: time.Now(), Settlement: ledger.None, Worker: q.worker.Name,
-			Customer: q.Customer(d.Delivery),
+			Customer: q.Customer(d.Delivery), Tree: tree.Root(q.Name, d.Delivery), Alias: tree.Alias(d.Delivery),
 		})
 	}
 }

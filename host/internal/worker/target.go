@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 )
 
 // Target selects messages of a queue. An id alone may select several, because producers can repeat ids.
@@ -25,11 +26,16 @@ func (t Target) Narrow() bool { return len(t.Jobs) > 0 || t.Ticket != "" || t.En
 
 // Selects reports whether the target selects a message of the queue q.
 func (t Target) Selects(q *config.Queue, d *drivers.Delivery) bool {
-	if d.ID != t.ID || !t.HasJob(q, d.Job) {
+	if !HasID(d, t.ID) || !t.HasJob(q, d.Job) {
 		return false
 	}
 	ticket, _ := d.Headers.Get(abi.HeaderTicket)
 	return t.Ticket == "" || t.Ticket == ticket
+}
+
+// HasID reports whether a message has an id, which may be Celery's.
+func HasID(d *drivers.Delivery, id string) bool {
+	return d.ID == id || (id != "" && tree.Alias(d) == id)
 }
 
 // HasJob reports whether the target can select messages that name this job.
@@ -100,11 +106,19 @@ type TargetMarks interface {
 
 // marked reports whether a message was cancelled and must end.
 func (q *queue) marked(d *drivers.Delivery) bool {
-	if !q.marks.Has(q.Name, d.ID) {
-		return false
-	}
 	marks, ok := q.marks.(TargetMarks)
-	return !ok || slices.ContainsFunc(marks.Of(q.Name, d.ID), func(m Mark) bool { return q.cancels(m, d) })
+	if !ok {
+		return q.marks.Has(q.Name, d.ID)
+	}
+	return slices.ContainsFunc(q.marksFor(marks, d), func(m Mark) bool { return q.cancels(m, d) })
+}
+
+// marksFor returns the marks with an id of a message.
+func (q *queue) marksFor(marks TargetMarks, d *drivers.Delivery) []Mark {
+	if alias := tree.Alias(d); alias != "" {
+		return slices.Concat(marks.Of(q.Name, d.ID), marks.Of(q.Name, alias))
+	}
+	return marks.Of(q.Name, d.ID)
 }
 
 // unmark deletes the marks of a message that has ended.
@@ -114,7 +128,7 @@ func (q *queue) unmark(d *drivers.Delivery) {
 		q.marks.Done(q.Name, d.ID)
 		return
 	}
-	for _, m := range marks.Of(q.Name, d.ID) {
+	for _, m := range q.marksFor(marks, d) {
 		if q.cancels(m, d) {
 			marks.Used(q.Name, m)
 		}

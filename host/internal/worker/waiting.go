@@ -12,7 +12,9 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/stage"
 )
 
 // Waiting describes a message that one host knows to be unfinished. The host holds the message, or has put it back, or has a row
@@ -121,7 +123,11 @@ func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting
 		ids[d.ID] = true
 		w := q.describe(d)
 		listed[[2]string{w.Job, w.ID}] = true
-		if !d.settling.Load() && w.Matches(f) {
+		named := w
+		if HasID(d.Delivery, f.ID) {
+			named.ID = f.ID
+		}
+		if !d.settling.Load() && named.Matches(f) {
 			here = append(here, w)
 			received = append(received, d.Delivery)
 		}
@@ -195,6 +201,44 @@ func (w *Worker) EachHeld(queue string, f func(*drivers.Delivery)) {
 	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
 		f(d.Delivery)
 	}
+}
+
+// HeldRows returns a row for each message that this host holds, and for which meant returns true. meant must return at once.
+func (w *Worker) HeldRows(meant func(queue string, d *drivers.Delivery) bool) (rows []ledger.Row) {
+	for _, q := range w.queues {
+		var listed []Waiting
+		var messages []*drivers.Delivery
+		q.leases.mu.Lock()
+		for d := q.leases.head.next; d != &q.leases.head; d = d.next {
+			if meant(q.Name, d.Delivery) {
+				listed = append(listed, q.describe(d))
+				messages = append(messages, d.Delivery)
+			}
+		}
+		q.leases.mu.Unlock()
+		for i, d := range messages {
+			listed[i].Customer = q.Customer(d)
+			rows = append(rows, UnfinishedRow(listed[i], d))
+		}
+	}
+	return rows
+}
+
+// UnfinishedRow describes an unfinished message as a row without a settlement. Its outcome says why it waits, or that it runs.
+func UnfinishedRow(w Waiting, d *drivers.Delivery) ledger.Row {
+	row := ledger.Row{ID: w.ID, Queue: w.Queue, Job: w.Job, Attempt: w.Attempt, Outcome: string(w.Why), Started: w.Since,
+		Finished: time.Now(), Customer: w.Customer, Alias: tree.Alias(d)}
+	if d.Job != w.Job {
+		row.Name = d.Job
+	}
+	if w.Here || tree.HasRoot(d) {
+		row.Tree = tree.Root(w.Queue, d)
+	}
+	row.Links = &ledger.Links{Cohort: stage.IDIn(d.Headers, abi.HeaderCohort)}
+	if parent := stage.IDIn(d.Headers, abi.HeaderParent); parent != "" {
+		row.Links.Parent = &ledger.Link{ID: parent}
+	}
+	return row
 }
 
 func ticketOf(d *drivers.Delivery) string {

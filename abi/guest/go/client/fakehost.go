@@ -51,6 +51,9 @@ func (h *fakeHost) answer(u *url.URL, body []byte) (status int, answer any) {
 		h.signals = append(h.signals, RecordedSignal{name, query.Get("name"), body})
 		return http.StatusOK, signalAnswer{[]string{}}
 	}
+	if kind == "tree" {
+		return h.tree(h.latest(query.Get("queue"), query.Get("id"), query.Get("ticket")), name == "cancel")
+	}
 	if query.Has("id") {
 		return h.message(query.Get("queue"), query.Get("id"), query.Get("ticket"), verb == "messages/-/cancel")
 	}
@@ -112,13 +115,42 @@ func (m *Recorded) end(result any, err error) {
 	}
 }
 
-func (h *fakeHost) message(queue, id, ticket string, cancel bool) (int, any) {
-	var m *Recorded // the latest
+func (h *fakeHost) latest(queue, id, ticket string) (m *Recorded) {
 	for _, one := range h.messages {
 		if one.Queue == queue && one.ID == id && (ticket == "" || ticket == one.ticket) {
 			m = one
 		}
 	}
+	return m
+}
+
+// tree has only the message itself, because a Fake's handlers send nothing.
+func (h *fakeHost) tree(m *Recorded, cancel bool) (int, any) {
+	if m == nil {
+		return refuse(http.StatusNotFound, "there is no such message")
+	}
+	if cancel {
+		if m.State == "waiting" {
+			m.State = "cancelled"
+		}
+		return http.StatusOK, cancelledTree{m.ID}
+	}
+	t := Tree{State: m.State, Ended: m.State != "waiting", Total: 1}
+	switch m.State {
+	case "waiting":
+		t.State, t.Waiting = "running", 1
+	case "dead":
+		t.State, t.Dead, t.Failures = "failed", 1, []TreeFailure{{m.Queue, m.Job, m.ID, m.State, m.outcome.Error}}
+	case "cancelled":
+		t.Cancelled = 1
+	default:
+		t.Succeeded = 1
+	}
+	return http.StatusOK, t
+}
+
+func (h *fakeHost) message(queue, id, ticket string, cancel bool) (int, any) {
+	m := h.latest(queue, id, ticket)
 	switch {
 	case m == nil && cancel:
 		return refuse(http.StatusNotFound, "there is no message "+id)

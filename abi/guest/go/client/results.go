@@ -190,9 +190,17 @@ func (a *signalAnswer) complete() bool { return a.Waited != nil }
 
 // Signal sends a signal to the durable handlers of a queue. The payload is encoded like that of a Message.
 func (c *Client) Signal(ctx context.Context, queue, name string, payload any) error {
+	_, err := c.Wake(ctx, queue, name, payload)
+	return err
+}
+
+// Wake is Signal, and returns the ids of the messages that were waiting for the signal.
+func (c *Client) Wake(ctx context.Context, queue, name string, payload any) (waited []string, err error) {
 	if name == "" {
-		return fail(ErrInvalid, "the signal has no name")
+		return nil, fail(ErrInvalid, "the signal has no name")
 	}
 	path := "/v1/queues/" + segment(queue) + "/signals/-?name=" + url.QueryEscape(name)
-	return c.call(ctx, request{method: http.MethodPost, path: path, body: payload}, &signalAnswer{})
+	var answer signalAnswer
+	err = c.call(ctx, request{method: http.MethodPost, path: path, body: payload}, &answer)
+	return answer.Waited, err
 }

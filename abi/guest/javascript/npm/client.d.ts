@@ -74,6 +74,20 @@ export interface Status {
   error: string;
 }
 
+/** The state of everything that follows from a message. */
+export interface Tree extends Record<MemberState | "total" | "running" | "rejected" | "merged", number> {
+  /** It is failed as soon as a message is dead or rejected. */
+  state: "running" | "failed" | "cancelled" | "succeeded" | "unknown";
+  /** No message waits or runs. */
+  ended: boolean;
+  /** Up to 100 messages: the dead and rejected ones, and then the ones that wait for a retry. */
+  failures: { queue: string; job: string; id: string; state: "dead" | "rejected" | "waiting" | "running"; error: string }[];
+  /** The hosts that did not answer. */
+  silent: string[];
+  /** Other reasons why the counts may be wrong. */
+  missing: string[];
+}
+
 export interface WaitOptions {
   /** The default is 5 minutes. */
   timeout?: number;
@@ -152,6 +166,12 @@ export class Client {
   cancel(message: Reference): Promise<void>;
   /** Sends a signal to the durable handlers of a queue. */
   signal(queue: string, name: string, payload?: unknown): Promise<void>;
+  /** Like signal, and resolves with the ids of the messages that were waiting for it. */
+  wake(queue: string, name: string, payload?: unknown): Promise<string[]>;
+  /** The code is "conflict" if the reference has no ticket, and several trees have its id. */
+  tree(message: Reference): Promise<Tree>;
+  /** Stops all messages of a message's tree, also the ones that are sent later. */
+  cancelTree(message: Reference): Promise<void>;
 
   /** Add the members afterwards, and then seal it. */
   openCohort(queue: string, options?: CohortOptions): Promise<Cohort>;

@@ -53,6 +53,17 @@ function both(jobs) {
     await assert.rejects(jobs.wait(await jobs.send("q", "fail")), { code: "failed", message: /dead.*out of tea/ });
   });
 
+  test("tree", async () => {
+    const [failed, late] = await jobs.sendMany("q", [{ job: "fail" }, { job: "small", delay: hour }]);
+    await assert.rejects(jobs.wait(failed), { code: "failed" });
+    let tree;
+    do tree = await jobs.tree(failed); while (!tree.ended);
+    assert.deepEqual([tree.state, tree.total, tree.dead, tree.failures[0].id], ["failed", 1, 1, failed.id]);
+    assert.equal((await jobs.tree(late)).waiting, 1);
+    await jobs.cancelTree(late);
+    await assert.rejects(jobs.wait(late), { code: "failed", message: /cancelled/ });
+  });
+
   test("cancel", async () => {
     const sent = await jobs.send("q", "small", "", { delay: hour });
     await assert.rejects(jobs.wait(sent, { timeout: 50 }), { code: "timeout" });
@@ -120,7 +131,7 @@ test("trace", async () => {
 });
 
 test("signal", async () => {
-  await jobs.signal("q", "js/..", "yes");
+  assert.deepEqual(await jobs.wake("q", "js/..", "yes"), []);
   assert.equal(await textOf(jobs.send("q", "approve", "js/..")), "yes");
 });
 

@@ -47,6 +47,16 @@ class Both:
         self.assertRaisesRegex(client.Failed, "cancelled", self.jobs.wait, sent)
         self.jobs.cancel(sent)
 
+    def test_tree(self):
+        failed, late = self.jobs.send("q", "fail"), self.jobs.send("q", "small", delay=3600)
+        self.assertRaises(client.Failed, self.jobs.wait, failed)
+        while not (tree := self.jobs.tree(failed)).ended:
+            pass
+        self.assertEqual((tree.state, tree.total, tree.dead, tree.failures[0].id), ("failed", 1, 1, failed.id))
+        self.assertEqual(self.jobs.tree(late).waiting, 1)
+        self.jobs.cancel_tree(late)
+        self.assertRaisesRegex(client.Failed, "cancelled", self.jobs.wait, late)
+
     def test_many(self):
         sent = self.jobs.send_many("q", (Message("small", delay=3600) for _ in range(1001)))
         self.assertEqual(len({s.id for s in sent}), 1001)
@@ -107,7 +117,7 @@ class Real(Both, unittest.TestCase):
         self.assertIn(f"{span.get_span_context().trace_id:032x}", self.jobs.wait(sent).text)
 
     def test_signal(self):
-        self.jobs.signal("q", "py/..", "yes")
+        self.assertEqual(self.jobs.signal("q", "py/..", "yes"), [])
         self.assertEqual(self.jobs.wait(self.jobs.send("q", "approve", "py/..")), b"yes")
 
     def test_progress(self):

@@ -67,3 +67,11 @@ func noteSilent(silent []string) {
 		fmt.Fprintf(os.Stderr, "note: no answer from %s\n", cli.Printable(strings.Join(silent, ", ")))
 	}
 }
+
+// noteIncomplete says what an answer may lack.
+func noteIncomplete(silent, missing []string) {
+	noteSilent(silent)
+	for _, text := range missing {
+		fmt.Fprintf(os.Stderr, "note: %s\n", cli.Printable(text))
+	}
+}

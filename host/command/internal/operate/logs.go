@@ -91,7 +91,7 @@ func printLogs(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	if err := printLogLines(g, out, page.Items); err != nil {
 		return err
 	}
-	noteSilent(page.Silent)
+	noteIncomplete(page.Silent, page.Missing)
 	switch {
 	case page.More && len(page.Items) < q.Lines:
 		fmt.Fprintln(os.Stderr, "older lines were not searched, because there are too many; name a job, a queue or a message")

@@ -107,7 +107,7 @@ func runWithMessage(ctx context.Context, s host.Service, f ledger.Filter) (ledge
 	if err != nil {
 		return ledger.Row{}, err
 	}
-	noteSilent(all.Silent)
+	noteIncomplete(all.Silent, all.Missing)
 	runs := all.Items
 	var places []string
 	for _, r := range runs {

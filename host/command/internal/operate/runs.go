@@ -17,15 +17,16 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/followup/trees"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/times"
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
 type runsFlags struct {
 	filter ledger.Filter
 	period
-	timeout                           string
+	timeout, tree                     string
 	longest                           time.Duration // the parsed timeout
 	follow, waiting, unfinished, wait bool
 	here                              bool
@@ -39,6 +40,9 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if f.filter.Deep = c.Flag("search").Changed; f.filter.Deep && strings.TrimSpace(f.filter.Text) == "" {
 				return cli.Fail(cli.ExitUsage, "", errors.New("--search must not be empty"))
+			}
+			if c.Flag("tree").Changed {
+				return showTree(c, g, trees.Query{ID: f.tree, Queue: f.filter.Queue, Job: f.filter.Job})
 			}
 			if err := f.validate(); err != nil {
 				return err
@@ -68,7 +72,8 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.Queue, "queue", "", "only this `queue`")
 	fl.StringVar(&f.filter.Job, "job", "", "only this `job`")
 	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(append(abi.Words(), ledger.Merged), ", "))
-	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`")
+	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`, which may be Celery's")
+	fl.StringVar(&f.tree, "tree", "", "everything that follows from a message: give the `id` of any message in it, or the tree's mark")
 	fl.StringVar(&f.filter.Customer, "customer", "", "only the messages of this `customer`")
 	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, result, error, id or idempotency key, in any case")
 	f.period.addFlags(c, "runs that ended")
@@ -84,8 +89,11 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	return c
 }
 
-// bareSeconds matches a number that is neither a date nor a Unix time. Scripts give it to `runs --since`, and mean seconds.
-var bareSeconds = lazy.Regexp(`^(\d{1,7}|\d{9}|([^2\D]\d|2[1-9])\d{6})$`)
+// meansSeconds reports whether a text is a number, but neither a date nor a Unix time. Scripts give such numbers to `runs --since`.
+func meansSeconds(text string) bool {
+	_, err := times.Read(text, time.Now())
+	return err != nil && text != "" && strings.Trim(text, "0123456789") == ""
+}
 
 // validate checks and parses the flags.
 func (f *runsFlags) validate() (err error) {
@@ -103,7 +111,7 @@ func (f *runsFlags) validate() (err error) {
 	if err := f.filter.Validate(); err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
-	if bareSeconds.MatchString(f.since) {
+	if meansSeconds(f.since) {
 		f.since += "s"
 	}
 	if f.filter.Since, f.filter.Before, err = f.period.read(f.follow); err != nil {
@@ -118,7 +126,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 	if err != nil {
 		return err
 	}
-	defer noteSilent(all.Silent)
+	defer noteIncomplete(all.Silent, all.Missing)
 	rows, kept := all.Items, false
 	if len(rows) == 0 {
 		rows, kept = withoutRuns(ctx, s, f)

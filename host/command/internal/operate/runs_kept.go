@@ -16,13 +16,12 @@ import (
 
 // This file has what `runs` says when no ledger has a run that it looks for.
 
-const missingRuns = "a host takes its runs along when it goes, and a ledger drops its oldest runs"
+const missingRuns = "runs are kept only for a time, and without [history] a host takes them along when it goes"
 
 // withoutRuns returns the kept result of the message that a filter names, or the runs that the ledgers have by now.
 func withoutRuns(ctx context.Context, s host.Service, f ledger.Filter) (rows []ledger.Row, kept bool) {
 	if f.Text != "" {
-		fmt.Fprintln(os.Stderr, "note: no run was found, but there may have been one: "+missingRuns+
-			". The search reads only the beginning of a long payload or result")
+		fmt.Fprintln(os.Stderr, "note: no run was found, but there may have been one: "+missingRuns+". The search leaves out unfinished messages")
 	}
 	if f.ID == "" || f != (ledger.Filter{ID: f.ID, Queue: f.Queue, Job: f.Job, Limit: f.Limit}) {
 		return nil, false
@@ -40,7 +39,7 @@ func withoutRuns(ctx context.Context, s host.Service, f ledger.Filter) (rows []l
 			return all.Items, false
 		}
 	}
-	fmt.Fprintln(os.Stderr, "note: this is the message's kept result. No ledger has its runs: "+missingRuns)
+	fmt.Fprintln(os.Stderr, "note: this is the message's kept result. Its runs were not found: "+missingRuns)
 	return []ledger.Row{*end}, true
 }
 

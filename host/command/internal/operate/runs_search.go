@@ -15,13 +15,7 @@ import (
 
 // searchWithin returns the filter of --search within the rights of the token. It says what the search leaves out.
 func searchWithin(ctx context.Context, g *cli.Globals, s host.Service, f ledger.Filter) ledger.Filter {
-	if !f.Deep {
-		return f
-	}
-	if g.Host == "" {
-		if c, err := g.Load(); err == nil && c.Ledger.Payloads == 0 { // the search reports a wrong configuration
-			fmt.Fprintln(os.Stderr, `note: runs keep no payloads; for that, set payloads = "4KiB" under [ledger]`)
-		}
+	if !f.Deep || g.Host == "" {
 		return f
 	}
 	// A message that does not exist costs no search. The real one reports all other errors.

@@ -14,12 +14,14 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/followup/trees"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 // This file prints what `runs --id` has below its table: the payload of a message, its attempts, and its relatives.
 
-// maxLookups is how many relatives of a message get their state. Each is a question to all hosts.
+// maxLookups is how many relatives of a message get their latest run. Each is a question to all hosts. The others get their state
+// from the message's tree.
 const maxLookups = 10
 
 // printStory prints the details of the runs of one id, which come newest first. Each queue has a message of its own.
@@ -146,12 +148,19 @@ func printRelatives(ctx context.Context, out io.Writer, s host.Service, runs []l
 	if len(all) > 0 {
 		fmt.Fprintln(out)
 	}
+	tree, about := treeOf(ctx, s, runs, len(all) > 0)
 	lookups := 0
 	for _, r := range all {
 		state := ""
-		if !r.isCohort && lookups < maxLookups {
+		switch i := slices.IndexFunc(tree.FollowUps, func(m trees.Message) bool { return m.ID == r.ID }); {
+		case r.isCohort:
+		case lookups < maxLookups:
 			lookups++
 			r.Link, state = lookUp(ctx, s, r.Link, runs[0].ID)
+		case i >= 0:
+			state = tree.FollowUps[i].State
+		default:
+			state = "not looked up"
 		}
 		facts := []string{r.ID, strings.Trim(r.Queue+"/"+r.Job, "/"), state}
 		if r.Duplicate {
@@ -163,6 +172,22 @@ func printRelatives(ctx context.Context, out io.Writer, s host.Service, runs []l
 	if more > 0 {
 		fmt.Fprintf(out, "and %d more follow-ups or cohorts, which the ledger has only counted\n", more)
 	}
+	if about != "" {
+		fmt.Fprintf(out, "its tree: %s\n", cli.Printable(about))
+	}
+}
+
+// treeOf returns the tree of a message that has relatives, and a line about it.
+func treeOf(ctx context.Context, s host.Service, runs []ledger.Row, related bool) (tree trees.Tree, about string) {
+	last := runs[len(runs)-1]
+	service, err := featureOf[trees.Service, trees.Trees](s)
+	if !related || last.Tree == "" || err != nil {
+		return tree, ""
+	}
+	if tree, err = service.Tree(ctx, trees.Query{ID: last.Tree, Of: last.ID}); err != nil {
+		return tree, "cannot read it: " + err.Error()
+	}
+	return tree, treeLine(tree) + "; see guesthand runs --tree " + last.Tree
 }
 
 // lookUp returns a link with its queue and job, and how the latest run of its message has ended. If several queues have the id,

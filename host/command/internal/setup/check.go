@@ -32,7 +32,7 @@ import (
 
 // Finding is one line of output.
 type Finding struct {
-	Kind  string `json:"kind"` // config, plugin, broker, queue, data, database
+	Kind  string `json:"kind"` // config, plugin, broker, queue, data, database, history
 	Name  string `json:"name"`
 	Level string `json:"level"` // ok, warning, error
 	Text  string `json:"text"`
@@ -142,6 +142,7 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 	fs = append(fs, checkQueues(ctx, c, jobs, quiet)...)
 	handlers := slices.AppendSeq(slices.Collect(maps.Values(jobs)), maps.Values(c.Handlers)) // also those without a module yet
 	fs = append(fs, checkDatabases(ctx, c, handlers, quiet)...)
+	fs = append(fs, checkHistory(ctx, c, false)...)
 	for _, text := range slices.Concat(host.Exposed(c), vet.Reach(c, jobs)) {
 		fs = append(fs, Finding{"config", c.File, "warning", text})
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/history"
 )
 
 // Migrated is one line of output: an applied step, or the version if there was nothing to do.
@@ -44,9 +45,9 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		Long: "Create the tables of a PostgreSQL broker, or update them to this version. On a NATS cluster, add replicas to\n" +
 			"the streams of guesthand that have fewer than configured, and wait until they have all messages. In a\n" +
-			"database of handlers, create the inbox. NAME is a broker or a database; without it, do this for all of them.\n" +
-			"Messages are kept, hosts can keep running, and it is safe to run this command several times, even at the\n" +
-			"same time.",
+			"database of handlers, create the inbox. With [history], create its tables. NAME is a broker, a database or\n" +
+			"history; without it, do this for all of them. Messages are kept, hosts can keep running, and it is safe to run\n" +
+			"this command several times, even at the same time.",
 		Example: `  guesthand migrate
   guesthand migrate db --print | psql app`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -57,7 +58,9 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			brokers, err := migratable(conf, args, show)
+			past, withHistory := history.OptionsOf(conf)
+			withHistory = withHistory && (len(args) == 0 || args[0] == history.Key)
+			brokers, err := migratable(conf, args, show, withHistory)
 			if err != nil {
 				return err
 			}
@@ -77,6 +80,15 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 					return err
 				}
 			}
+			switch {
+			case withHistory && show:
+				err = printHistory(c.Context(), c.OutOrStdout(), c.ErrOrStderr(), past, all)
+			case withHistory:
+				err = migrateHistory(c.Context(), g, c.OutOrStdout(), past)
+			}
+			if err != nil {
+				return err
+			}
 			if show {
 				return printInboxes(c.Context(), c.OutOrStdout(), c.ErrOrStderr(), conf, all)
 			}
@@ -89,8 +101,8 @@ func NewMigrate(g *cli.Globals) *cobra.Command {
 }
 
 // migratable returns the brokers to migrate: the named one, or all that have something to migrate. With sql, these
-// are only the ones with tables.
-func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, error) {
+// are only the ones with tables. With withHistory, there need not be any.
+func migratable(c *config.Config, args []string, sql, withHistory bool) ([]config.Broker, error) {
 	kinds := "postgres and nats"
 	if sql {
 		kinds = "postgres"
@@ -110,7 +122,7 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 			databases = append(databases, r.Name)
 		}
 		switch {
-		case !can(b) && slices.Contains(databases, args[0]):
+		case !can(b) && (withHistory || slices.Contains(databases, args[0])):
 			return nil, nil
 		case !known && len(databases) > 0:
 			return nil, cli.Fail(cli.ExitUsage, "what can be migrated: "+strings.Join(append(names, databases...), ", "),
@@ -123,7 +135,7 @@ func migratable(c *config.Config, args []string, sql bool) ([]config.Broker, err
 		}
 		names = args
 	}
-	if len(names) == 0 && len(c.Resources) == 0 {
+	if len(names) == 0 && len(c.Resources) == 0 && !withHistory {
 		return nil, cli.Fail(cli.ExitUsage, "add one with driver = \"postgres\" or \"nats\"",
 			errors.New("the configuration has no broker that can be migrated"))
 	}

@@ -34,7 +34,7 @@ func offlineFindings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	all = append(all, found...)
+	all = slices.Concat(all, found, checkHistory(ctx, c, true))
 	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
 		handler := c.Queues[name].Handler
 		if _, exists := jobs[handler]; !exists && handler != "" {

@@ -22,6 +22,7 @@ type debounceEntry struct {
 	owned
 	ID     string    `json:"id"`
 	Ticket string    `json:"ticket,omitempty"`
+	Tree   string    `json:"tree,omitempty"`
 	Number uint64    `json:"n"`
 	Sent   time.Time `json:"sent"`
 	Due    time.Time `json:"due"`
@@ -71,7 +72,7 @@ func (e *debounceEntry) decide(c debounced, now time.Time, wait, longest time.Du
 			// Do not merge yet: the newest message may still turn out to be a copy of an even older message.
 			return Answer{Until: e.Due}, keep
 		}
-		return Answer{Into: e.ID, IntoTicket: e.Ticket, TellInbox: c.Once != nil && c.ID != e.ID && !e.hasStarted(c)}, keep
+		return Answer{Into: e.ID, IntoTicket: e.Ticket, IntoTree: e.Tree, TellInbox: c.Once != nil && c.ID != e.ID && !e.hasStarted(c)}, keep
 	case unordered:
 		return until(e.Due, now), 0
 	case newer:
@@ -85,6 +86,7 @@ func (e *debounceEntry) decide(c debounced, now time.Time, wait, longest time.Du
 		}
 		e.ID = c.ID
 		e.Ticket = c.Ticket
+		e.Tree = c.Tree
 		e.Number = c.number
 		e.Sent = c.EnqueuedAt.UTC()
 		e.Noted = now

@@ -43,6 +43,7 @@ type Message struct {
 	Queue, Handler string
 	Value          string // the message's value at the configured merge key
 	Ticket         string // the ticket under which the message's result is kept, or ""
+	Tree           string // the mark of the message's tree
 	// Routed is true if the handler may get messages of several jobs.
 	Routed bool
 	// Starts is true if all other rules let the message run now.
@@ -59,6 +60,7 @@ type Answer struct {
 	Into string // if not "", the message is merged: Into is the id of the message that runs in its place
 	// IntoTicket is the Ticket of the message that Into names. It is "" if an older host has written the entry.
 	IntoTicket string
+	IntoTree   string    // is to Tree what IntoTicket is to Ticket
 	Until      time.Time // if not zero, the message must wait, and the caller should ask again at this time
 	// Full is true if the bucket had no room for the entry. The answer is still valid, but the message may cause one
 	// more run than necessary.

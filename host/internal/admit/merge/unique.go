@@ -36,6 +36,7 @@ type uniqueEntry struct {
 	Waiting      []uint64  `json:"waiting,omitempty"`
 	Latest       string    `json:"latest,omitempty"` // the id of the newest waiting message
 	LatestTicket string    `json:"latest_ticket,omitempty"`
+	LatestTree   string    `json:"latest_tree,omitempty"`
 	Open         time.Time `json:"open,omitzero"` // until when other messages are merged into the newest waiting message
 	Due          time.Time `json:"due,omitzero"`
 	// Merged counts the merges, so that each merge writes the entry. Only a successful write proves that the entry was
@@ -47,6 +48,7 @@ type uniqueEntry struct {
 	Runner       uint64    `json:"runner,omitempty"`
 	RunnerID     string    `json:"id,omitempty"`
 	RunnerTicket string    `json:"ticket,omitempty"`
+	RunnerTree   string    `json:"tree,omitempty"`
 	Covered      []uint64  `json:"covered,omitempty"` // the messages that were waiting when a run started, and so need no run
 
 	// Begun has fingerprints of the inbox keys of the latest runs. Such a run may commit at any time, and the inbox
@@ -121,7 +123,7 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 func (e *uniqueEntry) start(m UniqueMessage, self uint64, now time.Time) {
 	covered := without(append(e.Waiting, e.Covered...), self)
 	*e = uniqueEntry{Started: now.Add(-max(0, m.lag-window)), Runner: self, RunnerID: m.ID, RunnerTicket: m.Ticket,
-		Covered: covered[:min(len(covered), maxListed)], Begun: e.Begun, Freed: e.Freed}
+		RunnerTree: m.Tree, Covered: covered[:min(len(covered), maxListed)], Begun: e.Begun, Freed: e.Freed}
 	e.noteBegun(m)
 }
 
@@ -167,14 +169,14 @@ func (e *uniqueEntry) decide(m UniqueMessage, self uint64, now time.Time) (Answe
 	case m.Begun, e.Runner == self:
 		return e.runAlone(m, self)
 	case slices.Contains(e.Covered, self), m.Overtakes && !m.ready().Add(window).After(e.Started):
-		return Answer{Into: e.RunnerID, IntoTicket: e.RunnerTicket}, 0
+		return Answer{Into: e.RunnerID, IntoTicket: e.RunnerTicket, IntoTree: e.RunnerTree}, 0
 	case now.Before(e.Open):
 		if len(e.Waiting) == 1 && now.Before(e.Due) {
 			// More duplicates may follow. Postpone the run, so that its later start time covers them too.
 			e.Due = e.Open
 		}
 		e.Merged++
-		return Answer{Into: e.Latest, IntoTicket: e.LatestTicket}, keepWaiting
+		return Answer{Into: e.Latest, IntoTicket: e.LatestTicket, IntoTree: e.LatestTree}, keepWaiting
 	case m.Provisional:
 		// Put the message back first. After a crash, a provisional message would return with another fingerprint, and
 		// be merged into itself.
@@ -189,6 +191,7 @@ func (e *uniqueEntry) decide(m UniqueMessage, self uint64, now time.Time) (Answe
 	e.Waiting = append(e.Waiting[:min(len(e.Waiting), maxListed-1)], self)
 	e.Latest = m.ID
 	e.LatestTicket = m.Ticket
+	e.LatestTree = m.Tree
 	e.Open = now.Add(window)
 	return Answer{Until: now.Add(firstWait)}, keepWaiting
 }

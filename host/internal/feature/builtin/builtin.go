@@ -4,7 +4,10 @@ package builtin
 import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
 	"github.com/guesthand/guesthand/host/internal/diagnose/brokerwatch"
+	"github.com/guesthand/guesthand/host/internal/durable/signals"
 	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/followup/trees"
+	"github.com/guesthand/guesthand/host/internal/history"
 	"github.com/guesthand/guesthand/host/internal/kept/results"
 	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/meter/usage"
@@ -15,10 +18,13 @@ import (
 // All has the features in the order in which they are opened. A feature can use the earlier ones. deploys has the handlers, whose
 // worker instances use the others while they stop, so it is the last one, and is closed first.
 var All = feature.List{
+	history.Feature,
 	brokerwatch.Feature,
 	results.Feature,
 	usage.Feature,
 	cohorts.Feature,
+	trees.Feature,
+	signals.Feature,
 	schedules.Feature,
 	keys.Feature,
 	deploys.Feature,

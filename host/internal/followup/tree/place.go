@@ -9,7 +9,6 @@ package tree
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,11 +42,12 @@ type bound struct {
 
 // Name returns a digest of its arguments, for a mark or a run.
 func Name(parts ...string) string {
-	h := sha256.New()
+	text := make([]byte, 0, 512)
 	for _, part := range parts {
-		fmt.Fprintf(h, "%d:%s", len(part), part)
+		text = append(append(strconv.AppendInt(text, int64(len(part)), 10), ':'), part...)
 	}
-	return hex.EncodeToString(h.Sum(nil)[:nameLength/2])
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:nameLength/2])
 }
 
 func validName(name string) bool {

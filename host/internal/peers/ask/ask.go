@@ -82,23 +82,32 @@ type Gathered[T any] struct {
 	Items []T `json:"items"`
 	// Silent names the hosts that did not answer, and brokers whose hosts could not be asked. Their part of the answer is missing.
 	Silent []string `json:"silent,omitempty"`
+	// Missing has a sentence for each other reason why runs may be missing, such as a host that is gone.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // Gather asks all other hosts a question whose answer is a list.
-func Gather[T any](ctx context.Context, p Peers, q Question) (all Gathered[T], err error) {
+func Gather[T any](ctx context.Context, p Peers, q Question) (Gathered[T], error) {
+	all, _, err := GatherFrom[T](ctx, p, q)
+	return all, err
+}
+
+// GatherFrom is Gather, and also returns the ids of the processes that it has asked.
+func GatherFrom[T any](ctx context.Context, p Peers, q Question) (all Gathered[T], asked []string, err error) {
 	answers, errs := p.Ask(ctx, q)
 	all.Silent = Unasked(errs)
 	for _, a := range answers {
+		asked = append(asked, a.ID)
 		if a.Value == nil {
 			all.Silent = append(all.Silent, a.Name)
 			continue
 		}
 		var some []T
 		if err := json.Unmarshal(a.Value, &some); err != nil {
-			return all, fmt.Errorf("the answer of host %s: %w", a.Name, err)
+			return all, asked, fmt.Errorf("the answer of host %s: %w", a.Name, err)
 		}
 		all.Items = append(all.Items, some...)
 	}
 	slices.Sort(all.Silent)
-	return all, nil
+	return all, asked, nil
 }

@@ -11,6 +11,8 @@ type Question struct {
 	Report  bool           `json:"report,omitempty"`
 	Runs    *ledger.Filter `json:"runs,omitempty"`
 	Waiting *ledger.Filter `json:"waiting,omitempty"`
+	// OrAlias makes Runs a filter of ledger.OrAlias.
+	OrAlias bool `json:"or_alias,omitempty"`
 	// Last asks for the last run of each message with these ids, without results that are larger than MaxResult.
 	// If Queue or Job is set, only their runs count.
 	Last      []string `json:"last,omitempty"`
@@ -30,8 +32,19 @@ type Question struct {
 	Origins []ledger.Origin `json:"origins,omitempty"`
 	// WriteUsage asks the hosts to bring their usage in the store up to date.
 	WriteUsage bool `json:"write_usage,omitempty"`
+	// Tree asks for the runs and the held messages of a tree.
+	Tree *Tree `json:"tree,omitempty"`
+	// ReadCancelledTrees asks the hosts to read which trees are cancelled, and to stop their messages.
+	ReadCancelledTrees bool `json:"read_cancelled_trees,omitempty"`
 	// Now is the time of the asking host.
 	Now time.Time `json:"now"`
+}
+
+// Tree selects the messages of the tree with a mark, or else those with an id. Queue is only for an id, and may be "".
+type Tree struct {
+	Mark  string `json:"mark,omitempty"`
+	ID    string `json:"id,omitempty"`
+	Queue string `json:"queue,omitempty"`
 }
 
 // questionTime is how long a question may be on its way.

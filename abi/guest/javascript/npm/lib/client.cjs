@@ -6,7 +6,7 @@ const { Batch } = require("./batch.cjs");
 const { ClientError, hasCode } = require("./errors.cjs");
 const { Hosts, segment, sleep } = require("./hosts.cjs");
 const { insert } = require("./transaction.cjs");
-const { batches, newId, readCohort, readMember, readStatus, required, toWire } = require("./wire.cjs");
+const { batches, newId, readCohort, readMember, readStatus, readTree, required, toWire } = require("./wire.cjs");
 
 const longPoll = 20_000; // how long a host holds a question about the end of a message
 const shortPoll = 500; // the interval of questions about progress
@@ -138,11 +138,26 @@ class Client {
     }
   }
 
+  /** @type {api.Client["tree"]} */
+  async tree(message) {
+    return this.#hosts.ask({ method: "GET", path: `/v1/tree?${queryOf(message)}` }, readTree);
+  }
+
+  /** @type {api.Client["cancelTree"]} */
+  async cancelTree(message) {
+    await this.#hosts.ask({ method: "POST", path: `/v1/tree/cancel?${queryOf(message)}` }, (answer) => required(answer, "tree"));
+  }
+
   /** @type {api.Client["signal"]} */
   async signal(queue, name, payload) {
+    await this.wake(queue, name, payload);
+  }
+
+  /** @type {api.Client["wake"]} */
+  async wake(queue, name, payload) {
     if (!name) throw new ClientError("invalid", "the signal has no name");
     const path = `/v1/queues/${segment(queue)}/signals/-?${new URLSearchParams({ name })}`;
-    await this.#hosts.ask({ method: "POST", path, body: payload }, (answer) => required(answer, "waited"));
+    return this.#hosts.ask({ method: "POST", path, body: payload }, (answer) => required(answer, "waited"));
   }
 
   /** @type {api.Client["openCohort"]} */

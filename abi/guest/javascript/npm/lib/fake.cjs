@@ -39,6 +39,7 @@ class FakeHost {
       this.signals.push({ queue: name, name: query.name, payload: resultOf(bytes) });
       return Response.json({ waited: [] });
     }
+    if (kind === "tree") return this.#tree(this.#latest(query.queue, query.id, query.ticket), name === "cancel");
     if (query.id) return this.#message(query.queue, query.id, query.ticket, url.pathname.endsWith("/cancel"));
     const body = JSON.parse(bytes.toString() || "{}");
     if (kind === "cohorts") return this.#cohort(name ?? this.#open(body), verb, query.state, body);
@@ -88,10 +89,32 @@ class FakeHost {
    * @param {string} queue
    * @param {string} id
    * @param {string | undefined} ticket
+   */
+  #latest(queue, id, ticket) {
+    return this.messages.findLast((m) => m.queue === queue && m.id === id && (!ticket || ticket === this.#tickets.get(m)));
+  }
+
+  /**
+   * Has only the message itself, because the handlers of a FakeClient send nothing.
+   * @param {api.Recorded | undefined} m
+   * @param {boolean} cancel
+   */
+  #tree(m, cancel) {
+    if (!m) return refuse(404, "there is no such message");
+    if (cancel && m.state === "waiting") m.state = "cancelled";
+    const state = { waiting: "running", dead: "failed", cancelled: "cancelled", succeeded: "succeeded" }[m.state];
+    const failures = m.state === "dead" ? [{ queue: m.queue, job: m.job, id: m.id, state: m.state, ...this.#outcomes.get(m) }] : [];
+    return Response.json({ tree: m.id, state, ended: state !== "running", total: 1, [m.state]: 1, failures });
+  }
+
+  /**
+   * @param {string} queue
+   * @param {string} id
+   * @param {string | undefined} ticket
    * @param {boolean} cancel
    */
   #message(queue, id, ticket, cancel) {
-    const message = this.messages.findLast((m) => m.queue === queue && m.id === id && (!ticket || ticket === this.#tickets.get(m)));
+    const message = this.#latest(queue, id, ticket);
     if (!message) return cancel ? refuse(404, `there is no message ${id}`) : Response.json({ state: "unknown", runs: [], dead: [] });
     if (cancel && message.state !== "waiting") return refuse(409, `message ${id} has ended`);
     if (cancel) message.state = "cancelled";

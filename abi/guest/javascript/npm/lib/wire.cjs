@@ -171,6 +171,16 @@ function readMember(answer) {
   return { number, id, state, error, tooLarge, result: readResult(answer) };
 }
 
+/**
+ * @param {Answer} answer
+ * @returns {api.Tree}
+ */
+function readTree(answer) {
+  const { ended, total, waiting = 0, running = 0, succeeded = 0, dead = 0, rejected = 0, cancelled = 0, merged = 0, silent = [], missing = [] } = answer;
+  const failures = required(answer, "failures").map((/** @type {Answer} */ { queue, job, id, state, error = "" }) => ({ queue, job, id, state, error }));
+  return { state: required(answer, "state"), ended, total, waiting, running, succeeded, dead, rejected, cancelled, merged, failures, silent, missing };
+}
+
 module.exports = {
-  ticketHeader, newId, encode, toWire, stamp, batches, resultOf, required, readResult, readStatus, readCohort, readMember,
+  ticketHeader, newId, encode, toWire, stamp, batches, resultOf, required, readResult, readStatus, readCohort, readMember, readTree,
 };

@@ -29,10 +29,11 @@ func TestBuildAndRun(t *testing.T) {
 		{"awaited", `export default async function (m) { await new Promise((r) => setTimeout(r, 20)); return m.text; }`, "success", "", "Ada"},
 		{"timers in order", `export default () => new Promise((done) => {
 			const order = [];
-			setTimeout(() => done(order.join()), 30);
-			for (const n of [20, 10, 1]) setTimeout(() => order.push(n), n);
+			// Each is due at its own time after the start, however long this loop takes.
+			const start = Date.now(), note = (n) => order.push(n) === 3 && done(order.join());
+			for (const n of [1000, 500, 1]) setTimeout(note, start + n - Date.now(), n);
 			clearTimeout(setTimeout(() => order.push("no"), 5));
-		})`, "success", "", "1,10,20"},
+		})`, "success", "", "1,500,1000"},
 		{"never settled", `export default () => new Promise(() => {})`, "retry", "the handler's promise is never settled", ""},
 		{"thrown late", `export default async () => { await null; throw guesthand.permanent("late"); }`, "permanent", "late", ""},
 		{"thrown in a timer", `export default () => new Promise(() => setTimeout(() => { throw new Error("tick"); }, 1))`, "retry", "tick at <anonymous> (h.js:1)", ""},

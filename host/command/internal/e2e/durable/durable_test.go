@@ -16,6 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/durable/signals"
 )
 
 // A host is killed while it waits for the label. The next one asks only for the label, with the same key and body.
@@ -256,6 +257,12 @@ func TestSignal(t *testing.T) {
 			shop.AwaitCalls(t, s, "7", "charge refund")
 			shop.AwaitCalls(t, s, "early", "charge label")
 			shop.AwaitCalls(t, s, "offline", "charge mail")
+			all := sitetest.Lines[signals.Trace](t, s.Must("signals", "q", "--json"))
+			if len(all) != 3 || all[0].Name != "approval/7" || all[0].Sender != "[socket]" || all[0].Waited[0] != id ||
+				all[1].Waiting != 1 || all[1].Sender == "[socket]" || all[2].Waiting != 0 || all[0].Message != nil {
+				t.Errorf("the traces of the signals are %+v", all)
+			}
+			s.Says("signals q --search EARLY", 0, "approval/early  [socket]  none")
 		})
 	}
 }

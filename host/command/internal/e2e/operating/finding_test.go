@@ -28,6 +28,7 @@ func TestPeriodsOfCommands(t *testing.T) {
 		{[]string{"--since", "yesterday", "--until", "9999-12-31"}, second + first},
 		{[]string{"--since", "3600"}, second + first},
 		{[]string{"--since", "31536000"}, second + first},
+		{[]string{"--since", "20000000"}, second + first},
 		{[]string{"--since", "20991231"}, ""},
 		{[]string{"--since", fmt.Sprint(time.Now().Add(time.Hour).Unix())}, ""},
 		{[]string{"--search", `"order": 2 `}, second},
@@ -41,7 +42,7 @@ func TestPeriodsOfCommands(t *testing.T) {
 		}
 	}
 	s.Says("runs --search 4711", 0, "there may have been one")
-	s.Says("runs --since 20261301", sitetest.ExitUsage, "is not a time")
+	s.Says("runs --since 2026-13-01", sitetest.ExitUsage, "is not a time")
 	s.Says("runs --since 1h --until 2h", sitetest.ExitUsage, "is not before --until")
 	s.Says("logs -f --until today", sitetest.ExitUsage, "does not work with --until")
 	s.Says("logs --until yesterday", 0, "no lines match")

@@ -75,6 +75,7 @@ func testGoClient(t *testing.T, at servers) {
 		}})
 	a.testMessages()
 	a.testCohorts()
+	a.testTree()
 	a.testProgress()
 	a.testClosingDelay()
 	a.testOptions()
@@ -97,6 +98,22 @@ func TestGoFake(t *testing.T) {
 	fake.Handle("fail", func(client.Recorded) (any, error) { return nil, errors.New("out of tea") })
 	a.testMessages()
 	a.testCohorts()
+	a.testTree()
+}
+
+func (a application) testTree() {
+	failed, late := a.send("q", client.Message{Job: "fail"}), a.send("q", client.Message{Job: "small", Delay: time.Hour})
+	var tree client.Tree
+	var err error
+	for !tree.Ended {
+		tree, err = a.Tree(a.ctx, failed)
+		check(a.t, err)
+	}
+	if tree.State != "failed" || tree.Dead != 1 || tree.Failures[0].ID != failed.ID {
+		a.t.Errorf("Tree() = %+v, want one dead message", tree)
+	}
+	check(a.t, a.CancelTree(a.ctx, late))
+	a.fails(errorOf(a.Wait(a.ctx, late, nil)), client.ErrFailed, "cancelled")
 }
 
 func (a application) testMessages() {

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/durable"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/stage"
@@ -81,6 +82,8 @@ func (m *merger) wait(ctx context.Context, a *stage.Attempt, why admit.Reason, s
 				warn(a, "could not ask the store whether to merge a message; it is put back", logkey.Error, err)
 			}
 			return putBack(admit.Spread(retryWindow))
+		case answer.Into != "" && a.TreeCancelled != nil && a.TreeCancelled(answer.IntoTree): // that message will not do the work
+			return nil
 		case answer.AskInbox, answer.TellInbox:
 			forSeat := m.transactions.LookUp(ctx, a, answer.Into, answer.IntoTicket)
 			if forSeat != nil {
@@ -110,7 +113,7 @@ func (m *merger) ask(ctx context.Context, a *stage.Attempt, settings *config.Mer
 	}
 	queue := a.Queue.Config()
 	message := merge.Message{Delivery: a.Delivery, Queue: a.Queue.Name, Handler: a.Job, Starts: starts, Once: visit.Key,
-		Unseen: inbox.Asked, Routed: queue.Handler != "" || len(queue.Jobs) > 0}
+		Unseen: inbox.Asked, Routed: queue.Handler != "" || len(queue.Jobs) > 0, Tree: tree.Root(a.Queue.Name, a.Delivery)}
 	if ref, ok := kept.RefOf(a.Queue.Name, a.Delivery); ok {
 		message.Ticket = ref.Ticket
 	}

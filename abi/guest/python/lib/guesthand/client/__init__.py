@@ -25,10 +25,10 @@ from ._errors import (
     Unsupported,
 )
 from ._fake import FakeClient, Recorded
-from ._values import Cohort, Member, Message, Progress, Result, Sent, Status
+from ._values import Cohort, Member, Message, Progress, Result, Sent, Status, Tree, TreeFailure
 
 __all__ = [
     "BadAnswer", "Client", "ClientError", "Cohort", "Conflict", "Failed", "FakeClient", "Forbidden", "Invalid",
     "Member", "Message", "NotFound", "Progress", "Recorded", "Result", "Sent", "Status", "Timeout", "TooLarge",
-    "Unauthorized", "Unavailable", "Unsupported",
+    "Tree", "TreeFailure", "Unauthorized", "Unavailable", "Unsupported",
 ]

@@ -18,7 +18,7 @@ from ._batch import Batch
 from ._errors import ClientError, Conflict, Failed, Forbidden, Invalid, NotFound, Timeout
 from ._hosts import Host, Hosts, Request, segment
 from ._transaction import AsyncTransaction, Cursor, Insert
-from ._values import Cohort, Member, Message, Priority, Progress, Result, Sent, Status, Wire, seconds
+from ._values import Cohort, Member, Message, Priority, Progress, Result, Sent, Status, Tree, Wire, seconds
 
 LONG_POLL = 20  # how long a host holds a question about the end of a message
 SHORT_POLL = 0.5  # the interval of questions about progress
@@ -155,12 +155,20 @@ class Client:
             if self.status(sent).state != "cancelled":  # an earlier try may have cancelled it
                 raise
 
-    def signal(self, queue: str, name: str, payload: Any = None) -> None:
-        """Sends a signal to the durable handlers of a queue."""
+    def tree(self, sent: Sent) -> Tree:
+        """Returns the state of a message's tree now. Raises Conflict if it has no ticket, and its id fits several."""
+        return self._hosts.ask(Request("GET", f"/v1/tree?{_query(sent)}"), _values.read_tree)
+
+    def cancel_tree(self, sent: Sent) -> None:
+        """Stops all messages of a message's tree, also the ones that are sent later."""
+        self._hosts.ask(Request("POST", f"/v1/tree/cancel?{_query(sent)}"), itemgetter("tree"))
+
+    def signal(self, queue: str, name: str, payload: Any = None) -> list[str]:
+        """Sends a signal to the durable handlers of a queue. Returns the ids of the messages that were waiting."""
         if not name:
             raise Invalid("the signal has no name")
         path = f"/v1/queues/{segment(queue)}/signals/-?{urlencode({'name': name})}"
-        self._hosts.ask(Request("POST", path, payload), itemgetter("waited"))
+        return self._hosts.ask(Request("POST", path, payload), lambda wire: list(wire["waited"]))
 
     def open_cohort(
         self, queue: str, *, then: Message | None = None, name: str = "", key: str = "",

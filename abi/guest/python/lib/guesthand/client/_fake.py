@@ -81,6 +81,8 @@ class FakeHost(Host):
         if verb == "signals/-":
             self.signals.append((name, query["name"], Result(body)))
             answer = {"waited": []}
+        elif kind == "tree":
+            answer = self._tree(self._latest(query["queue"], query["id"], query.get("ticket")), cancel=name == "cancel")
         elif "id" in query:
             answer = self._message(query["queue"], query["id"], query.get("ticket"), cancel=verb == "messages/-/cancel")
         elif kind == "cohorts":
@@ -112,9 +114,23 @@ class FakeHost(Host):
                 message.state = "dead"
         return {"id": message.id, "ticket": message._ticket}
 
-    def _message(self, queue: str, id: str, ticket: str | None, cancel: bool) -> Wire:
+    def _latest(self, queue: str, id: str, ticket: str | None) -> Recorded | None:
         named = (m for m in reversed(self.messages) if (m.queue, m.id) == (queue, id) and ticket in (None, m._ticket))
-        message = next(named, None)
+        return next(named, None)
+
+    def _tree(self, m: Recorded | None, cancel: bool) -> Wire:
+        """Has only the message itself, because the handlers of a FakeClient send nothing."""
+        if m is None:
+            raise NotFound("there is no such message")
+        if cancel and m.state == "waiting":
+            m.state = "cancelled"
+        failure = {"queue": m.queue, "job": m.job, "id": m.id, "state": m.state, **m._outcome}
+        state = {"waiting": "running", "dead": "failed"}.get(m.state, m.state)
+        failures = [failure] if m.state == "dead" else []
+        return {"tree": m.id, "state": state, "ended": state != "running", "total": 1, m.state: 1, "failures": failures}
+
+    def _message(self, queue: str, id: str, ticket: str | None, cancel: bool) -> Wire:
+        message = self._latest(queue, id, ticket)
         if message is None:
             if cancel:
                 raise NotFound(f"there is no message {id}")

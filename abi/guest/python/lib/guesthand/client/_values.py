@@ -112,6 +112,45 @@ class Member:
     too_large: bool  # the result was not kept
 
 
+@dataclass
+class TreeFailure:
+    """A message of a tree whose last run has failed."""
+
+    queue: str
+    job: str
+    id: str
+    state: Literal["dead", "rejected", "waiting", "running"]
+    error: str
+
+
+@dataclass
+class Tree:
+    """The state of everything that follows from a message. It is failed as soon as one is dead or rejected."""
+
+    state: Literal["running", "failed", "cancelled", "succeeded", "unknown"]
+    ended: bool  # no message waits or runs
+    total: int
+    waiting: int
+    running: int
+    succeeded: int
+    dead: int
+    rejected: int
+    cancelled: int
+    merged: int
+    failures: list[TreeFailure]  # up to 100: the dead and rejected ones, and then the ones that wait for a retry
+    silent: list[str]  # the hosts that did not answer
+    missing: list[str]  # other reasons why the counts may be wrong
+
+
+def read_tree(wire: Wire) -> Tree:
+    counts = ("total", "waiting", "running", "succeeded", "dead", "rejected", "cancelled", "merged")
+    return Tree(
+        state=wire["state"], ended=wire["ended"], **{name: wire.get(name, 0) for name in counts},
+        failures=[TreeFailure(m["queue"], m["job"], m["id"], m["state"], m.get("error", "")) for m in wire["failures"]],
+        silent=wire.get("silent", []), missing=wire.get("missing", []),
+    )
+
+
 def new_id() -> str:
     """Returns a UUID of version 7, like the ids that a host makes."""
     now, random = f"{time.time_ns() // 1_000_000:012x}", os.urandom(9).hex()

@@ -1,0 +1,209 @@
+package pghistory
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+)
+
+// Add stores the next part of a segment, and returns the position after it. export gets the position that the database has. The
+// runs and the new position are one transaction, so no run is stored twice, whatever becomes of the answer.
+func (s *Store) Add(ctx context.Context, ledgerID string, segment ledger.Segment, export func(after ledger.Position) (ledger.Exported, error)) (
+	at ledger.Position, err error) {
+	err = s.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if err := s.checkFormat(ctx, tx); err != nil {
+			return err
+		}
+		err := tx.QueryRow(ctx, s.sql(`INSERT INTO {schema}.segments (id, run, block) VALUES ($1, $2, $3)
+			ON CONFLICT (id) DO UPDATE SET seen = now() RETURNING run, block`), segment.ID, segment.Low.Run, segment.Low.Block).Scan(&at.Run, &at.Block)
+		if err != nil {
+			return err
+		}
+		e, err := export(at)
+		if err != nil || e.Next == at {
+			return err
+		}
+		for i := range e.Rows {
+			toText(&e.Rows[i])
+		}
+		if err := s.addPeriods(ctx, tx, ledgerID, ledger.Count(e.Rows)); err != nil {
+			return err
+		}
+		oldest := time.Now().Add(-s.o.Keep)
+		if err := s.copyRuns(ctx, tx, slices.DeleteFunc(e.Rows, func(r ledger.Row) bool { return r.Finished.Before(oldest) })); err != nil {
+			return err
+		}
+		at = e.Next
+		_, err = tx.Exec(ctx, s.sql("UPDATE {schema}.segments SET run = $2, block = $3 WHERE id = $1"), segment.ID, at.Run, at.Block)
+		return err
+	})
+	return at, err
+}
+
+// Text returns what PostgreSQL can store of a text. One byte that it refuses would stop all runs behind it.
+func Text(s string) string {
+	if isText(s) {
+		return s
+	}
+	return strings.ReplaceAll(strings.ToValidUTF8(s, "\ufffd"), "\x00", "\ufffd")
+}
+
+func isText(s string) bool { return strings.IndexByte(s, 0) < 0 && utf8.ValidString(s) }
+
+// name is Text for a column with an index, whose entries have a limit.
+func name(s string) string {
+	if s = Text(s); len(s) > 4*drivers.MaxName {
+		return drivers.Shorten(s)
+	}
+	return s
+}
+
+func toText(r *ledger.Row) {
+	for _, s := range [...]*string{&r.ID, &r.Queue, &r.Job, &r.Customer, &r.Alias} {
+		*s = name(*s)
+	}
+	for _, s := range [...]*string{&r.Name, &r.Key, &r.Worker, &r.Awaits, &r.Error, &r.Log} {
+		*s = Text(*s)
+	}
+}
+
+// textAndBytes returns bytes as text, and also the bytes if the text differs.
+func textAndBytes(b []byte) (text string, exact []byte) {
+	if text = string(b); isText(text) {
+		return text, nil
+	}
+	return Text(text), b
+}
+
+// columns are those of stored_runs, in the order of valuesOf and scanRun.
+var columns = strings.Fields(`finished nanos delay cpu took attempt failures delays code id queue job name customer tree alias key outcome
+	cause settlement digest worker awaits error log details result result_bytes payload payload_bytes`)
+
+func valuesOf(values []any, r *ledger.Row) ([]any, error) {
+	details, err := ledger.Details(r)
+	if err != nil {
+		return nil, err
+	}
+	var took, payload any
+	var payloadBytes []byte
+	if !r.Started.IsZero() {
+		took = int64(r.Finished.Sub(r.Started))
+	}
+	if r.Message != nil {
+		payload, payloadBytes = textAndBytes(r.Message.Payload)
+	}
+	result, resultBytes := textAndBytes(r.Result)
+	return append(values, r.Finished, nanosOf(r.Finished), int64(r.Delay), int64(r.CPU), took, int32(r.Attempt), int32(r.Failures), int32(r.Delays),
+		int32(r.Code), r.ID, r.Queue, r.Job, r.Name, r.Customer, r.Tree, r.Alias, r.Key, r.Outcome, r.Cause, r.Settlement, r.Digest, r.Worker,
+		r.Awaits, r.Error, r.Log, string(details), result, resultBytes, payload, payloadBytes), nil
+}
+
+// nanosOf returns what a timestamp of PostgreSQL lacks of a time.
+func nanosOf(t time.Time) int16 { return int16(t.Nanosecond() % 1000) }
+
+func (s *Store) copyRuns(ctx context.Context, tx pgx.Tx, rows []ledger.Row) error {
+	var days []time.Time
+	for i := range rows {
+		if day := rows[i].Finished.UTC().Truncate(24 * time.Hour); !slices.Contains(days, day) {
+			days = append(days, day)
+		}
+	}
+	if _, err := tx.Exec(ctx, s.sql("SELECT {schema}.add_day(day) FROM unnest($1::date[]) AS day"), days); err != nil {
+		return err
+	}
+	values := make([]any, 0, len(columns))
+	_, err := tx.CopyFrom(ctx, pgx.Identifier{s.o.Schema, "stored_runs"}, columns,
+		pgx.CopyFromSlice(len(rows), func(i int) ([]any, error) { return valuesOf(values, &rows[i]) }))
+	return err
+}
+
+func (s *Store) addPeriods(ctx context.Context, tx pgx.Tx, ledgerID string, minutes []ledger.Period) error {
+	for _, step := range []time.Duration{ledger.Minute, ledger.Hour} {
+		sums := ledger.Periods{}
+		for _, p := range minutes {
+			p.Time = p.Time.Truncate(step)
+			sums.Add(p)
+		}
+		_, err := tx.Exec(ctx, s.sql(`INSERT INTO {schema}.periods AS old (step, ledger, queue, job, time, outcomes, took, dead)
+			SELECT $1, $2, coalesce(queue, ''), coalesce(job, ''), time, outcomes, coalesce(took, '{}'), dead
+			FROM jsonb_to_recordset($3) AS p (queue text, job text, time timestamptz, outcomes jsonb, took jsonb, dead bigint)
+			WHERE time IS NOT NULL
+			ON CONFLICT (step, queue, job, time, ledger) DO UPDATE SET dead = old.dead + excluded.dead,
+				outcomes = {schema}.added(old.outcomes, excluded.outcomes), took = {schema}.added(old.took, excluded.took)`),
+			int(step.Seconds()), ledgerID, sums.List())
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Handed notes that all runs of a ledger up to a time are stored, and returns the time that it has had before.
+func (s *Store) Handed(ctx context.Context, ledgerID string, until time.Time) (before time.Time, err error) {
+	var ns, old int64
+	if !until.IsZero() {
+		ns = until.UnixNano()
+	}
+	err = s.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if err := s.checkFormat(ctx, tx); err != nil {
+			return err
+		}
+		return tx.QueryRow(ctx, s.sql(`WITH before AS (SELECT handed FROM {schema}.ledgers WHERE id = $1)
+			INSERT INTO {schema}.ledgers (id, handed) VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET handed = $2, seen = now()
+			RETURNING coalesce((SELECT handed FROM before), 0)`), ledgerID, ns).Scan(&old)
+	})
+	return timeOf(old), err
+}
+
+func timeOf(ns int64) time.Time {
+	if ns == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, ns).UTC()
+}
+
+// Describe stores what a host says about its ledger, as JSON.
+func (s *Store) Describe(ctx context.Context, ledgerID string, entry []byte) error {
+	return s.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if err := s.checkFormat(ctx, tx); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, s.sql(`INSERT INTO {schema}.ledgers (id, entry) VALUES ($1, $2)
+			ON CONFLICT (id) DO UPDATE SET entry = $2, seen = now()`), ledgerID, string(entry))
+		return err
+	})
+}
+
+// DeleteOld deletes what is older than Keep, by the database's clock. Dropping a day makes all readers and writers wait for the
+// longest query on the runs, so it gives up after a second.
+func (s *Store) DeleteOld(ctx context.Context) error {
+	run := func(statements ...string) error {
+		return s.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+			if err := s.checkFormat(ctx, tx); err != nil {
+				return err
+			}
+			for _, statement := range statements {
+				if _, err := tx.Exec(ctx, s.sql(statement), pgx.NamedArgs{"keep": s.o.Keep,
+					"minutes": ledger.KeptFor(ledger.Minute), "hours": ledger.KeptFor(ledger.Hour)}); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	if err := run("SET LOCAL lock_timeout = '1s'", "SELECT {schema}.drop_days(now() - @keep::interval)"); err != nil {
+		return err
+	}
+	// A segment is forgotten only when a host would no longer send or count its runs.
+	const unseen = " WHERE seen < now() - greatest(@keep::interval, @hours::interval) - interval '2 days'"
+	return run("DELETE FROM {schema}.segments"+unseen, "DELETE FROM {schema}.ledgers"+unseen,
+		"DELETE FROM {schema}.periods WHERE step = 60 AND time < now() - @minutes::interval",
+		"DELETE FROM {schema}.periods WHERE step = 3600 AND time < now() - @hours::interval")
+}
