@@ -112,6 +112,7 @@ func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m 
 			last.Log = cmp.Or(f.Runs[i].Log, last.Log)
 			last.Message = f.Runs[i].Message
 			last.Links = f.Runs[i].Links
+			last.Tree, last.Alias = f.Runs[i].Tree, f.Runs[i].Alias
 		}
 		f.Runs = slices.DeleteFunc(f.Runs, isLast)
 	}

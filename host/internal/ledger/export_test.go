@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
-func opened(t *testing.T, o ledger.Options) *ledger.Ledger {
+func openedWith(t *testing.T, o ledger.Options) *ledger.Ledger {
 	t.Helper()
 	l, err := ledger.Open(t.Context(), o)
 	if err != nil {
@@ -77,7 +77,7 @@ func TestExportHasEachRunOnce(t *testing.T) {
 	k := &taker{at: map[string]ledger.Position{}}
 	var want []string
 	process := func(prefix string) {
-		l := opened(t, o)
+		l := openedWith(t, o)
 		for i, n := range []int{10, 3000} { // plain rows, and blocks
 			rows, ids := named(fmt.Sprint(prefix, i, "-"), n)
 			recorded(t, l, rows)
@@ -120,12 +120,12 @@ func TestExportNoticesDeletedRuns(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{10, 3000} {
 		o := ledger.Options{Path: filepath.Join(t.TempDir(), "ledger.db")}
-		l := opened(t, o)
+		l := openedWith(t, o)
 		old, _ := named("old", n)
 		recorded(t, l, old)
 		closed(t, l)
 		o.Keep = time.Minute
-		l = opened(t, o)
+		l = openedWith(t, o)
 		await(t, "the old runs to expire", func() bool { return len(runs(t, l, ledger.Filter{})) == 0 })
 		recorded(t, l, []ledger.Row{{ID: "new", Finished: time.Now()}})
 		k := &taker{at: map[string]ledger.Position{}}
@@ -141,7 +141,7 @@ func TestExportNoticesDeletedRuns(t *testing.T) {
 func TestTreesAndAliases(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{20, 3000} {
-		l := opened(t, ledger.Options{Path: filepath.Join(t.TempDir(), "ledger.db")})
+		l := openedWith(t, ledger.Options{Path: filepath.Join(t.TempDir(), "ledger.db")})
 		rows := sample(n)
 		links := &ledger.Links{Parent: &ledger.Link{ID: "p"}}
 		rows[0].Tree, rows[0].Alias, rows[0].Links, rows[0].Message = "oak", "zz-task", links, &ledger.Message{Payload: []byte("x"), Size: 1, Whole: true}

@@ -92,7 +92,7 @@ func TestNewFileIsLikeTheStoredOne(t *testing.T) {
 		err = errors.Join(err, s.read.QueryRowContext(t.Context(), `
 			SELECT (SELECT group_concat(name || ' ' || type, ', ') FROM (
 				SELECT m.name || '.' || c.name AS name, c.type FROM sqlite_master m, pragma_table_info(m.name) c
-				WHERE m.name IN ('runs', 'blocks', 'block_rows') AND c.name NOT IN ('customer', 'awaits', 'name', 'cpu', 'payload', 'details', 'logs') ORDER BY 1))
+				WHERE m.name IN ('runs', 'blocks', 'block_rows') AND c.name NOT IN ('customer', 'awaits', 'name', 'cpu', 'tree', 'alias', 'payload', 'details', 'logs') ORDER BY 1))
 			|| names || hex(ids) || hex(block_rows.rows) FROM blocks JOIN block_rows USING (n)`).Scan(&text), s.close())
 		if err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ const jobs = {
     if (part === bad) throw guesthand.permanent("page <b>" + part + "</b> is unreadable");
   },
   summary() {},
+  total() {},
   // An endless tree: one message runs, one waits for an hour, and one keeps sending itself.
   begin() {
     guesthand.send({ queue, job: "hang", payload: {} });
@@ -30,4 +31,4 @@ const jobs = {
   "tasks.receipt"() {},
 };
 
-export default (message) => (jobs[message.job] ?? jobs.summary)(JSON.parse(message.text));
+export default (message) => jobs[message.header("task") ?? message.header("Guesthand-Job")](JSON.parse(message.text));

@@ -239,7 +239,7 @@ func (c *cancelled) covers(l limit, queue string, d *drivers.Delivery) bool {
 		caller.OwnerOf = feature.Of[shipping.Shipper](c.site.Parts).Owners.Of
 	}
 	q := c.site.Config().Queues[queue]
-	return caller.Covers(queue, q.Route(d.Job)) || (d.Job != "" && caller.Covers(queue, d.Job))
+	return caller.Covers(queue, q.Route(d.Job))
 }
 
 // arrive ends a message of a cancelled tree.

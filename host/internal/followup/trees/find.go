@@ -82,7 +82,7 @@ func (t *Trees) find(ctx context.Context, q Query) (f found, err error) {
 		return f, q.Caller.Outside(fmt.Sprintf("queue %.100q", q.Queue))
 	}
 	if q.Ticket != "" {
-		if !sees(q.Caller, q.Queue, t.handlerOf(q.Queue, q.Job), q.Job, q.Caller.Scope.OnlyCustomer()) {
+		if !sees(q.Caller, q.Queue, t.handlerOf(q.Queue, q.Job), q.Caller.Scope.OnlyCustomer()) {
 			return f, q.Caller.Outside(fmt.Sprintf("job %.100q of queue %.100q", q.Job, q.Queue))
 		}
 		return found{mark: tree.RootOfTicket(q.Queue, q.Job, q.ID, q.Ticket), id: q.ID}, t.site.Known(q.Queue)
@@ -165,12 +165,12 @@ func (t *Trees) handlerOf(queue, job string) string {
 	return q.Route(job)
 }
 
-func (q Query) sees(r ledger.Row) bool { return sees(q.Caller, r.Queue, r.Job, r.Name, r.Customer) }
+func (q Query) sees(r ledger.Row) bool { return sees(q.Caller, r.Queue, r.Job, r.Customer) }
 
 // sees also compares the customer, because a job's name may have belonged to another one.
-func sees(c api.Caller, queue, handler, name, customer string) bool {
+func sees(c api.Caller, queue, handler, customer string) bool {
 	only := c.Scope.OnlyCustomer()
-	return (only == "" || only == customer) && (c.Covers(queue, handler) || (name != "" && c.Covers(queue, name)))
+	return (only == "" || only == customer) && c.Covers(queue, handler)
 }
 
 // Tree implements Service.

@@ -59,7 +59,7 @@ func (m *message) visibleTo(c api.Caller) bool {
 	if m.sender != nil {
 		return m.sender.visibleTo(c)
 	}
-	return sees(c, m.Queue, m.handler, m.Job, m.customer)
+	return sees(c, m.Queue, m.handler, m.customer)
 }
 
 // stateOf returns the state of a message after a row. The row of an unfinished message has no settlement.

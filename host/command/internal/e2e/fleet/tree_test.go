@@ -73,9 +73,11 @@ func endedTree(s *sitetest.Site, id string) trees.Tree {
 func TestTreeOfAPipeline(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)
-	s := pipelineSite(t, sitetest.Embedded+pipelineConfig+fmt.Sprintf(`[admin]
+	s := pipelineSite(t, sitetest.Embedded+strings.Replace(pipelineConfig, `handler = "pipeline"`,
+		`jobs = { webhook = "pipeline", split = "pipeline", fan = "pipeline", summary = "pipeline", total = "pipeline" }`, 1)+
+		fmt.Sprintf(`[admin]
 listen = %q
-tokens.embed = { token = "env:EMBED", roles = ["read"], queues = ["q/embed"] }`, address), "pipeline")
+tokens.embed = { token = "env:EMBED", roles = ["read"], queues = ["q/embed"] }`, address), "pipeline", "embed")
 	id := s.SendTo("q", "webhook", `{"parts":120,"bad":77}`)
 	tree := endedTree(s, id)
 	if want := (trees.Counts{Total: 123, Dead: 1, Succeeded: 122}); tree.Counts != want || tree.State != "failed" || len(tree.Missing) > 0 {
@@ -201,7 +203,7 @@ tokens.shop = { token = "env:SHOP", roles = ["send"], queues = ["q/change"] }`, 
 	}
 
 	// A limited token cancels only its own jobs.
-	s.Must("pause", "q", "--job", "index")
+	s.Must("pause", "q/index")
 	own := s.SendTo("q", "change", "{}")
 	awaitTree(s, own, "the follow-up message", waits)
 	if _, err := shop.CancelTree(t.Context(), trees.Query{ID: own}); err != nil {
