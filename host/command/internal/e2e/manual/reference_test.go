@@ -135,6 +135,7 @@ func TestReferenceComplete(t *testing.T) {
 	places := map[string]string{
 		"": "", "[queues.q]": "queues.", "[queues.q.retry]": "queues.github.retry", "[store]": "store", "[handlers.h]": "handlers.",
 		"[handlers.h.http]": "handlers.webhooks.http", "[limits]": "limits", "[admin]": "admin", "[ledger]": "ledger", "[log]": "log",
+		"[history]": "history",
 	}
 	for name := range tables {
 		if parts := strings.Split(name, "."); len(parts) == 3 && parts[0] == "queues" && parts[2] != "retry" {
