@@ -11,7 +11,7 @@ const jobs = {
     for (let part = 0; part < order.parts; part++) guesthand.send({ queue, job: "embed", payload: { part, bad: order.bad } });
   },
   embed({ part, bad }) {
-    if (part === bad) throw guesthand.permanent("page <b>" + part + "</b> is unreadable");
+    if (part === bad) throw guesthand.permanent("page " + part + " begins with <html>, and is not a PDF");
   },
   summary() {},
   total() {},

@@ -14,7 +14,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/textsearch"
 )
 
 const (
@@ -50,9 +49,19 @@ func (s *Store) offerAll(ctx context.Context, tx pgx.Tx, f ledger.Filter, select
 	if err := s.checkFormat(ctx, tx); err != nil {
 		return err
 	}
+	if f.Text != "" {
+		return s.search(ctx, tx, f, selection)
+	}
+	return s.offer(ctx, tx, f, selection, time.Time{}, time.Time{})
+}
+
+// offer gives the selection its candidates from one time to before another, the newest first. A zero time is no limit.
+func (s *Store) offer(ctx context.Context, tx pgx.Tx, f ledger.Filter, selection *ledger.Selection, from, until time.Time) error {
 	var last *ledger.Row
 	for page := selection.Room(); selection.Room() > 0; page = min(8*page, maxCandidates) {
 		q := candidates(f, selection)
+		q.timed("finished >= ?", from)
+		q.timed("finished < ?", until)
 		if last != nil {
 			q.where("finished <= ?", last.Finished)
 			q.where("(finished, nanos, id) < (?, ?, ?)", last.Finished, nanosOf(last.Finished), last.ID)
@@ -153,6 +162,13 @@ func (q *conditions) equal(column, value string) {
 	}
 }
 
+// timed adds nothing for a zero time.
+func (q *conditions) timed(condition string, t time.Time) {
+	if !t.IsZero() {
+		q.where(condition, t)
+	}
+}
+
 func (q *conditions) clause() string {
 	if len(q.all) == 0 {
 		return ""
@@ -178,12 +194,8 @@ func candidates(f ledger.Filter, selection *ledger.Selection) (q conditions) {
 	if f.JobPrefix != "" {
 		q.where("starts_with(job, ?)", f.JobPrefix)
 	}
-	if !f.Since.IsZero() {
-		q.where("finished >= ?", f.Since)
-	}
-	if !f.Before.IsZero() {
-		q.where("finished <= ?", f.Before)
-	}
+	q.timed("finished >= ?", f.Since)
+	q.timed("finished <= ?", f.Before)
 	if f.Failed || f.Dead || (f.Outcome != "" && f.Outcome != abi.Success.String()) {
 		q.where(unusual)
 	}
@@ -198,31 +210,6 @@ func candidates(f ledger.Filter, selection *ledger.Selection) (q conditions) {
 	}
 	q.needs(selection.Needs(), f.Deep)
 	return q
-}
-
-// needs excludes the rows that cannot have the text of a search. In the collation C, lower changes only ASCII.
-func (q *conditions) needs(all textsearch.Needs, deep bool) {
-	texts := []string{"id", "alias", "key", "customer", "name", "awaits", "error"}
-	if deep {
-		texts = append(texts, "log", "details", "payload", fmt.Sprintf("left(result, %d)", ledger.SearchedResult))
-	}
-	for _, need := range all {
-		has := "%s LIKE ANY (" + q.parameter(patterns(need)) + ")"
-		if len(need) == 1 { // this skips through a text, and LIKE reads each byte
-			q.args[len(q.args)-1] = need[0]
-			has = "strpos(%s, $" + strconv.Itoa(len(q.args)) + ") > 0"
-		}
-		caseless := !strings.ContainsFunc(strings.Join(need, ""), func(r rune) bool { return 'a' <= r && r <= 'z' })
-		var places []string
-		for _, text := range texts {
-			some := "octet_length(" + text + ") > 0 AND "
-			if !caseless {
-				text = "lower(" + text + ")"
-			}
-			places = append(places, some+fmt.Sprintf(has, text))
-		}
-		q.where(strings.Join(places, " OR "))
-	}
 }
 
 // patterns returns what LIKE needs to find texts anywhere.

@@ -226,3 +226,26 @@ func TestSaysWhatIsWrong(t *testing.T) {
 		t.Errorf("%s periods are counted without their runs", got)
 	}
 }
+
+// A search goes through so many runs in several steps, and must find each run once.
+func TestSearchOfManyRuns(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("many runs")
+	}
+	rows := varied(15_000)
+	url := pgtest.Shared(t).URL
+	l := ledgerWith(t, rows)
+	check(t, send(t.Context(), migrated(t, url), l))
+	for _, s := range []*pghistory.Store{storeAt(t, url, 30*day), storeAt(t, url, day)} {
+		for _, f := range []ledger.Filter{{Text: "m", Limit: len(rows)}, {Text: "M100", Limit: 50}, {Text: "ann@", Job: "b", Limit: 400},
+			{Text: "4711", Since: rows[3000].Finished, Before: rows[14_000].Finished, Limit: len(rows)}} {
+			f.Deep = true
+			want, err := l.Runs(t.Context(), f)
+			check(t, err)
+			if got, err := s.Runs(t.Context(), f); err != nil || len(want) == 0 || !reflect.DeepEqual(got, want) {
+				t.Errorf("%+v has %d runs in the history, and %d in the ledger: %v", f, len(got), len(want), err)
+			}
+		}
+	}
+}

@@ -89,7 +89,7 @@ tokens.embed = { token = "env:EMBED", roles = ["read"], queues = ["q/embed"] }`,
 			t.Errorf("the tree of %s is %+v", other, got)
 		}
 	}
-	s.Says("runs --tree "+id, 0, "failed, 123 messages: 1 dead, 122 succeeded", "page <b>77</b> is unreadable", "| | q/embed", "| | q/summary")
+	s.Says("runs --tree "+id, 0, "failed, 123 messages: 1 dead, 122 succeeded", "page 77 begins with <html>", "| | q/embed", "| | q/summary")
 	s.Says("runs --id "+id, 0, "its tree: failed, 123 messages")
 	s.Says("runs --tree nothing", sitetest.ExitNotFine, "no host or broker knows")
 	s.Says("runs --tree x --since 1h", sitetest.ExitUsage, "does not work with --since")
@@ -247,7 +247,7 @@ func TestPageOfATree(t *testing.T) {
 	b.Press(fmt.Sprintf("main a[title=%q]", id))
 	b.Sees("Its tree", "400 messages: 1 dead, 399 succeeded")
 	b.Follow("Show the tree")
-	b.Sees("page <b>300</b> is unreadable", "embed × 396", "summary")
+	b.Sees("page 300 begins with <html>", "embed × 396", "summary")
 	b.Shot("tree")
 	b.Press(fmt.Sprintf("main table a[title=%q]", dead))
 	b.Sees("Dead letter", "Its tree")
