@@ -15,6 +15,8 @@
 const treeStates = ['dead', 'rejected', 'running', 'waiting', 'cancelled', 'merged', 'succeeded'];
 /** @type {Record<string, string>} */
 const stateKinds = kinds;
+// The type checker takes length for the window's number of frames.
+const timeText = /** @type {(ms: number) => string} */ (/** @type {unknown} */ (length));
 
 /** @param {TreeCounts} c */
 const countsText = (c) => treeStates.filter((state) => c[state]).map((state) => `${count(c[state])} ${state}`).join(', ');
@@ -59,8 +61,8 @@ function waterfall(groups) {
     const from = Date.parse(g.began) - first;
     const took = Math.max(0, end(g) - first - from);
     return [el('span', {class: 'name', style: `padding-left: ${Math.min(depth, 8)}rem`}, name), el('span', {}, badge(g.state, stateKinds[g.state])),
-      el('span', {class: 'track ' + (stateKinds[g.state] || 'plain'), title: `began ${length(from)} after the first message`},
-        el('i', {style: `left: ${100 * from / whole}%; width: ${100 * took / whole}%`})), el('span', {class: 'number muted'}, length(took))];
+      el('span', {class: 'track ' + (stateKinds[g.state] || 'plain'), title: `began ${timeText(from)} after the first message`},
+        el('i', {style: `left: ${100 * from / whole}%; width: ${100 * took / whole}%`})), el('span', {class: 'number muted'}, timeText(took))];
   };
   const group = (/** @type {TreeGroup} */ g, /** @type {number} */ i) => {
     const key = [i, g.queue, g.job, g.state].join(' ');
@@ -74,7 +76,7 @@ function waterfall(groups) {
       g.count > g.messages.length && el('p', {class: 'muted'}, `and ${count(g.count - g.messages.length)} more`));
   };
   return el('div', {key: 'waterfall', class: 'panel waterfall'},
-    el('p', {class: 'muted'}, 'From ', when(new Date(first).toISOString()), `, over ${length(whole)}`), groups.map(group));
+    el('p', {class: 'muted'}, 'From ', when(new Date(first).toISOString()), `, over ${timeText(whole)}`), groups.map(group));
 }
 
 /** @param {Tree} t */
