@@ -114,7 +114,7 @@ func TestFollowUps(t *testing.T) {
 	} {
 		d := got[i]
 		want.Headers[abi.HeaderFollowUps] = []string{"249999"} // a quarter of what the first message may lead to
-		want.Headers[tree.Header] = d.Headers[tree.Header]
+		want.Headers[tree.Header], want.Headers[tree.RootHeader] = d.Headers[tree.Header], got[0].Headers[tree.RootHeader]
 		want.Headers[abi.HeaderParent], want.Headers[abi.HeaderID], want.Headers[abi.HeaderJob] = []string{id}, []string{want.ID}, []string{want.Job}
 		if d.ID != want.ID || d.Job != want.Job || string(d.Payload) != string(want.Payload) || !reflect.DeepEqual(d.Headers, want.Headers) {
 			t.Errorf("got %s %s %q %v, want %+v", d.ID, d.Job, d.Payload, d.Headers, want)

@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/followup/trees"
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
@@ -202,6 +203,15 @@ func newWard(t *testing.T, more string, f fault) *ward {
 	// Run would also watch the plug-in directory, and that keeps the clock of a bubble from moving.
 	var running sync.WaitGroup
 	running.Go(func() { h.worker.Run(t.Context()) })
+	for _, p := range h.Features() {
+		if _, awaited := p.Value.(*trees.Trees); awaited { // messages wait until it has read which trees are cancelled
+			running.Go(func() {
+				if err := p.Run(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
 	running.Go(func() { h.limits["b"].Run(t.Context()) })
 	running.Go(func() { h.watchProgress(t.Context()) })
 	running.Go(func() { b.complain(t.Context()) })
