@@ -20,7 +20,7 @@ type OwnHistory struct {
 	Ledger string `json:"ledger,omitempty"` // its ledger.About.ID
 }
 
-// MorePeriods returns the periods of all ledgers except those that have answered. asked are the processes that were asked.
+// MorePeriods returns the periods of the ledgers that have not answered. asked are the processes that were asked.
 type MorePeriods func(answered, asked []string) (periods []ledger.Period, missing []string)
 
 // History adds up the histories of all hosts.

@@ -27,7 +27,7 @@ type Options struct {
 }
 
 const (
-	// Searches must not keep a host from writing, so each kind of work has its own connections.
+	// Searches must not delay the writes of a host, so each kind of work has its own connections.
 	readers = 4
 	writers = 2
 	// connectTime is how long a reader waits for a connection. After a failure, readers fail at once for restTime.

@@ -142,6 +142,12 @@ func TestHistoryIsAway(t *testing.T) {
 	a.Says("check", sitetest.ExitNotFine, "run guesthand migrate")
 	a.Says("migrate history", 0, "made the tables")
 	says(a, "status", "no problems")
+	hosttest.Eventually(t, sitetest.Patience, "the run in the history", func() bool {
+		return database.Query("SELECT count(*) FROM guesthand_history.runs") == "1"
+	})
+	if rows := a.Runs(); len(rows) != 1 {
+		t.Errorf("a run that both the ledger and the history have is listed %d times", len(rows))
+	}
 
 	database.Kill()
 	a.SendAll("q", []drivers.Message{order(1)})
