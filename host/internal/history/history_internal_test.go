@@ -117,6 +117,7 @@ func TestWhatIsMissing(t *testing.T) {
 		return e
 	}
 	cut := with(func(e *entry) { e.Gaps = []ledger.Gap{{Kind: ledger.Cut, From: ago(4), Until: ago(4)}} })
+	older := with(func(e *entry) { e.Gaps = []ledger.Gap{{Kind: ledger.Unmarked, From: ago(5), Until: ago(4)}} })
 	aged := with(func(e *entry) { e.Deleted = ago(4) })
 	filled := with(func(e *entry) { e.Deleted, e.Full = ago(4), true })
 	handed := func(at time.Time) map[string]pghistory.Ledger { return map[string]pghistory.Ledger{"l": {Handed: at}} }
@@ -140,6 +141,9 @@ func TestWhatIsMissing(t *testing.T) {
 		"full and behind":      {e: filled, lives: true, s: survey{inStore: handed(ago(5))}, want: "before the history had them"},
 		"aged":                 {e: aged, lives: true},
 		"aged, and no result":  {e: aged, lives: true, s: survey{question: question{empty: true}}, want: "for their age"},
+		"older":                {e: older, lives: true},
+		"older, for one run":   {e: older, s: survey{question: question{onlyUnmarked: true}}, want: "an older guesthand"},
+		"older, in a tree":     {e: older, lives: true, s: survey{question: question{tree: true}}, want: "an older guesthand"},
 		"cut":                  {e: cut, lives: true},
 		"cut, in a search":     {e: cut, lives: true, s: survey{question: question{searches: true}}, want: "were cut"},
 	} {

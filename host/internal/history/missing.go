@@ -31,6 +31,7 @@ var sentences = map[ledger.GapKind]string{
 	ledger.Dropped:    "some runs from %[2]s to %[3]s are missing, because a ledger could not keep up: %[1]s",
 	ledger.Killed:     "some runs from %[2]s to %[3]s may be missing, because a host has ended abruptly: %[1]s",
 	ledger.Unexported: "runs from %[2]s to %[3]s are missing, because a ledger has deleted them before the history had them: %[1]s",
+	ledger.Unmarked:   "an older guesthand has run messages from %[2]s to %[3]s, and has not kept their trees: %[1]s",
 	ledger.Cut:        "some payloads or results from %[2]s to %[3]s were cut, and the search reads only their beginning",
 }
 
@@ -42,6 +43,8 @@ type question struct {
 	since, before time.Time // zero without a limit
 	searches      bool      // in payloads
 	counts        bool      // the answer has counts, which outlast the runs
+	tree          bool      // the runs were selected by their mark
+	onlyUnmarked  bool
 	empty         bool
 	// dated is true if the caller has named since.
 	dated bool
@@ -52,12 +55,13 @@ type question struct {
 
 // questionOf returns false if the rows cannot lack anything.
 func questionOf(f ledger.Filter, rows []ledger.Row) (q question, doubt bool) {
-	q = question{since: f.Since, before: f.Before, searches: f.Deep && f.Text != "", empty: len(rows) == 0, dated: !f.Since.IsZero()}
+	q = question{since: f.Since, before: f.Before, searches: f.Deep && f.Text != "", empty: len(rows) == 0, dated: !f.Since.IsZero(),
+		tree: ledger.TreeOf(f) != ""}
 	if q.empty {
 		return q, true
 	}
 	newest, oldest := rows[0], rows[len(rows)-1]
-	hasFirst := oldest.Attempt <= 1 && (f.ID != "" || (ledger.TreeOf(f) != "" && isRoot(oldest)))
+	hasFirst := oldest.Attempt <= 1 && (f.ID != "" || (q.tree && isRoot(oldest)))
 	if hasFirst || len(rows) >= cmp.Or(max(f.Limit, 0), ledger.DefaultLimit) {
 		q.since = oldest.Finished
 	}
@@ -66,6 +70,11 @@ func questionOf(f ledger.Filter, rows []ledger.Row) (q question, doubt bool) {
 
 func isRoot(r ledger.Row) bool {
 	return r.Links == nil || (r.Links.Parent == nil && r.Links.Cohort == "")
+}
+
+// Unmarked says so if a run that has ended at a time may lack its tree's mark because an older host has run it.
+func (h *History) Unmarked(ctx context.Context, finished time.Time) []string {
+	return h.missing(ctx, question{since: finished, before: finished.Add(1), onlyUnmarked: true})
 }
 
 func (h *History) missing(ctx context.Context, q question) (all []string) {
@@ -163,12 +172,14 @@ func (s *survey) concerns(g ledger.Gap) bool {
 	switch {
 	case sentences[g.Kind] == "", g.Until.Before(s.since), !s.before.IsZero() && !g.From.Before(s.before):
 		return false
+	case s.onlyUnmarked:
+		return g.Kind == ledger.Unmarked
 	case s.counts:
 		return g.Kind == gone || g.Kind == ledger.Dropped
 	case g.Kind == expired: // people expect that, so it would only be noise beside a result
 		return s.empty || s.dated
 	}
-	return !g.Until.Before(s.oldest) && (g.Kind != ledger.Cut || s.searches)
+	return !g.Until.Before(s.oldest) && (g.Kind != ledger.Cut || s.searches) && (g.Kind != ledger.Unmarked || s.tree)
 }
 
 func (s *survey) sentences() (all []string) {

@@ -56,6 +56,7 @@ const (
 	Killed     GapKind = "killed"     // the process has ended with rows in its buffer
 	Cut        GapKind = "cut"        // a search reads only the beginning of some payloads or results
 	Unexported GapKind = "unexported" // runs were deleted before Export had them
+	Unmarked   GapKind = "unmarked"   // an older host has written the runs, so they lack their trees
 )
 
 const (
@@ -140,7 +141,9 @@ func resume(ctx context.Context, tx *sql.Tx) error {
 		if a.Open {
 			a.Note(Gap{Killed, a.Last, a.Last.Add(retryWait)})
 		}
-		// An older host may have written to the file.
+		if newest := fromUnixNano(last.Int64); newest.After(a.Last) {
+			a.Note(Gap{Unmarked, later(a.Last, fromUnixNano(first.Int64)), newest})
+		}
 		a.First, a.Last, a.Open = earlier(a.First, fromUnixNano(first.Int64)), later(a.Last, fromUnixNano(last.Int64)), false
 	})
 	if err != nil {

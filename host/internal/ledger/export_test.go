@@ -98,17 +98,24 @@ func TestExportHasEachRunOnce(t *testing.T) {
 	process("restored")
 
 	// An older host numbers its rows by itself, and knows no segments.
+	later := start.Add(24 * time.Hour)
 	db, err := sql.Open("sqlite", o.Path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = db.ExecContext(t.Context(), `INSERT INTO runs (id, queue, job, attempt, outcome, cause, code, delay, error, finished, settlement, digest, worker)
-		VALUES ('older', 'q', 'j', 1, 'success', '', 0, 0, '', 1, 'acked', '', '')`)
+		VALUES ('older', 'q', 'j', 1, 'success', '', 0, 0, '', ?, 'acked', '', '')`, later.UnixNano())
 	if err != nil || db.Close() != nil {
 		t.Fatal(err)
 	}
 	want = append(want, "older")
 	process("upgraded")
+	l := openedWith(t, o)
+	about, err := ledger.Describe(t.Context(), l)
+	if err != nil || len(about.Gaps) != 1 || about.Gaps[0].Kind != ledger.Unmarked || !about.Gaps[0].Until.Equal(later) {
+		t.Errorf("the gaps are %+v, want one for the older host's run: %v", about.Gaps, err)
+	}
+	closed(t, l)
 
 	slices.Sort(want)
 	if slices.Sort(k.ids); !slices.Equal(k.ids, want) || k.skipped {

@@ -35,8 +35,7 @@ func (t *Trees) CancelTree(ctx context.Context, q Query) (Cancelled, error) {
 	case f.mark == "" && f.Items[0].Final():
 		return Cancelled{}, fmt.Errorf("%w: message %.300q is %s, and no run of it has a tree's mark", ErrEnded, q.ID, stateOf(f.Items[0]))
 	case f.mark == "":
-		return Cancelled{}, fmt.Errorf("message %.300q gets the mark of a tree only with its next delivery, so cancel the message itself: %w",
-			q.ID, drivers.ErrUnsupported)
+		return Cancelled{}, notYet(fmt.Sprintf("message %.300q gets the mark of a tree only with its next delivery, so cancel the message itself", q.ID))
 	}
 	if err := t.cancelled.add(ctx, f.mark, q.Caller); err != nil {
 		return Cancelled{}, err
@@ -47,6 +46,12 @@ func (t *Trees) CancelTree(ctx context.Context, q Query) (Cancelled, error) {
 	}
 	return Cancelled{f.mark, others.Silent}, err
 }
+
+// notYet is drivers.ErrUnsupported without its text, which blames the broker.
+type notYet string
+
+func (e notYet) Error() string        { return string(e) }
+func (e notYet) Is(target error) bool { return target == drivers.ErrUnsupported }
 
 // allHostsKnowTrees refuses while a host runs that would go on with a cancelled tree.
 func (t *Trees) allHostsKnowTrees(ctx context.Context) error {
@@ -60,8 +65,7 @@ func (t *Trees) allHostsKnowTrees(ctx context.Context) error {
 		}
 		for _, e := range entries {
 			if !e.Trees {
-				return fmt.Errorf("host %s runs an older guesthand, which would go on with the tree; upgrade all hosts first: %w",
-					e.Worker, drivers.ErrUnsupported)
+				return notYet(fmt.Sprintf("host %s runs an older guesthand, which would go on with the tree; upgrade all hosts first", e.Worker))
 			}
 		}
 	}

@@ -191,8 +191,12 @@ func (t *Trees) Tree(ctx context.Context, q Query) (Tree, error) {
 	} else {
 		f.Missing = append(f.Missing, fmt.Sprintf("the tree has more than %d runs, and this has only the latest", maxRuns))
 	}
-	if f.mark == "" && f.Items[0].Settlement != "" && (len(f.Items) > 1 || f.Items[0].Settlement != ledger.Acked) {
+	switch {
+	case f.mark != "" || f.Items[0].Settlement == "":
+	case len(f.Items) > 1 || f.Items[0].Settlement != ledger.Acked:
 		f.Missing = append(f.Missing, "an older guesthand has run this message, so its follow-up messages are not known")
+	default: // such a run has no mark on any host
+		f.Missing = append(f.Missing, t.history.Unmarked(ctx, f.Items[0].Finished)...)
 	}
 	shown := shape(slices.DeleteFunc(all, func(m *message) bool { return !m.visibleTo(q.Caller) }), f.id)
 	shown.Mark, shown.Silent, shown.Missing = f.mark, f.Silent, f.Missing
