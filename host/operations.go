@@ -24,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/quota"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -41,6 +42,7 @@ type Operations struct {
 	batches  dead.Batches
 	features feature.Site
 	results  *results.Results
+	quota    *quota.Quota
 	ends     *peers.Ends // nil if no host runs
 	stores   *fill.Board // nil if no host runs
 	// markGauges count the cancellations that found no room, by broker. It is nil if no host runs.
@@ -75,6 +77,7 @@ func (o *Operations) openFeatures(ctx context.Context, running *feature.Host) er
 		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Stores: o.stores, Host: running}
 	err := builtin.All.Open(ctx, &o.features)
 	o.results = feature.Of[results.Results](o.Features())
+	o.quota = feature.Of[quota.Quota](o.Features())
 	return err
 }
 
@@ -97,7 +100,7 @@ func (o *Operations) Close() {
 
 // Send implements Service.
 func (o *Operations) Send(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
-	return o.results.Send(ctx, queue, ms)
+	return o.quota.Send(ctx, queue, ms, o.results.Send)
 }
 
 // publish sends messages that may have the host's own headers. It may change ms.

@@ -99,6 +99,9 @@ func handlerSetup(c config.Handler) HandlerSetup {
 		if l.Key != "" {
 			text += fmt.Sprintf(", key = %q", l.Key)
 		}
+		if l.Pool != "" {
+			text += " for the whole customer"
+		}
 		v.Limits = append(v.Limits, text)
 	}
 	if c.CPU > 0 {

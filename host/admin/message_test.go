@@ -17,7 +17,7 @@ import (
 // wait asks again and again.
 func TestWaitersAreBounded(t *testing.T) {
 	f := &fake{rows: []ledger.Row{{ID: "m", Queue: "q", Settlement: ledger.Acked, Finished: time.Now()}}}
-	address, _, stop := serve(t, f, "")
+	address, _, stop := serve(t, f, "", admin.Patient)
 	const most = 4096
 	statuses := make(chan int, most)
 	for range most {

@@ -71,6 +71,7 @@ type Server struct {
 	waiters    chan struct{}  // one token for each request that waits for the end of a message
 	describing chan struct{}  // one token for each wait that is over, and asks where its message is
 	stopping   chan struct{}  // closed when the server stops
+	stopWithin time.Duration  // how long open requests may take after that
 }
 
 // NewServer returns a server for a host. If there are tokens, network clients need one. The socket does not need
@@ -78,7 +79,7 @@ type Server struct {
 func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s := &Server{host: h, log: log, config: c, mux: http.NewServeMux(), bodies: bodies{most: maxBodies}, refusals: newRefusals(),
 		lives: make(chan struct{}, maxLive), waiters: make(chan struct{}, maxWaiters), stopping: make(chan struct{}),
-		describing: make(chan struct{}, maxDescribing)}
+		describing: make(chan struct{}, maxDescribing), stopWithin: stopBudget}
 	s.view = view{h}
 	s.SetTokens(c)
 	for _, rt := range s.routes() {
@@ -110,7 +111,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	case err = <-failed:
 	}
 	close(s.stopping)
-	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopBudget)
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.stopWithin)
 	defer cancel()
 	for _, server := range servers {
 		shut := server.Shutdown(stop)

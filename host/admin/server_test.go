@@ -184,7 +184,7 @@ func (d deadLetters) DropDead(_ context.Context, entry string) error {
 }
 
 // serve serves f on a loopback address and a socket until the test ends or stop is called.
-func serve(t *testing.T, f admin.Host, token string) (address, socket string, stop func() error) {
+func serve(t *testing.T, f admin.Host, token string, changes ...func(*admin.Server)) (address, socket string, stop func() error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -197,9 +197,11 @@ func serve(t *testing.T, f admin.Host, token string) (address, socket string, st
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() {
-		done <- admin.NewServer(f, config.Admin{Token: config.Secret(token), Hosts: []string{"hooks.example.com"}}, slog.New(slog.DiscardHandler)).Serve(ctx, u, l)
-	}()
+	s := admin.NewServer(f, config.Admin{Token: config.Secret(token), Hosts: []string{"hooks.example.com"}}, slog.New(slog.DiscardHandler))
+	for _, change := range changes {
+		change(s)
+	}
+	go func() { done <- s.Serve(ctx, u, l) }()
 	stop = sync.OnceValue(func() error { cancel(); return <-done })
 	t.Cleanup(func() {
 		if err := stop(); err != nil {

@@ -84,7 +84,7 @@ func (l *Limiter) account(name string, budget Limit) *account {
 
 // accountName includes the amount, because a mark only says which part of that amount is used.
 func accountName(job string, budget Limit, value string) string {
-	return drivers.Shorten(job + " " + budget.CPU.String() + " " + budget.Name() + "=" + value)
+	return drivers.Shorten(budget.holder(job) + " " + budget.CPU.String() + " " + budget.Name() + "=" + value)
 }
 
 // Charge counts processor time against the budgets among a job's limits. It does not wait for the bucket. Time that belongs to

@@ -40,6 +40,16 @@ type Limit struct {
 	Per     time.Duration // of a rate or a budget
 	Key     Key
 	CPU     time.Duration // processor time that may be used in Per; if it is not 0, the limit is a budget
+	// Pool, unless it is "", names a group that several jobs share. It has no spaces.
+	Pool string
+}
+
+// holder returns what begins the names of the limit's groups. No job's name begins with "@".
+func (l Limit) holder(job string) string {
+	if l.Pool != "" {
+		return "@" + l.Pool
+	}
+	return job
 }
 
 func (l Limit) isBudget() bool { return l.CPU > 0 }

@@ -91,7 +91,7 @@ func (l *Limiter) Claim(job string, limits []Limit, d *drivers.Delivery, lost fu
 			missing = cmp.Or(missing, one.Key)
 		}
 		if !one.isBudget() { // a run takes nothing from a budget before it starts
-			places = append(places, place{drivers.Shorten(job + " " + one.Name() + "=" + value), one})
+			places = append(places, place{drivers.Shorten(one.holder(job) + " " + one.Name() + "=" + value), one})
 		}
 	}
 	// A start is lost if a later limit has no room, so the rarest one is taken last.

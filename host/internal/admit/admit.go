@@ -6,7 +6,8 @@
 // put it back, which returns it to the broker with a delay. The room carries out the answer (wait.go), and knows why
 // and since when each message waits (message.go, away.go).
 //
-// The built-in rules are in pause.go, budget.go, turn.go, limits.go and unserved.go. Other packages add their rules to Host.Rules.
+// The built-in rules are in pause.go, budget.go, portions.go, turn.go, limits.go and unserved.go. Other packages add their
+// rules to Host.Rules.
 package admit
 
 import (

@@ -61,6 +61,7 @@ type Room struct {
 	heldCounts []atomic.Int64 // how many messages each rule holds
 	holds      sync.WaitGroup // the goroutines that wait on behalf of a held message or a suspended customer
 	away       away
+	portions   portions
 	fair       *fair             // nil unless the queue serves customers in turn
 	leftovers  drivers.Subqueues // nil unless the queue is not fair here, and other hosts could make subqueues
 	batch      []*Message        // a buffer that Add reuses for each batch
@@ -89,11 +90,12 @@ type Room struct {
 // NewRoom returns the empty room of a queue.
 func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r := &Room{o: o, host: h}
-	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.budget, r.moduleBeforeRate, r.turn, r.limits, r.module}, h.Rules)
+	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.budget, r.moduleBeforeRate, r.portion, r.turn, r.limits, r.module}, h.Rules)
 	r.heldCounts = make([]atomic.Int64, len(r.rules))
 	r.waiting.L = &r.mu
 	r.slotFree.L = &r.mu
 	r.ahead.lease = o.Lease
+	r.portions = portions{slots: c.Concurrency, holders: map[string]*portion{}}
 	if c.Handler == "" && c.Concurrency > 1 {
 		r.shared = make(chan struct{}, c.Concurrency-1)
 		r.unshare = func(bool) { <-r.shared }

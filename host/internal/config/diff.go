@@ -144,6 +144,8 @@ func (c *Config) settings() map[string]setting {
 	for name, p := range c.Plans {
 		live(true, "plans", name)
 		live(p.MaxHandlers, "plans", name, "max_handlers")
+		live(p.Customer.Limits, "plans", name, "customer", "limits")
+		live(p.Customer.Waiting, "plans", name, "customer", "waiting")
 		for key := range p.Handler.given {
 			live(p.Handler.field(key).Interface(), "plans", name, key)
 		}

@@ -17,6 +17,23 @@ type Plan struct {
 	Handler Handler
 	// MaxHandlers is how many handlers one customer may have in the plan; 0: any number.
 	MaxHandlers int
+	Customer    CustomerLimits
+}
+
+// CustomerLimits is [plans.NAME.customer]: what all handlers of one customer may take together, on all hosts.
+type CustomerLimits struct {
+	Limits []limit.Limit
+	// Waiting is how many bytes the customer's unfinished messages may have; 0: a share of the broker.
+	Waiting int64
+}
+
+// LimitsOf returns the limits that a customer's handlers in this plan share.
+func (p Plan) LimitsOf(customer string) []limit.Limit {
+	all := slices.Clone(p.Customer.Limits)
+	for i := range all {
+		all[i].Pool = p.Handler.Plan + "/" + customer
+	}
+	return all
 }
 
 // planCeilings are the numbers of a plan that its handlers may lower. For each of them, 0 means that there is no limit.
@@ -56,12 +73,20 @@ func readPlan(n Node) (plan Plan) {
 		return !slices.Contains(planCeilings, key) && !slices.Contains(planKeys, key)
 	})
 	known["max_handlers"] = Integer(&plan.MaxHandlers, 0, maxCount)
+	known["customer"] = func(n Node) {
+		n.Table(Fields{"limits": sharedLimits(&plan.Customer.Limits), "waiting": Size(&plan.Customer.Waiting, 64<<10, 1<<40)})
+	}
 	p.given = n.Table(known)
-	delete(p.given, "max_handlers") // it is not a field of Handler
+	delete(p.given, "max_handlers") // these are not fields of Handler
+	delete(p.given, "customer")
 	if p.KV != nil && p.KV.Bucket != "" {
 		n.Key("kv", "bucket").Fail("cannot be set in a plan, because each of its handlers has a bucket of its own; remove it")
 	}
-	if slices.ContainsFunc(p.Limits, func(l limit.Limit) bool { return l.Key != "" }) {
+	hasKey := func(l limit.Limit) bool { return l.Key != "" }
+	if slices.ContainsFunc(plan.Customer.Limits, hasKey) {
+		n.Key("customer", "limits").Fail("cannot have a key, because these limits hold for each customer already; remove it")
+	}
+	if slices.ContainsFunc(p.Limits, hasKey) {
 		n.Key("limits").Fail("cannot have a key in a plan, because a handler could evade the limit with follow-up messages " +
 			"that have other values; without a key, a limit holds for each handler")
 	}

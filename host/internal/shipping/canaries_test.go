@@ -3,6 +3,7 @@ package shipping_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -62,9 +63,12 @@ func TestSecretsOfACanary(t *testing.T) {
 	tried := shipping.Upload{Canary: tenth, Secrets: config.Secrets{"K": "new", "M": "new"}}
 	a.deployInPlan('B', tried)
 	expect("secrets for the canary alone", "K:old L:old", "K:new L:old M:new")
+	a.deployInPlan('B', shipping.Upload{Canary: tenth, Secrets: config.Secrets{"K": "other"}})
+	expect("a deploy with another secret to replace the canary", "K:old L:old", "K:other L:old")
 	a.deployInPlan('B', tried)
-	wantError(t, "the same deploy with another secret", errorOf(a.try('B', shipping.Upload{Canary: tenth,
-		Secrets: config.Secrets{"K": "new", "M": "other"}})), shipping.ErrConflict, "runs as a canary")
+	id := a.versions().Canary.ID
+	a.deployInPlan('B', tried)
+	stagetest.Equal(t, "the canary after the same deploy", a.versions().Canary.ID, id)
 	stagetest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"K": "both", "L": "both"}}))(t)
 	expect("a change of both versions", "K:both L:both", "K:both L:both M:new")
 	a.rollBack("")
@@ -128,4 +132,43 @@ func TestADeployNeverDropsTheVersionOfASleeper(t *testing.T) {
 	h.Usage.GiveBack("job", used)
 	stagetest.OK(t, "a deploy of a kept version", h.CheckVersions(t.Context(), r, record.Version{Digest: "7"}))
 	wantError(t, "one more version", h.CheckVersions(t.Context(), r, record.Version{Digest: "new"}), shipping.ErrRefused, "sleeping")
+}
+
+func TestTheNextDeployOfACustomerReplacesItsCanary(t *testing.T) {
+	f := planning(t)
+	a, b := f.join(""), f.join("")
+	a.deployInPlan('A', shipping.Upload{})
+	first := a.canary('B', *tenth).Canary
+	wantError(t, "a deploy beyond the plan", errorOf(a.try('C', shipping.Upload{Sidecar: []byte("timeout = '1h'")})), shipping.ErrRefused, "timeout")
+	stagetest.Equal(t, "the canary after a refused deploy", a.versions().Canary.State, record.Running)
+	if c := a.canary('C', *tenth); c.Canary == first || c.Canary == "" {
+		t.Errorf("a second canary returns %+v", c)
+	}
+	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	a.deploy('D')
+	b.await('D')
+	stagetest.Equal(t, "the canary's end", b.versions().Canary.Reason, "a later deploy has replaced it")
+}
+
+func TestAnIdleCanaryDoesNotReadItsCounts(t *testing.T) {
+	f := planning(t)
+	h := f.join("")
+	h.deployInPlan('A', shipping.Upload{})
+	var polls, counts atomic.Int64
+	f.board.Hook(func(_, key string) error {
+		if strings.HasPrefix(key, "counts.") {
+			counts.Add(1)
+		} else {
+			polls.Add(1)
+		}
+		return nil
+	})
+	h.canary('B', *tenth)
+	h.settled()
+	counts.Store(0)
+	polls.Store(0)
+	hosttest.Eventually(t, patience, "ten polls of the store", func() bool { return polls.Load() >= 10 })
+	if n := counts.Load(); n > 3 {
+		t.Errorf("meanwhile the host has read the counts %d times", n)
+	}
 }

@@ -181,9 +181,11 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 		return Change{}, err
 	}
 	if r.Running() != nil {
-		return s.deployDuringCanary(ctx, up, owner, r, deployed)
-	}
-	if err := checkDeploy(up.Upload, r); err != nil {
+		// A customer's canary may get too few messages ever to end, so the customer's next deploy replaces it.
+		if c, err := s.deployDuringCanary(ctx, up, owner, r, deployed); !r.Owner.Exists() || !errors.Is(err, ErrConflict) {
+			return c, err
+		}
+	} else if err := checkDeploy(up.Upload, r); err != nil {
 		return Change{}, err
 	}
 	from := origin{token: up.Token, label: up.Label}
@@ -242,8 +244,10 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 		return Change{}, fmt.Errorf("keep the version in the data directory: %w", err)
 	}
 	v.Owner = owner.ID
+	counts := s.counts.known(ctx, r, deployed)
 	return s.publisher.apply(ctx, r, deployed, func(next *record.Record) {
 		now := time.Now().UTC()
+		next.EndCanary(record.Rejected, "a later deploy has replaced it", counts, now)
 		if up.Canary == nil {
 			next.Own(owner)
 			next.Serve(next.Add(v), now)

@@ -88,6 +88,8 @@ type running struct {
 	// slow is usage.Usage.Slow of the serving version, as it was read at slowAt. Only the watcher uses them.
 	slow   time.Duration
 	slowAt time.Time
+	// openAt is when the last review found that the canary must go on. It is nil if that review found anything else.
+	openAt atomic.Pointer[time.Time]
 }
 
 // wasAccepted reports how the canary has ended. The record may already have the next one.

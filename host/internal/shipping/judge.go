@@ -34,8 +34,17 @@ type verdict struct {
 	by     catalog.Author
 }
 
+// isIdle reports whether a running canary needs no review now. The host that stores a count also judges by the sum. The other
+// hosts look only now and then, in case that host has died.
+func isIdle(j job) bool {
+	_, unstored := j.canary.stage.Activity()
+	open := j.canary.openAt.Load()
+	return j.deployed && !unstored && !j.canary.refused() && open != nil && time.Since(*open) < reportAgain
+}
+
 // review stores this host's counts of a running canary, and ends the canary if it is time.
 func (jd *judge) review(ctx context.Context, j job) error {
+	j.canary.openAt.Store(nil)
 	sum, err := jd.counts.storeMessages(ctx, j)
 	if err != nil {
 		return err
@@ -63,6 +72,7 @@ func (jd *judge) review(ctx context.Context, j job) error {
 			v.reason = fmt.Sprintf("%s succeeded on it", messages(sum.Succeeded))
 		}
 	default:
+		j.canary.openAt.Store(new(time.Now()))
 		return nil
 	}
 	if err := jd.decide(ctx, j.record, j.deployed, v); !errors.Is(err, ErrConflict) { // else another host or a command was faster
@@ -78,6 +88,9 @@ func refusedBy(host, why string) string {
 // endHangs interrupts the runs of a running canary that hang.
 func (jd *judge) endHangs(ctx context.Context, j job) {
 	c := j.canary
+	if running, _ := c.stage.Activity(); !running {
+		return
+	}
 	if time.Since(c.slowAt) > sharedChores {
 		serving, _ := j.record.Version(j.record.Serving)
 		used, err := jd.counts.usageOf(ctx, j.record.Job)

@@ -226,6 +226,9 @@ func resolverOf(job string, o record.Owner) resolver {
 		}
 		h := &r.Handler
 		h.Customer = o.Customer
+		if shared := c.Plans[o.Plan].LimitsOf(o.Customer); len(shared) > 0 {
+			h.Limits = slices.Concat(h.Limits, shared)
+		}
 		if h.KV != nil {
 			h.KV = new(*h.KV)
 			h.KV.Bucket = o.Bucket()
@@ -258,7 +261,8 @@ func (f *following) notePlans(now map[string]config.Plan) {
 	changed := map[string]bool{}
 	for _, plans := range []map[string]config.Plan{f.plans, now} {
 		for name := range plans {
-			if !changed[name] && !reflect.DeepEqual(f.plans[name].Handler, now[name].Handler) {
+			old, next := f.plans[name], now[name]
+			if !changed[name] && (!reflect.DeepEqual(old.Handler, next.Handler) || !slices.Equal(old.Customer.Limits, next.Customer.Limits)) {
 				changed[name] = true
 				f.editions[name]++
 			}

@@ -132,6 +132,9 @@ func (p *publisher) publish(ctx context.Context, before record.Record, next *rec
 				return err
 			}
 		}
+		if err := p.checkModuleShare(ctx, before, *next); err != nil {
+			return err
+		}
 		return p.store.catalog.Change(ctx, next.Job, catalog.Operator, p.replaceIfRoom(before.Revision, *next))
 	})
 }

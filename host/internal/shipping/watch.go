@@ -60,7 +60,7 @@ func (w *watcher) watchJob(ctx context.Context, name string) error {
 	w.jobs.noteServed(ctx, name, j)
 	told, err := w.hosts.tell(ctx, name, j, now)
 	isKnown := err == nil
-	if j.record.Running() != nil {
+	if j.record.Running() != nil && !isIdle(j) {
 		err = errors.Join(err, w.judge.review(ctx, j))
 	}
 	draining := now.State == Loading && j.record.Serving == 0

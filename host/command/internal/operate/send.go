@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/quota"
 )
 
 // SendBatch is the number of messages in one call.
@@ -250,6 +251,8 @@ func sendSome(ctx context.Context, s host.Service, queue string, m drivers.Messa
 func sendError(err error, again string) error {
 	var remote *admin.RemoteError
 	switch {
+	case errors.Is(err, quota.ErrFull):
+		return cli.Fail(cli.ExitNotFine, "", err)
 	case errors.Is(err, drivers.ErrInvalid), errors.Is(err, drivers.ErrTooLarge), errors.Is(err, drivers.ErrUnsupported),
 		errors.As(err, &remote) && remote.Status < 500:
 		return cli.Fail(cli.ExitUsage, "", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/kept/results"
 	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/meter/usage"
+	"github.com/guesthand/guesthand/host/internal/quota"
 	"github.com/guesthand/guesthand/host/internal/schedules"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
 )
@@ -27,5 +28,6 @@ var All = feature.List{
 	signals.Feature,
 	schedules.Feature,
 	keys.Feature,
+	quota.Feature,
 	deploys.Feature,
 }

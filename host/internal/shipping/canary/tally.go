@@ -106,6 +106,13 @@ func (t *Tally) state(r record.Rules) state {
 	return t.ended
 }
 
+// Activity reports whether the canary has messages in flight on this host, and counts that are not stored yet.
+func (t *Tally) Activity() (running, unstored bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.running.Len() > 0, t.pending != record.Counts{}
+}
+
 // Accept stops drawing messages for the canary.
 func (t *Tally) Accept() {
 	t.mu.Lock()

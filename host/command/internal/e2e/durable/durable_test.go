@@ -224,6 +224,7 @@ func TestDurableBadVersion(t *testing.T) {
 	}
 	hosttest.Install(t, plugins, "order", sitetest.OrderGuest(t))
 	s.Start()
+	s.AwaitLoaded("order")
 	s.Must("dead", "replay", "q", again, "--from-start")
 	s.Must("dead", "replay", "q", "--all")
 	shop.AwaitCalls(t, s, "1", "charge label mail")

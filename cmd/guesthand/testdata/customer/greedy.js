@@ -1,0 +1,32 @@
+// The payload says what the handler does, so that one module serves quiet and greedy customers.
+import { randomBytes } from "node:crypto";
+
+const table = new Uint8Array(Number(guesthand.config("table") ?? 0)).fill(7);
+const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
+
+export default async function (message) {
+  const [what, number, ...rest] = message.text.slice(0, 100).trim().split(" ");
+  const send = (payload, delay) => guesthand.send({ queue: "q", job: message.job, payload, delay });
+  switch (what) {
+    case "work": {
+      let sum = 0;
+      for (let i = 0; i < 20000; i++) sum += i % 7;
+      console.log("worked");
+      await sleep(Number(number));
+      return sum + table.length;
+    }
+    case "fail":
+      throw guesthand.permanent("the shop is down");
+    case "fan":
+      for (let i = 0; i < Number(number); i++) send(rest.join(" "));
+      return;
+    case "later":
+      return send(randomBytes(Number(number)), 300 * 86400 * 1000);
+    case "heavy":
+      return send("fail".padEnd(100) + randomBytes(Number(number) / 2).toString("hex"));
+    case "result":
+      return randomBytes(Number(number));
+    case "log":
+      for (let i = 0; i < Number(number); i++) console.log(randomBytes(500).toString("hex"));
+  }
+}

@@ -1,0 +1,54 @@
+package quota
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// header is in each follow-up message of a plan's handler: "CUSTOMER GENERATION". The generation is 1 if the parent came from
+// outside. A message for one of the operator's jobs has nothing else that ties it to its sender.
+const header = "Guesthand-Sender"
+
+// senderOf reads header. Producers may use its name, so it counts only beside a header that only hosts set.
+func senderOf(h drivers.Header) (customer string, generation int) {
+	if _, follows := h.Get(abi.HeaderParent); !follows {
+		return "", 0
+	}
+	text, _ := h.Get(header)
+	customer, number, _ := strings.Cut(text, " ")
+	generation, err := strconv.Atoi(number)
+	if err != nil || generation < 1 {
+		return "", 0
+	}
+	return customer, generation
+}
+
+// holderOf returns the customer for whom a message counts, or "". job is the message's handler.
+func (q *Quota) holderOf(job string, h drivers.Header) string {
+	if o := q.ownerOf(job); o.Exists() {
+		return o.Customer
+	}
+	customer, _ := senderOf(h)
+	return customer
+}
+
+// overhead stands for the host's own headers, and for the broker's bookkeeping.
+const overhead = 1 << 10
+
+// sizeOf returns what a message counts. It is the same when the message is sent, listed and delivered.
+func sizeOf(h drivers.Header, payload int) int64 {
+	const own = "Guesthand-"
+	n := overhead + payload
+	for name, values := range h {
+		if len(name) >= len(own) && strings.EqualFold(name[:len(own)], own) {
+			continue
+		}
+		for _, value := range values {
+			n += len(name) + len(value)
+		}
+	}
+	return int64(n)
+}
