@@ -231,7 +231,7 @@ func TestSaysWhatIsWrong(t *testing.T) {
 func TestSearchOfManyRuns(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("it stores millions of runs; make bench runs it")
+		t.Skip("-short leaves out its 15,000 runs")
 	}
 	rows := varied(15_000)
 	url := pgtest.Shared(t).URL
