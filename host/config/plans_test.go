@@ -198,3 +198,33 @@ func TestRedactedNamesAddUp(t *testing.T) {
 		t.Errorf("afterwards the plan redacts %q, want only plan", got)
 	}
 }
+
+func TestBoundsRefuseOnlyNewSidecars(t *testing.T) {
+	c := plansConfig(t, "")
+	list := func(format string, n int) string {
+		var entries []string
+		for i := range n {
+			entries = append(entries, fmt.Sprintf(format, i))
+		}
+		return strings.Join(entries, ", ")
+	}
+	for sidecar, want := range map[string]string{
+		"redact = [" + list(`"f%d"`, 100) + "]":          "",
+		"redact = [" + list(`"f%d"`, 101) + "]":          "redact: has 101 entries, and a handler of a plan can have 100",
+		"redact = [" + list(`"%0129d"`, 1) + "]":         "of 129 bytes",
+		"send = [" + list(`"default/j%d"`, 101) + "]":    "send: has 101 entries",
+		"config = {" + list(`k%d = "v"`, 257) + "}":      "config: has 257 entries",
+		"random_at_start = [" + list(`"p%d"`, 101) + "]": "random_at_start: has 101 entries",
+		`limits = [{ running = 1 }]`:                     "",
+		`limits = [{ rate = "1/d", key = "json:/k" }]`:   "limits: cannot have a key",
+	} {
+		err := c.CheckNewInPlan("basic", "job", []byte(sidecar))
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
+			t.Errorf("CheckNewInPlan(%.50s) = %v, want %q", sidecar, err, want)
+		}
+		r, excess, err := c.ResolveInPlan("basic", "job", []byte(sidecar))
+		if err != nil || len(excess) > 0 || (strings.HasPrefix(want, "redact") && len(r.Handler.Redact) != 101) {
+			t.Errorf("ResolveInPlan(%.50s) = %v, %v with %d names to redact, want it whole", sidecar, excess, err, len(r.Handler.Redact))
+		}
+	}
+}

@@ -108,7 +108,7 @@ func (c *Client) exchange(req *http.Request, r *Request) (*Response, error) {
 	if res.StatusCode < http.StatusOK { // a protocol switch, or nonsense below 100
 		err = fmt.Errorf("%w: %s answered with status %d", ErrUnavailable, res.Request.URL.Host, res.StatusCode)
 	} else if decodes {
-		err = decode(res)
+		err = decode(req.Context(), res)
 	}
 	if err == nil {
 		response.Body, response.Rest, err = c.responseBody(res, r)

@@ -134,7 +134,7 @@ type Result struct {
 	// Starting is the part of Duration in which an instance was started for this run.
 	Starting time.Duration
 	// CPU is the processor time of the run, with the start of an instance and the restoring of its memory. It does not
-	// include waits, nor the host's work for calls to the outside.
+	// include waits. The host's work for calls to the outside counts only for a customer's handler.
 	CPU time.Duration
 	// Difference is set if a durable run made another call than the earlier runs of its message, and was ended for that.
 	Difference *Difference
@@ -150,6 +150,7 @@ type Result struct {
 type (
 	inputTag  = runtag.Tag[runtag.Input]
 	resultTag = runtag.Tag[runtag.Result]
+	ownerTag  = runtag.Tag[runtag.Owner]
 )
 
 // RefusedError says why a module cannot be loaded, and what to change.

@@ -13,6 +13,7 @@ import (
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -26,6 +27,8 @@ type calls struct {
 	// memory is charged for the bodies that sessions hold. Sessions end after the run has given up its instance, so the
 	// memory cannot be found through the instance.
 	memory *linearMemory
+	// account is nil unless the handler is a customer's. It is set before the first session begins.
+	account *cputime.Account
 
 	open     []*exchange    // the calls that the guest has begun and not yet waited for
 	answered chan *exchange // receives each call whose goroutine has ended
@@ -70,6 +73,9 @@ func (cs *calls) session(k *capability.Kind) capability.Session {
 		if s.kind == k {
 			return s.Session
 		}
+	}
+	if len(cs.sessions) == 0 {
+		cs.account = cs.c.run.processor.openAccount()
 	}
 	s := k.Begin(k, cs.c.run.scope.capabilityRun(), cs.grant(k))
 	cs.sessions = append(cs.sessions, session{k, s})
@@ -201,6 +207,7 @@ func (cs *calls) perform(ctx context.Context, x *exchange) {
 		return !x.hostFull
 	}
 	began := time.Now()
+	size := len(x.Body)
 	if x.standIn != nil {
 		x.answer, x.Err = cs.askStandIn(x)
 	} else {
@@ -213,8 +220,18 @@ func (cs *calls) perform(ctx context.Context, x *exchange) {
 			x.Op.Received(x.Answer)
 		}
 	}
+	if cs.account != nil {
+		cs.account.Add(callCost + time.Duration(size+len(x.answer.Body))*byteCost)
+	}
 	cs.observe(x, began)
 }
+
+// A driver or net/http does most of a call's work, in goroutines that serve many runs. That work cannot be measured for one run,
+// so a customer's call counts with about what the cheapest calls cost.
+const (
+	callCost = 50 * time.Microsecond
+	byteCost = time.Nanosecond
+)
 
 // observe tells the observers in the run's Input about a call that was really made.
 func (cs *calls) observe(x *exchange, began time.Time) {

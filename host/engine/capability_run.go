@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
 	"github.com/guesthand/guesthand/host/internal/capability"
 )
 
@@ -31,6 +32,8 @@ func (r *capabilityRun) Refused(refusal capability.Refusal) { r.run.refusals.not
 func (r *capabilityRun) Durable() bool           { return r.run.recording.durable() }
 func (r *capabilityRun) Taped() bool             { return r.run.recording.active() }
 func (r *capabilityRun) GiveUpRecord(why string) { r.run.recording.giveUp(why) }
+
+func (r *capabilityRun) Account() *cputime.Account { return r.run.calls.account }
 
 func (r *capabilityRun) Afterwork() *capability.Afterwork { return r.run.m.engine.afterwork }
 

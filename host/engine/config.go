@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // Config holds one handler's settings for the engine. A zero value means the default.
@@ -39,7 +40,8 @@ type Config struct {
 	// Home has what Worker instances use between messages.
 	Home Home
 
-	// CPU limits the processor time of a run, without the start of an instance; 0 means no limit.
+	// CPU limits the processor time of a run, without the start of an instance; 0 means no limit. For a customer's
+	// handler it includes that start.
 	CPU time.Duration
 	// OnCPU, if set, is told of the processor time that no Result has: that of Module.Start, and that of Worker instances
 	// between messages. Several goroutines may call it at once.
@@ -58,7 +60,12 @@ type Config struct {
 	CompileTime   time.Duration
 	// NoOptimize compiles the module's code as it is, with only the counters for its limits.
 	NoOptimize bool
+
+	ownerTag
 }
+
+// customer returns the customer of a handler that belongs to a plan, or "".
+func (c *Config) customer() string { return runtag.Of(c).Customer }
 
 // withDefaults sets the defaults that Config documents, except for Instances, which depends on the module.
 func (c Config) withDefaults() Config {

@@ -28,6 +28,7 @@ type Module struct {
 	folders *folders.Grant    // nil if the handler has no folders
 	scrub   *secrets.Scrubber // removes secrets from every text that leaves a run
 	logs    *guestlog.Meter
+	turnsAs string // the name under which its work takes turns at the processors
 
 	// Each of these parts has one job, a file of its own, and its own synchronization.
 	pool   pool     // counts the runs in flight, and keeps idle instances
@@ -57,6 +58,10 @@ func newModule(e *Engine, cfg Config, p *program, info ModuleInfo) *Module {
 		folders: folders.GrantOf(cfg.Grants[folders.Key]),
 		scrub:   secrets.NewScrubber(cfg.Secrets, cfg.Hidden),
 		logs:    guestlog.NewMeter(cfg.Log),
+		turnsAs: cfg.Job,
+	}
+	if customer := cfg.customer(); customer != "" { // more handlers must not give a customer a larger share
+		m.turnsAs = "customer " + customer
 	}
 	m.pool = pool{gate: e.gate, images: &m.images, release: m.release, released: make(chan struct{})}
 	m.line = line{idle: m.pool.countIdle, saturated: processorsSaturated, maxPatience: cfg.Timeout / 8}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/cpu"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
 )
 
 // processor is the use of the processors by one piece of work: a message's run, a module's start, or a phase of a worker
@@ -15,7 +16,7 @@ import (
 // does not falsify the measurement, but occupies a thread during the wait.
 type processor struct {
 	m     *Module // nil outside of begin and end; the other methods then do nothing
-	meter cpu.Meter
+	meter cputime.Meter
 	turn  cpu.Turn
 	// lacksTurn is true if the work has given up its turn, and must wait for another before the guest goes on.
 	lacksTurn bool
@@ -24,6 +25,10 @@ type processor struct {
 	sliceBegan time.Duration
 	limit      time.Duration // 0: none
 	taken      time.Duration // what take has returned so far
+
+	// account has the host's work for the calls of a customer's handler. It is nil before the first call, and for other handlers.
+	account   *cputime.Account
+	collected time.Duration // the part of the account that the meter has
 }
 
 // begin starts to measure. The same goroutine must call end.
@@ -37,7 +42,10 @@ func (p *processor) end(returned bool) time.Duration {
 	if p.meter.Running() {
 		p.meter.Stop(clock.now())
 	}
+	p.collect()
 	p.leaveTurns(returned)
+	p.account = nil
+	p.collected = 0
 	p.m = nil
 	p.limit = 0
 	return p.take()
@@ -100,13 +108,27 @@ func (p *processor) aside(wait func() time.Duration) {
 	p.meter.Add(wait())
 }
 
+// openAccount returns the account for the host's work on the calls of a customer's handler, or nil for any other handler.
+func (p *processor) openAccount() *cputime.Account {
+	if p.account == nil && p.m != nil && p.m.cfg.customer() != "" {
+		p.account = &cputime.Account{Limit: p.m.cfg.CPU}
+	}
+	return p.account
+}
+
+// collect adds to the meter what the account has got since the previous call.
+func (p *processor) collect() {
+	if p.account != nil {
+		more := p.account.Used() - p.collected
+		p.collected += more
+		p.meter.Add(more)
+	}
+}
+
 // overLimit reports whether the work has used more processor time than it may.
 func (p *processor) overLimit(now time.Time) bool {
-	if p.limit == 0 || !p.meter.Running() || p.meter.AtMost(now) <= p.limit {
-		return false
-	}
-	p.meter.Update(now)
-	return p.meter.Used() > p.limit
+	p.collect()
+	return p.limit > 0 && p.meter.Running() && p.meter.Exceeds(p.limit, now)
 }
 
 // share waits for a turn if the time slice is over, or if the work has given up its turn.
@@ -120,7 +142,7 @@ func (p *processor) share(now time.Time, s scope) {
 		return
 	}
 	p.meter.Stop(now)
-	request := cpu.Request{Job: p.m.cfg.Job, Done: func() <-chan struct{} { return s.context().Done() }}
+	request := cpu.Request{Job: p.m.turnsAs, Done: func() <-chan struct{} { return s.context().Done() }}
 	if sliceOver {
 		request.Computed = max(1, p.meter.Used()-p.sliceBegan)
 		p.sliceBegan = p.meter.Used()

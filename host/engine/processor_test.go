@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 func TestProcessorTimeOfARun(t *testing.T) {
@@ -80,5 +81,22 @@ func BenchmarkMeter(b *testing.B) {
 			b.ReportMetric(float64(whole)/batch, "ns/op")
 			b.ReportMetric(float64(whole)/float64(whole-meter), "x-unmetered")
 		})
+	}
+}
+
+func TestCustomersLimitIncludesAStartForAMessage(t *testing.T) {
+	e := newEngine(t, engine.Options{})
+	for customer, want := range map[string]string{"": "(start_timeout)", "acme": "(cpu), including the start"} {
+		cfg := engine.Config{CPU: 20 * time.Millisecond, Timeout: time.Minute, StartTimeout: 200 * time.Millisecond}
+		runtag.Of(&cfg).Customer = customer
+		if err := load(t, e, wat(t, "init_loop"), cfg).Start(t.Context()); err == nil || !strings.Contains(err.Error(), "(start_timeout)") {
+			t.Errorf("customer %q: Start() = %v, want it to name start_timeout", customer, err)
+		}
+		if customer != "" {
+			cfg.StartTimeout = time.Minute
+		}
+		if r := run(load(t, e, wat(t, "init_loop"), cfg), ""); !strings.Contains(r.End.Text, want) {
+			t.Errorf("customer %q: a start for a message ended with %q, want %q in it", customer, r.End.Text, want)
+		}
 	}
 }

@@ -96,7 +96,11 @@ type Outbox interface {
 // grantsOf returns what a handler was granted, by the configuration key of each capability. A capability without a key is
 // listed under its name.
 func grantsOf(cfg *Config) map[string]any {
-	grants := map[string]any{kv.Kind.Key: kv.Grant{MaxBytes: cfg.KVBytes}}
+	values := kv.Grant{MaxBytes: cfg.KVBytes}
+	if cfg.customer() != "" {
+		values.MaxPlanned = kv.MaxPlannedInPlan(cfg.Sends)
+	}
+	grants := map[string]any{kv.Kind.Key: values}
 	if cfg.HTTP != nil {
 		grants[web.Kind.Key] = &web.Grant{Client: cfg.HTTP, Calls: cfg.HTTPCalls}
 	}

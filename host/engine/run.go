@@ -30,7 +30,7 @@ func (m *Module) Run(c *Call) (r Result) {
 	if m.kind.Background { // the run may have waited in the line
 		began = clock.now()
 	}
-	m.engine.scheduler.NoteRun(m.cfg.Job, began)
+	m.engine.scheduler.NoteRun(m.turnsAs, began)
 	c.run.processor.begin(m, began)
 	keep := false
 	defer func() {
@@ -90,7 +90,7 @@ func runMessage(c *Call, inst *instance, r *Result) (keep bool) {
 	if lines := c.run.log.Lines(); lines != nil {
 		(*logSource)(c).Publish(lines)
 	}
-	c.run.watchdog.beginMessage(r.Started.Add(r.Starting))
+	c.run.watchdog.beginMessage(r.Started, r.Starting)
 	end := &c.run.end
 	*end = abi.End{}
 	shared := inst.m.kind.SharesMemory

@@ -147,7 +147,7 @@ func (s *supplier) releaseStartSlot() { <-s.starts }
 
 // start makes and starts an instance within Config.StartTimeout. If it returns no instance, the end says why.
 func (s *supplier) start(c *Call) (*instance, abi.End) {
-	c.run.watchdog.begin(time.Now(), s.m.cfg.StartTimeout)
+	c.run.watchdog.beginStart(time.Now())
 	inst := newInstance(s.m)
 	if end, ok := inst.lifecycle.Start(c); !ok {
 		return nil, end

@@ -26,6 +26,7 @@ const (
 type watchdog struct {
 	c             *Call
 	memoryChecked time.Time
+	startCounts   bool // the run has started an instance for its message, and Config.CPU includes that start
 }
 
 // begin sets the deadline to timeout after now.
@@ -34,16 +35,35 @@ func (w *watchdog) begin(now time.Time, timeout time.Duration) {
 	w.memoryChecked = now
 }
 
-// beginMessage sets the limits of a message's run, which has its instance now.
-func (w *watchdog) beginMessage(now time.Time) {
-	m := w.c.run.m
-	if m.hasCPUDeadline() {
-		w.begin(now, m.cfg.CPU)
-		return
+// beginStart sets the limits of an instance's start.
+func (w *watchdog) beginStart(now time.Time) {
+	r := &w.c.run
+	cfg := &r.m.cfg
+	forMessage := r.ownProcessor.m != nil // only Module.Run begins that processor for a customer's handler
+	w.startCounts = forMessage && cfg.CPU > 0 && cfg.customer() != ""
+	timeout := cfg.StartTimeout
+	if w.startCounts && r.m.hasCPUDeadline() {
+		timeout = min(timeout, cfg.CPU)
+	} else if w.startCounts {
+		r.processor.limitTo(cfg.CPU)
 	}
-	w.begin(now, m.cfg.Timeout)
-	if m.cfg.CPU > 0 {
-		w.c.run.processor.limitTo(m.cfg.CPU)
+	w.begin(now, timeout)
+}
+
+// beginMessage sets the limits of a message's run, which has its instance now. The run has spent starting on the instance's start.
+func (w *watchdog) beginMessage(began time.Time, starting time.Duration) {
+	m := w.c.run.m
+	now := began.Add(starting)
+	switch {
+	case m.hasCPUDeadline() && w.startCounts:
+		w.begin(now, m.cfg.CPU-starting)
+	case m.hasCPUDeadline():
+		w.begin(now, m.cfg.CPU)
+	default:
+		w.begin(now, m.cfg.Timeout)
+		if m.cfg.CPU > 0 && !w.startCounts {
+			w.c.run.processor.limitTo(m.cfg.CPU)
+		}
 	}
 }
 
@@ -61,7 +81,7 @@ func (w *watchdog) check() {
 	now := w.checkTime()
 	w.checkMemory(now)
 	if r.processor.overLimit(now) {
-		r.ending.abortOverCPU(fmt.Sprintf("processor time of %s exceeded (cpu)", r.m.cfg.CPU))
+		r.ending.abortOverCPU(fmt.Sprintf("processor time of %s exceeded (cpu)%s", r.m.cfg.CPU, w.startNote()))
 	}
 	r.processor.share(now, r.scope)
 	r.scope.throttle()
@@ -133,13 +153,23 @@ func (w *watchdog) abortHostFull() {
 
 func (w *watchdog) timeLeft() time.Duration { return time.Until(w.c.stop.Deadline()) }
 
+// startNote completes the text of a run that has exceeded Config.CPU.
+func (w *watchdog) startNote() string {
+	if w.startCounts {
+		return ", including the start of an instance for this message"
+	}
+	return ""
+}
+
 func (w *watchdog) timeoutText() string {
 	cfg := &w.c.run.m.cfg
-	if w.c.run.starting {
+	cpuComesFirst := w.startCounts && w.c.run.m.hasCPUDeadline() && cfg.CPU < cfg.StartTimeout
+	if w.c.run.starting && !cpuComesFirst {
 		return fmt.Sprintf("an instance takes longer than %s to start (start_timeout)", cfg.StartTimeout)
 	}
 	if w.c.run.m.hasCPUDeadline() {
-		return fmt.Sprintf("time of %s exceeded (cpu); waits count too, because the host cannot add its counters to this module", cfg.CPU)
+		return fmt.Sprintf("time of %s exceeded (cpu)%s; waits count too, because the host cannot add its counters to this module",
+			cfg.CPU, w.startNote())
 	}
 	return fmt.Sprintf("deadline of %s exceeded", cfg.Timeout)
 }

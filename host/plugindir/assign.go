@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // Assignment is a version of a job that does not come from the job's files. Do not change it after Assign.
@@ -30,7 +31,12 @@ type Assignment struct {
 	// OnLoad is called after each load, with nil if the version serves. The error wraps ErrUnread if Read has failed. OnLoad
 	// must not call the Directory. May be nil.
 	OnLoad func(error)
+
+	ownerTag
 }
+
+// ownerTag has the fields that only the host uses; see runtag.Of. The alias keeps the embedded field unexported.
+type ownerTag = runtag.Tag[runtag.Owner]
 
 // ErrUnread is the reason for another try after Assignment.Read has failed.
 var ErrUnread = errors.New("a running host tries again")

@@ -88,12 +88,19 @@ func (d *Directory) launchWakesLocked(ctx context.Context, now time.Time) (next 
 	slices.SortFunc(idle, func(a, b *job) int { return d.demands[a.name].Since.Compare(d.demands[b.name].Since) })
 	most := wakesPerProcessor * runtime.GOMAXPROCS(0)
 	quick := 0
-	for _, began := range d.wakes {
+	ofCustomer := map[string]int{}
+	for j, began := range d.wakes {
+		ofCustomer[j.customer()]++
 		if now.Sub(began) < quickWake {
 			quick++
 		}
 	}
 	for _, j := range idle {
+		customer := j.customer()
+		if customer != "" && ofCustomer[customer] >= most/2 { // the other half is left to others
+			continue
+		}
+		ofCustomer[customer]++
 		if quick >= most || len(d.wakes) >= slowWakes*most {
 			return min(next, quickWake/4)
 		}

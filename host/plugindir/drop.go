@@ -3,7 +3,6 @@ package plugindir
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
@@ -20,8 +19,6 @@ const (
 	// loading a handler again and again takes at most a thousandth of a processor.
 	leastPatience  = time.Minute
 	patienceFactor = 1000
-	// scarceShare is the part of the host's memory limit from which each round drops a tenth of the modules.
-	scarceShare = 0.75
 	// firstUse is how long a module that was just loaded is safe, so that the message which has asked for it finds it.
 	firstUse = time.Second
 	// afterCheck is how long a module stays that has only been checked. The next one to check may have the same compiled code.
@@ -65,42 +62,38 @@ func (d *Directory) tend(ctx context.Context) {
 	}
 }
 
-// dropUnused drops the modules that have had no message for long. If too many are loaded or memory is scarce, it also drops the
-// ones that have been unused for longest in proportion to what their load costs.
+// dropUnused drops the modules that have had no message for long. If too many are loaded or memory is scarce, it drops more.
 func (d *Directory) dropUnused(now time.Time) {
-	scarce := d.o.Engine != nil && d.o.Engine.MemoryShare() > scarceShare
+	var memory float64
+	if d.o.Engine != nil {
+		memory = d.o.Engine.MemoryShare()
+	}
 	d.mu.Lock()
 	if !d.crowdedLocked() {
 		d.wakeAllLocked()
 		d.mu.Unlock()
 		return
 	}
-	excess := len(d.loaded) - cmp.Or(d.o.Config().Loaded, many)
-	if scarce {
-		excess = max(excess, 1+len(d.loaded)/10)
-	}
-	type candidate struct {
-		*job
-		score float64
-	}
 	var overdue, others []candidate
 	for _, j := range d.loaded {
 		v := j.serving.version
 		unused := time.Duration(clock.Ticks(now) - v.used.Load())
-		switch c := (candidate{j, float64(unused) / float64(max(v.facts.Cost, time.Millisecond))}); {
-		case unused <= 0 || j.loading || v.refs.Load() > 1 || j.serving.staysLoaded():
-		case unused > v.patience():
+		c := candidate{job: j, customer: j.serving.handler.Customer, memory: v.memory(),
+			score: float64(unused) / float64(max(v.facts.Cost, time.Millisecond)),
+			busy:  unused <= 0 || j.loading || v.refs.Load() > 1 || j.serving.staysLoaded()}
+		switch {
+		case !c.busy && unused > v.patience():
 			overdue = append(overdue, c)
-		case excess > 0:
+		case !c.busy || c.customer != "":
 			others = append(others, c)
 		}
 	}
-	slices.SortFunc(others, func(a, b candidate) int { return cmp.Compare(b.score, a.score) })
+	excess := len(d.loaded) - cmp.Or(d.o.Config().Loaded, many)
 	var dropped []*Plugin
-	for _, c := range append(overdue, others[:min(len(others), max(0, excess-len(overdue)))]...) {
-		dropped = append(dropped, c.serving)
-		c.serving = c.serving.withoutModule()
-		d.publish(c.name)
+	for _, c := range append(overdue, giveWay(others, excess-len(overdue), 1+len(d.loaded)/10-len(overdue), memory)...) {
+		dropped = append(dropped, c.job.serving)
+		c.job.serving = c.job.serving.withoutModule()
+		d.publish(c.job.name)
 	}
 	d.mu.Unlock()
 	for _, p := range dropped {

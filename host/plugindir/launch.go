@@ -49,12 +49,22 @@ func (d *Directory) launchLoadsLocked(ctx context.Context, due []*job, now time.
 		if j.triesAgain(d.epoch) && slices.ContainsFunc(d.loads, func(l *job) bool { return l.triesAgain(d.epoch) }) {
 			continue // starts that have failed before get only one of the loads
 		}
+		if d.customerLoadsLocked(j) {
+			continue
+		}
 		if len(d.loads) == maxLoads {
 			return d.makeWay(j, now)
 		}
 		d.beginLoadLocked(ctx, j, now)
 	}
 	return d.launchBacklogLocked(ctx, now)
+}
+
+// customerLoadsLocked reports whether a job must wait because its customer has a load running. A customer gets only one of the
+// loads, so that slow modules of one customer do not delay the others.
+func (d *Directory) customerLoadsLocked(j *job) bool {
+	customer := j.customer()
+	return customer != "" && slices.ContainsFunc(d.loads, func(l *job) bool { return l.loadsFor == customer })
 }
 
 // dueJobsLocked returns the jobs to load in their order, without the backlog, and how long until others may be due.
@@ -133,8 +143,15 @@ func (d *Directory) launchBacklogLocked(ctx context.Context, now time.Time) time
 		if d.crowdedLocked() && now.Before(from) {
 			return from.Sub(now)
 		}
-		j := d.backlog[len(d.backlog)-1]
-		d.backlog = slices.Delete(d.backlog, len(d.backlog)-1, len(d.backlog))
+		next := len(d.backlog) - 1
+		for next >= 0 && d.customerLoadsLocked(d.backlog[next]) {
+			next--
+		}
+		if next < 0 {
+			break
+		}
+		j := d.backlog[next]
+		d.backlog = slices.Delete(d.backlog, next, next+1)
 		if j.inBacklog && d.jobs[j.name] == j {
 			d.publish(j.name)
 			d.beginLoadLocked(ctx, j, now)
@@ -146,6 +163,7 @@ func (d *Directory) launchBacklogLocked(ctx context.Context, now time.Time) time
 func (d *Directory) beginLoadLocked(ctx context.Context, j *job, now time.Time) {
 	ctx, j.interrupt = context.WithCancel(ctx)
 	j.loading = true
+	j.loadsFor = j.customer()
 	j.makingWay = false
 	j.began = now
 	d.loads = append(d.loads, j)

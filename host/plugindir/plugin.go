@@ -146,6 +146,7 @@ type facts struct {
 	Declared     map[string]string `json:"declared,omitempty"`
 	Program      declared.Program  `json:"program,omitempty"`
 	Start        *engine.StartInfo `json:"-"`
+	Held         uint64            `json:"-"`     // about how much memory the loaded module takes without its instances, in bytes
 	Since        time.Time         `json:"since"` // when it was checked
 	Cost         time.Duration     `json:"cost"`  // how long its latest load has taken
 }
@@ -154,6 +155,10 @@ func factsOf(m *engine.Module, h config.Handler) facts {
 	info := m.Info()
 	f := facts{Digest: info.Digest, Size: info.Size, Dialect: info.Dialect, Instances: info.Instances,
 		InstancesWhy: info.InstancesWhy, Warning: info.Warning, Start: info.Start}
+	f.Held = uint64(info.Size)
+	if info.Image != nil {
+		f.Held += info.Image.Kept
+	}
 	f.noteDeclarations(m, h)
 	return f
 }

@@ -39,6 +39,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // Bounds on what is read and loaded at once.
@@ -174,6 +175,7 @@ type job struct {
 	retryAt    time.Time // when to retry a version that was refused temporarily; zero: never
 	slowStarts int       // how often in a row that version has used up start_timeout
 	loading    bool
+	loadsFor   string             // the customer of the running load, or ""
 	began      time.Time          // start of the running load
 	interrupt  context.CancelFunc // cancels the running load
 	makingWay  bool               // the running load was cancelled to make way for another
@@ -194,6 +196,14 @@ type job struct {
 	digest  string  // of the newest version that was read; "" if none was
 	err     error   // why the newest version does not serve; nil if it does
 	logged  string  // the last logged error
+}
+
+// customer returns whose handler the job's newest version is, or "" for a job of the operator.
+func (j *job) customer() string {
+	if j.seen.assigned == nil {
+		return ""
+	}
+	return runtag.Of(j.seen.assigned).Customer
 }
 
 func (j *job) isIdle() bool   { return j.serving != nil && j.serving.Idle() }

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/outbound/awssign"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // EngineConfig returns the part of a handler's settings that the engine needs, except for HTTP.
@@ -41,6 +42,9 @@ func EngineConfig(h config.Handler) engine.Config {
 		SendBytes: h.SendBytes,
 		Grants:    h.Grants,
 		Durable:   h.Durable != nil,
+	}
+	if h.Plan != "" {
+		runtag.Of(&c).Customer = h.Customer
 	}
 	if h.KV != nil {
 		c.KVBytes = h.KV.MaxBytes

@@ -2,49 +2,41 @@ package records
 
 import (
 	"bytes"
-	"encoding/json"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
+	"github.com/guesthand/guesthand/host/internal/fields"
 )
 
 // redacted takes the place of a value.
-const redacted = "redacted"
+const redacted = fields.Redacted
 
 // alwaysRedacted are headers that hold passwords.
-var alwaysRedacted = []string{"Authorization", "Proxy-Authorization", "Cookie", "Set-Cookie"}
-
-const (
-	// shortestPassed is the length from which the value of a field is also replaced where it has no name.
-	shortestPassed = 6
-	// maxPassed is for how many values of a run that is done.
-	maxPassed = 200
-)
+var alwaysRedacted = fields.NewNames([]string{"Authorization", "Proxy-Authorization", "Cookie", "Set-Cookie"})
 
 // redactor replaces values in a record. The same values are replaced in a run that is compared with it, so that both
 // sides stay equal.
 type redactor struct {
-	names   fieldNames // also of headers
+	names   *fields.Names // also of headers
 	secrets secrets.Set
 	scrub   *secrets.Scrubber
 	// passed are the values of the fields in one record. A handler may pass them on under another name, or in a path.
-	passed []edit
+	passed fields.Passed
 	// split is true if the record has streams. A field at the end of a text may then have its value in the next.
 	split bool
 }
 
 // newRedactor returns a redactor for a handler's own secrets, and for the ones that the host adds to its requests.
 func newRedactor(names []string, own map[string]string, added ...map[string]string) redactor {
-	return redactor{names: names, secrets: secrets.Of(own), scrub: secrets.NewScrubber(append(added, own)...)}
+	return redactor{names: fields.NewNames(names), secrets: secrets.Of(own), scrub: secrets.NewScrubber(append(added, own)...)}
 }
 
 // Redactor returns a function that replaces the values of the named fields in a text. It also replaces the values that
 // those fields have in a message, wherever they stand. The function does not change its argument.
 func Redactor(names []string, payload []byte, headers map[string][]string) func([]byte) []byte {
-	return redactor{names: names}.knowing(engine.Record{Payload: payload, Headers: headers}).body
+	return fields.Redactor(names, payload, headers, nil)
 }
 
 // redact changes only r itself, not what its fields refer to.
@@ -96,26 +88,24 @@ func (c change) of(text string) string { return string(c([]byte(text))) }
 
 // knowing returns a redactor that knows the values of the fields in a record.
 func (d redactor) knowing(r engine.Record, streams ...stream) redactor {
-	if d.passed = nil; len(d.names) == 0 {
+	if d.passed = (fields.Passed{}); d.names.Empty() {
 		return d
 	}
-	note := func(e edit) {
-		known := slices.ContainsFunc(d.passed, func(p edit) bool { return p.value == e.value })
+	note := func(e fields.Edit) {
 		// A secret gets its mark, so that a replay finds it again.
-		if !known && len(e.value) >= shortestPassed && len(d.passed) < maxPassed && e.value != redacted &&
-			change(d.secrets.Hide).of(e.value) == e.value {
-			d.passed = append(d.passed, e)
+		if d.passed.Wants(e.Value) && change(d.secrets.Hide).of(e.Value) == e.Value {
+			d.passed.Note(e)
 		}
 	}
 	look := func(text []byte) []byte {
-		for _, e := range d.names.edits(text, 0) {
+		for _, e := range d.names.Edits(text) {
 			note(e)
 		}
 		return text
 	}
 	rewrite(&r, func(name string, value []byte, _ change) []byte {
-		if d.names.has(name) {
-			note(edit{value: string(value)})
+		if d.names.Has(name) {
+			note(fields.Edit{Value: string(value)})
 		}
 		return look(value)
 	}, look, look)
@@ -126,7 +116,7 @@ func (d redactor) knowing(r engine.Record, streams ...stream) redactor {
 }
 
 func (d redactor) header(name string, value []byte, text change) []byte {
-	if d.names.has(name) || fieldNames(alwaysRedacted).has(name) {
+	if d.names.Has(name) || alwaysRedacted.Has(name) {
 		return []byte(redacted)
 	}
 	return text(value)
@@ -174,51 +164,19 @@ func (d redactor) outgoing(b []byte) []byte { return d.scrub.Bytes(d.body(b)) }
 
 // withoutFields replaces the values of the named fields. All other bytes stay as they are.
 func (d redactor) withoutFields(b []byte) []byte {
-	stays := func(e edit) bool { return d.split && e.from == len(b) || d.inSecret(b, e) }
-	return apply(b, slices.DeleteFunc(d.names.edits(b, 0), stays))
+	stays := func(e fields.Edit) bool { return d.split && e.From == len(b) || d.inSecret(b, e) }
+	return fields.Apply(b, slices.DeleteFunc(d.names.Edits(b), stays))
 }
 
 // inSecret reports whether a value is a part of a secret that has fields itself. Hide would not find the rest of it.
-func (d redactor) inSecret(b []byte, v edit) bool {
+func (d redactor) inSecret(b []byte, v fields.Edit) bool {
 	return slices.ContainsFunc(d.secrets, func(s secrets.Form) bool {
 		n := len(s.Text)
-		return n > v.to-v.from && bytes.Contains(b[max(0, v.to-n):min(len(b), v.from+n)], []byte(s.Text))
+		return n > v.To-v.From && bytes.Contains(b[max(0, v.To-n):min(len(b), v.From+n)], []byte(s.Text))
 	})
 }
 
 // withoutPassed replaces the values in passed wherever they stand as whole words, also with escapes.
 func (d redactor) withoutPassed(b []byte) []byte {
-	if len(d.passed) == 0 {
-		return b
-	}
-	all := d.passedIn(b)
-	for _, v := range secrets.Views(b) {
-		all = append(all, original(v, d.passedIn(v.Text))...)
-	}
-	all = slices.DeleteFunc(merged(all), func(e edit) bool { return d.inSecret(b, e) })
-	out := apply(b, all)
-	if len(all) > 0 && json.Valid(b) && !json.Valid(out) { // one was a number, and the handler must still read the rest
-		for i := range all {
-			all[i].standIn = "0"
-		}
-		return apply(b, all)
-	}
-	return out
-}
-
-func (d redactor) passedIn(b []byte) (all []edit) {
-	for _, p := range d.passed {
-		standIn := redacted
-		if p.standIn == "0" {
-			standIn = p.standIn
-		}
-		for _, value := range slices.Compact([]string{p.value, strings.ReplaceAll(p.value, " ", "+")}) {
-			for from, to := range words(b, value) {
-				if to == len(b) || !inWord(b[to]) {
-					all = append(all, edit{from: from, to: to, standIn: standIn})
-				}
-			}
-		}
-	}
-	return all
+	return d.passed.Without(b, func(e fields.Edit) bool { return d.inSecret(b, e) })
 }

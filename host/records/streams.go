@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/fields"
 )
 
 // stream is the bodies that a connection has carried in one direction. A value may be split between them.
@@ -49,10 +50,10 @@ func (d redactor) redactStream(s stream) {
 	p := s.pieces()
 	text := p.Joined()
 	var spans []secrets.Span
-	all := append(d.names.edits(text, 0), d.passedIn(text)...)
-	for _, e := range merged(slices.DeleteFunc(all, func(e edit) bool { return e.from == e.to || d.inSecret(text, e) })) {
-		standIn := cmp.Or(e.standIn, " ") // an empty read would be the connection's end
-		spans = append(spans, secrets.Span{From: e.from, To: e.to, With: func(int, int) string { return standIn }})
+	all := append(d.names.Edits(text), d.passed.In(text)...)
+	for _, e := range fields.Merged(slices.DeleteFunc(all, func(e fields.Edit) bool { return e.From == e.To || d.inSecret(text, e) })) {
+		standIn := cmp.Or(e.StandIn, " ") // an empty read would be the connection's end
+		spans = append(spans, secrets.Span{From: e.From, To: e.To, With: func(int, int) string { return standIn }})
 	}
 	p.Replace(spans)
 	d.secrets.HidePieces(p)

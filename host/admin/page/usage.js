@@ -2,7 +2,7 @@
 
 /**
  * The answer of /v1/usage.
- * @typedef {{runs: number, cpu_ms: number, outside_ms: number}} UsageSum
+ * @typedef {{runs: number, cpu_ms: number, outside_ms: number, host_starts_ms?: number}} UsageSum
  * @typedef {{since: string, until: string, items: (UsageSum & Record<string, string>)[], more?: number, total: UsageSum,
  *   silent?: string[], cut_short?: {host: string, after: string}[], unshared?: string[]}} Usage
  */
@@ -17,9 +17,12 @@ const cpuSeconds = (ms) => (ms / 1000).toLocaleString('en', {minimumFractionDigi
 function usageTable(u, by) {
   const heads = [...by.map((name) => [name[0].toUpperCase() + name.slice(1)]), ['Runs', 'number'], ['Processor time', 'number'],
     ['Outside runs', 'number minor', 'The part for starts, and for work between messages']];
+  const hasStarts = Boolean(u.total.host_starts_ms);
+  if (hasStarts) heads.push(['Host starts', 'number minor', 'Starts that a host has chosen; not part of the processor time']);
   return table('Usage', heads, u.items.map((item) => el('tr', {key: JSON.stringify(by.map((name) => item[name]))},
     by.map((name) => cell(item[name] ? el('span', {title: item[name]}, clip(item[name])) : muted('none'))),
-    num(item.runs), num(cpuSeconds(item.cpu_ms)), num(cpuSeconds(item.outside_ms)))));
+    num(item.runs), num(cpuSeconds(item.cpu_ms)), num(cpuSeconds(item.outside_ms)),
+    hasStarts && num(cpuSeconds(item.host_starts_ms || 0)))));
 }
 
 /**

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
 )
 
 // Run is what a capability can ask of the run that it serves. Only the run's goroutine may call it. A method that ends the
@@ -68,6 +69,12 @@ type Streams interface {
 	// Hold reports whether the host has that many more bytes for the run, until Drop. Any goroutine may call these two.
 	Hold(size int) bool
 	Drop(size int)
+}
+
+// Billed is a Run that can count the work which a capability does for it in other goroutines.
+type Billed interface {
+	// Account returns nil if that work does not count for this handler.
+	Account() *cputime.Account
 }
 
 // Guest is the part of a Run that only an Import needs.

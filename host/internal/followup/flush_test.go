@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -96,5 +97,41 @@ func TestTheErrorsOfABatch(t *testing.T) {
 			t.Errorf("Flush() with the broker's error %q = %v, want only %q", broker, err, want)
 		}
 		stagetest.Equal(t, "the messages that the worker would still send", ids(a), "")
+	}
+}
+
+// Each run sends ten messages that stay sent. What these carry as their shares could be sent without asking the store.
+func TestBoundHoldsThroughDelaysAndRetries(t *testing.T) {
+	const total = 200
+	ten := sends(slices.Repeat([]string{"leaf"}, 10)...)
+	for _, how := range []string{"at once", "at once, after a canary", "after a failure"} {
+		s := stagetest.New(t, senders, "")
+		sent, shares := 0, 0
+		note := func(h drivers.Header) {
+			sent++
+			shares += h.Count(abi.HeaderFollowUps)
+		}
+		for run := range 100 {
+			tally := drivers.Tally{Delays: run / 4, Failures: (run + 2) / 4}
+			if how != "at once, after a canary" {
+				tally = drivers.Tally{Delays: run / 2, Failures: (run + 1) / 2}
+			}
+			a, flush := running(s, stagetest.Again(tally))
+			a.Handler.SendTotal = total
+			a.Repeated = how == "at once, after a canary" && run%2 == 1
+			if how == "after a failure" {
+				s.Host.Stages.AfterRun(stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Retry), KeepSends: true, Sends: ten}))
+				for _, m := range a.FollowUps {
+					note(m.Headers)
+				}
+			} else if flush(send.Batch{Sends: ten}) == nil {
+				for _, d := range s.Receive("q", len(ten)) {
+					note(d.Headers)
+				}
+			}
+		}
+		if sent < total-len(ten) || sent+shares > 2*total {
+			t.Errorf("%s: 100 runs have sent %d messages with shares of %d, want %d to %d in all", how, sent, shares, total-len(ten), 2*total)
+		}
 	}
 }

@@ -21,6 +21,9 @@ import (
 // Each follow-up message carries its share in the header Guesthand-Follow-Ups: the number of messages that may follow from it
 // without asking the store. That number is a part of what remained of its parent's share. The shape of a tree is not known
 // beforehand, so a run that needs more than its share draws the rest from the tree's counter in the store.
+//
+// Messages that are sent at once, or by a run that has not succeeded, stay sent when their parent runs again. The parent cannot
+// note that, because its host may die. So run n has only 1/n of the share, and such messages must leave 1/(n+1) for later runs.
 
 // inheritance is what the follow-up messages of one run get from their parent.
 type inheritance struct {
@@ -58,6 +61,7 @@ func arrival(d *drivers.Delivery) string {
 // account is what a run has left of its message's share.
 type account struct {
 	share int
+	later int // the part of share that the next run of the message begins with
 	place tree.Place
 	sent  int // how many messages the run has paid for
 }
@@ -73,13 +77,22 @@ func accountOf(a *stage.Attempt) *account {
 	if _, ok := a.Headers.Get(abi.HeaderFollowUps); ok {
 		acc.share = min(total, a.Headers.Count(abi.HeaderFollowUps))
 	}
+	run := a.Carry.Attempt()
+	acc.later = acc.share / (run + 1)
+	acc.share /= run
+	if a.Repeated { // the discarded run of a canary has had this attempt's part
+		acc.share = acc.later
+	}
 	acc.place = Place(a).Within(total)
 	return acc
 }
 
+// spare returns how much of its share the run may give away.
+func (acc *account) spare() int { return acc.share - acc.later }
+
 // spend counts n messages against the bound of their tree. It returns an error if they exceed the bound. infix is that of their ids.
 func (acc *account) spend(a *stage.Attempt, counters *tree.Counters, infix string, n int) error {
-	paid := min(n, acc.share)
+	paid := min(n, acc.spare())
 	place := acc.place.After(paid)
 	if paid < n {
 		run := tree.Name(place.Mark, a.ID, infix, strconv.Itoa(n))
@@ -88,8 +101,11 @@ func (acc *account) spend(a *stage.Attempt, counters *tree.Counters, infix strin
 			a.Queue.Warn("trees", "could not count follow-up messages in the store; this host counts them by itself", logkey.Error, err)
 		}
 		if room < n-paid {
-			return fmt.Errorf("%d messages, but only %d more may follow from this one; "+
-				"send_total = 0 in [handlers.%s] lifts the bound", n, paid+room, a.Job)
+			remedy := fmt.Sprintf("send_total = 0 in [handlers.%s] lifts the bound", a.Job)
+			if a.Handler.Plan != "" {
+				remedy = "the bound is send_total, which plan " + a.Handler.Plan + " limits"
+			}
+			return fmt.Errorf("%d messages, but only %d more may follow from this one; %s", n, paid+room, remedy)
 		}
 	}
 	acc.place = place
@@ -109,10 +125,13 @@ func pay(a *stage.Attempt, counters *tree.Counters, sends []engine.Send) (inheri
 		return unbounded(a), nil
 	}
 	acc := accountOf(a)
+	if stage.Succeeded(a.Result.End) {
+		acc.later = 0
+	}
 	if err := acc.spend(a, counters, Infix(a), len(sends)); err != nil {
 		return inheritance{}, err
 	}
-	return inheritance{acc.place, divideWithClosing(a, sends, acc.share)}, nil
+	return inheritance{acc.place, divideWithClosing(a, sends, acc.spare())}, nil
 }
 
 // payForBatch pays for n messages that leave during a run. The run may send any number of further messages, so a batch gets at
@@ -125,7 +144,7 @@ func payForBatch(a *stage.Attempt, counters *tree.Counters, infix string, n int)
 	if err := acc.spend(a, counters, infix, n); err != nil {
 		return inheritance{}, err
 	}
-	each := acc.share / (4 * acc.sent)
+	each := min(acc.share/(4*acc.sent), acc.spare()/n)
 	acc.share -= n * each
 	return inheritance{acc.place, func(*engine.Send) int { return each }}, nil
 }

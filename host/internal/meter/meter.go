@@ -36,11 +36,14 @@ type Account struct {
 type Use struct {
 	Runs int64         `json:"runs"`
 	CPU  time.Duration `json:"cpu"`
+	// HostStarts is the processor time of the starts that a host has chosen. It is no part of CPU, so older hosts do not bill it.
+	HostStarts time.Duration `json:"host_starts,omitempty"`
 }
 
 func (u *Use) add(more Use) {
 	u.Runs += more.Runs
 	u.CPU += more.CPU
+	u.HostStarts += more.HostStarts
 }
 
 // dayOf returns the beginning of the day in UTC that contains t.

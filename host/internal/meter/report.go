@@ -56,6 +56,8 @@ type Sum struct {
 	CPUMS float64 `json:"cpu_ms"`
 	// OutsideMS is the part of CPUMS that belongs to no run: the starts of loads, and work between messages.
 	OutsideMS float64 `json:"outside_ms"`
+	// HostStartsMS is the time for which hosts have started customers' handlers by their own choice. It is no part of CPUMS.
+	HostStartsMS float64 `json:"host_starts_ms,omitempty"`
 }
 
 // CutShort is a host that has written nothing after some time.
@@ -79,7 +81,7 @@ func (s *exactSum) count(l line) {
 
 func (s exactSum) sum() Sum {
 	millis := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-	return Sum{Runs: s.Runs, CPUMS: millis(s.CPU), OutsideMS: millis(s.outside)}
+	return Sum{Runs: s.Runs, CPUMS: millis(s.CPU), OutsideMS: millis(s.outside), HostStartsMS: millis(s.HostStarts)}
 }
 
 // Sources is what a report is made from.

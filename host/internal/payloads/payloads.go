@@ -7,16 +7,18 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/fields"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
 )
 
 const (
@@ -29,12 +31,15 @@ const (
 	// maxHeaderBytes bounds the headers that a run keeps, and maxWithheld the names of the others.
 	maxHeaderBytes = 8 << 10
 	maxWithheld    = 32
+	// maskTime is the processor time for the search of fields in one log or message of a customer's handler. A text that needs
+	// more is replaced as a whole.
+	maskTime = 500 * time.Millisecond
 )
 
 // Stage returns the stage that completes the ledger's rows.
 func Stage() stage.Stage {
 	k := new(keeper)
-	return stage.Stage{MaskLog: maskLog, Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
+	return stage.Stage{MaskLog: maskLog, AfterRun: k.maskEarly, Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
 		k.describe(a, &row)
 		return row
 	}}
@@ -46,7 +51,24 @@ func maskLog(h *config.Handler, d *drivers.Delivery, log string) string {
 		return log
 	}
 	head := d.Payload[:min(len(d.Payload), readForLog)]
-	return string(records.Redactor(names, head, d.Headers)([]byte(log)))
+	bounded(h, func(spent func() bool) { log = string(fields.Redactor(names, head, d.Headers, spent)([]byte(log))) })
+	return log
+}
+
+// bounded calls mask. For a customer's handler that has something to hide, it bounds the work, and returns its processor time.
+// For any other handler, spent is nil and the result is 0.
+func bounded(h *config.Handler, mask func(spent func() bool)) time.Duration {
+	if h.Plan == "" || len(h.Redact)+len(h.Secrets) == 0 {
+		mask(nil)
+		return 0
+	}
+	return cputime.Measure(func(m *cputime.Meter) {
+		mask(func() bool {
+			now := time.Now()
+			m.Tick(now)
+			return m.Exceeds(maskTime, now)
+		})
+	})
 }
 
 type keeper struct{ known atomic.Pointer[knownSecrets] }
@@ -57,29 +79,62 @@ type knownSecrets struct {
 	scrub  *secrets.Scrubber
 }
 
+// masked is what a row may have of a message under a handler's settings.
+type masked struct {
+	handler *config.Handler
+	message *ledger.Message
+}
+
+// maskEarly masks a customer's message in its own slot. One goroutine describes the runs of all customers, and must not wait for
+// a long search.
+func (k *keeper) maskEarly(a *stage.Attempt) {
+	if h := a.Handler; h.Plan != "" && len(h.Redact) > 0 {
+		message, used := k.mask(a, h)
+		*stage.Note[masked](&a.Notes) = masked{h, message}
+		a.Result.CPU += used
+	}
+}
+
 func (k *keeper) describe(a *stage.Attempt, row *ledger.Row) {
-	c := a.Queue.Host.Config()
-	if c.Ledger.Payloads == 0 {
+	if a.Queue.Host.Config().Ledger.Payloads == 0 {
 		return
 	}
 	h := a.Handler
 	if h == nil { // as after a cancellation
-		if p, _ := a.Queue.Host.Plugins.Acquire(a.Job); p != nil {
-			defer p.Release()
-			h = p.Handler()
+		p, _ := a.Queue.Host.Plugins.Acquire(a.Job)
+		if p == nil { // the sidecar of an absent handler may want to hide the payload
+			return
 		}
+		defer p.Release()
+		h = p.Handler()
 	}
-	if h == nil || h.HidePayload { // the sidecar of an absent handler may want to hide the payload
+	if early := stage.Find[masked](a.Notes); early != nil && early.handler == h {
+		row.Message = early.message
 		return
 	}
-	names := h.Redacted()
-	m := newMasker(c.Ledger.Payloads, names)
-	if len(names) > 0 {
-		m.fields = records.Redactor(names, m.head(a.Payload), a.Headers)
+	var used time.Duration
+	row.Message, used = k.mask(a, h)
+	row.CPU += used
+	a.Result.CPU += used
+}
+
+// mask returns what a row may have of the message, or nil, and the processor time that counts for the handler.
+func (k *keeper) mask(a *stage.Attempt, h *config.Handler) (message *ledger.Message, used time.Duration) {
+	c := a.Queue.Host.Config()
+	if c.Ledger.Payloads == 0 || h.HidePayload {
+		return nil, 0
 	}
-	m.scrubbers = k.scrubbersOf(c, a.Plugin, h)
-	row.Message = m.payload(a.Payload, c.Ledger.Payloads)
-	m.addHeaders(row.Message, a.Headers, names, a.Queue.Config().Format)
+	used = bounded(h, func(spent func() bool) {
+		names := h.Redacted()
+		m := newMasker(c.Ledger.Payloads, names)
+		if len(names) > 0 {
+			m.fields = fields.Redactor(names, m.head(a.Payload), a.Headers, spent)
+		}
+		m.scrubbers = k.scrubbersOf(c, a.Plugin, h)
+		message = m.payload(a.Payload, c.Ledger.Payloads)
+		m.addHeaders(message, a.Headers, names, a.Queue.Config().Format)
+	})
+	return message, used
 }
 
 // scrubbersOf returns what finds the secrets in the messages of a handler. p may be nil.

@@ -1,7 +1,12 @@
 package payloads_test
 
 import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -126,4 +131,34 @@ func TestLogs(t *testing.T) {
 		a := attempt(s, job, `{"card":"41112222"}`, nil)
 		stagetest.Equal(t, "the log of "+job, payloads.Stage().MaskLog(a.Handler, a.Delivery, log), want)
 	}
+}
+
+func TestMaskingCountsForACustomer(t *testing.T) {
+	s := site(t)
+	for plan, counts := range map[string]bool{"": false, "basic": true} {
+		for _, ran := range []bool{false, true} {
+			a, masks := attempt(s, "shop", `{"card":"4111"}`, nil), payloads.Stage()
+			a.Handler.Plan = plan
+			if ran {
+				masks.AfterRun(a)
+			}
+			row := masks.Describe(a, ledger.Row{CPU: a.Result.CPU})
+			stagetest.Equal(t, "the payload", string(row.Message.Payload), `{"card":"redacted"}`)
+			if (row.CPU > 0) != counts || row.CPU != a.Result.CPU {
+				t.Errorf("in plan %q, the row has %s and the result %s; want the same, and more than 0: %v", plan, row.CPU, a.Result.CPU, counts)
+			}
+		}
+	}
+}
+
+// Each string of the payload unpacks to 7 MB. A whole search would take many seconds.
+func TestCostlyPayloadOfACustomerHidesTheLog(t *testing.T) {
+	var packed bytes.Buffer
+	z := gzip.NewWriter(&packed)
+	_, err := z.Write(bytes.Repeat([]byte("c"), 7<<20))
+	stagetest.OK(t, "gzip", errors.Join(err, z.Close()))
+	payload := stagetest.Must(json.Marshal(slices.Repeat([][]byte{packed.Bytes()}, 100)))(t)
+	a := attempt(site(t), "shop", string(payload), nil)
+	a.Handler.Plan = "basic"
+	stagetest.Equal(t, "the log", payloads.Stage().MaskLog(a.Handler, a.Delivery, "hello"), "redacted")
 }

@@ -3,8 +3,8 @@ package payloads
 import (
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/fields"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/records"
 )
 
 // OfSignal returns what may be kept of a signal, with at most limit bytes of its payload. A signal belongs to no job, so the rules
@@ -24,7 +24,7 @@ func OfSignal(c *config.Config, handlers []config.Handler, name string, payload 
 		return name, nil
 	}
 	if len(redacted) > 0 {
-		m.fields = records.Redactor(redacted, m.head(payload), nil)
+		m.fields = fields.Redactor(redacted, m.head(payload), nil, nil)
 	}
 	return name, m.payload(payload, limit)
 }

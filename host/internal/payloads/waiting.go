@@ -3,9 +3,9 @@ package payloads
 import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/fields"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
 )
 
 // Viewer applies the ledger's rules to unfinished messages, whether or not the ledger keeps payloads. It serves one answer,
@@ -22,6 +22,7 @@ type Viewer struct {
 
 // shown has the rules for the messages of one handler.
 type shown struct {
+	handler  *config.Handler
 	redacted []string
 	masker   masker
 }
@@ -46,13 +47,14 @@ func (v *Viewer) Message(d *drivers.Delivery, size int) *ledger.Message {
 	if size > len(d.Payload) { // the masker must see that the payload goes on
 		m.reads = max(0, min(m.reads, len(d.Payload)-1))
 	}
-	if len(rules.redacted) > 0 {
-		m.fields = records.Redactor(rules.redacted, m.head(d.Payload), d.Headers)
-	}
-	message := m.payload(d.Payload, v.Limit)
+	var message *ledger.Message
+	bounded(rules.handler, func(spent func() bool) {
+		m.fields = fields.Redactor(rules.redacted, m.head(d.Payload), d.Headers, spent)
+		message = m.payload(d.Payload, v.Limit)
+		m.addHeaders(message, d.Headers, rules.redacted, queue.Format)
+	})
 	message.Size = size
 	message.Whole = message.Whole && size == len(d.Payload) && d.Broken == ""
-	m.addHeaders(message, d.Headers, rules.redacted, queue.Format)
 	return message
 }
 
@@ -78,7 +80,7 @@ func (v *Viewer) rules(p *plugindir.Plugin, h *config.Handler) *shown {
 	if h.HidePayload {
 		return nil
 	}
-	rules := &shown{redacted: h.Redacted(), masker: newMasker(v.Limit, h.Redacted())}
+	rules := &shown{handler: h, redacted: h.Redacted(), masker: newMasker(v.Limit, h.Redacted())}
 	rules.masker.scrubbers = v.keeper.scrubbersOf(v.Config, p, h)
 	return rules
 }

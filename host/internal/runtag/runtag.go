@@ -1,5 +1,5 @@
-// Package runtag has the fields of engine.Input and engine.Result that only the host uses. Package engine is public, and may get
-// no new exported name.
+// Package runtag has the fields of some types in engine and plugindir that only the host uses. Those packages are public, and may
+// get no new exported name.
 package runtag
 
 // Input is the host's part of an engine.Input.
@@ -12,6 +12,12 @@ type Input struct {
 type Result struct {
 	// Wrote reports that the run may have changed something outside, as with a request, a statement or a stored value.
 	Wrote bool
+}
+
+// Owner is the host's part of an engine.Config and of a plugindir.Assignment.
+type Owner struct {
+	// Customer is "" unless the handler belongs to a plan.
+	Customer string
 }
 
 // Tag gives the fields of T to the struct that embeds it. Tag has no exported field or method, so embedding it under an

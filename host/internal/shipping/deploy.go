@@ -321,12 +321,13 @@ func (r *refusal) Unwrap() error { return ErrRefused }
 // succeeded. The caller has claimed the job.
 func (s *Shipper) try(ctx context.Context, job string, owner record.Owner, read func(context.Context) (module, sidecar []byte, err error)) error {
 	loaded := make(chan error, 1)
-	s.trials.Assign(job, &plugindir.Assignment{Read: read, Resolve: resolverOf(job, owner), Trusted: s.store == nil, OnLoad: func(err error) {
+	a := &plugindir.Assignment{Read: read, Resolve: resolverOf(job, owner), Trusted: s.store == nil, OnLoad: func(err error) {
 		select {
 		case loaded <- err:
 		default:
 		}
-	}})
+	}}
+	s.trials.Assign(job, ownedBy(owner, a))
 	defer s.trials.Assign(job, nil)
 	select {
 	case err := <-loaded:

@@ -201,7 +201,7 @@ func (f *following) isServed(job string) bool {
 func (f *following) inUse(job string) bool { return f.plugins.InUse(job) || f.canaries.InUse(job) }
 
 func (f *following) assignment(name string, v *version, trusted bool) *plugindir.Assignment {
-	return &plugindir.Assignment{Trusted: trusted, Resolve: resolverOf(name, v.terms.owner),
+	return ownedBy(v.terms.owner, &plugindir.Assignment{Trusted: trusted, Resolve: resolverOf(name, v.terms.owner),
 		Read:    func(ctx context.Context) (module, sidecar []byte, err error) { return f.contents.read(ctx, v.Version) },
 		Digest:  v.Digest,
 		Sidecar: func(ctx context.Context) ([]byte, error) { return f.contents.get(ctx, v.Sidecar) },
@@ -212,7 +212,7 @@ func (f *following) assignment(name string, v *version, trusted bool) *plugindir
 				v.err.Store(&err)
 			}
 			f.mark(name)
-		}}
+		}})
 }
 
 // followCanary starts and ends the job's canary.

@@ -13,8 +13,10 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
+	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // This file decides who owns a job, and gives the handlers of plans their settings.
@@ -196,14 +198,16 @@ func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Recor
 			return nil, err
 		}
 	}
-	_, excess, err := ow.config().ResolveInPlan(o.Plan, u.Job, sidecar)
-	if len(excess) > 0 {
-		err = &config.Error{Issues: excess}
-	}
-	if err != nil {
+	if err := ow.config().CheckNewInPlan(o.Plan, u.Job, sidecar); err != nil {
 		return nil, &refusal{job: u.Job, cause: err}
 	}
 	return sidecar, nil
+}
+
+// ownedBy tells the plug-in directory whose share of the loads an assignment takes, and returns the assignment.
+func ownedBy(o record.Owner, a *plugindir.Assignment) *plugindir.Assignment {
+	runtag.Of(a).Customer = o.Customer
+	return a
 }
 
 // resolver is the type of plugindir.Assignment.Resolve.

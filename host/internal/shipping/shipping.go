@@ -70,7 +70,7 @@ const (
 	defaultRoom = 2 << 30
 )
 
-// Options configures a Shipper. All fields but the last two are required.
+// Options configures a Shipper. All fields but the last three are required.
 type Options struct {
 	// Plugins describes the host's plug-in directory, which Open opens. Its Config and Logger are also the Shipper's.
 	Plugins plugindir.Options
@@ -85,6 +85,8 @@ type Options struct {
 	// Leftover describes a waiting message or a dead letter of a job, or returns "" if it finds none.
 	Leftover func(ctx context.Context, job string) (string, error)
 	Stores   *fill.Board
+	// OnTrialCPU takes the place of Plugins.OnCPU for the start that checks a deploy, a rollback or a new secret.
+	OnTrialCPU func(*config.Handler, time.Duration)
 }
 
 // Shipper has the handlers of one host, with their versions. Its methods may be called concurrently.
@@ -138,7 +140,7 @@ func Open(ctx context.Context, o Options) (_ *Shipper, err error) {
 			s.Close()
 		}
 	}()
-	if err := s.openDirectories(o.Plugins); err != nil {
+	if err := s.openDirectories(o.Plugins, o.OnTrialCPU); err != nil {
 		return nil, err
 	}
 	c := s.config()
@@ -152,7 +154,7 @@ func Open(ctx context.Context, o Options) (_ *Shipper, err error) {
 	return s, nil
 }
 
-func (s *Shipper) openDirectories(o plugindir.Options) (err error) {
+func (s *Shipper) openDirectories(o plugindir.Options, onTrialCPU func(*config.Handler, time.Duration)) (err error) {
 	o.OnServe = s.files.keepServing
 	o.Fetch = s.records.earlier
 	if s.Plugins, err = plugindir.Open(o); err != nil {
@@ -165,6 +167,9 @@ func (s *Shipper) openDirectories(o plugindir.Options) (err error) {
 		return err
 	}
 	o.Logger = slog.New(slog.DiscardHandler) // the deployer gets the error, and the version is loaded again before it serves
+	if onTrialCPU != nil {
+		o.OnCPU = onTrialCPU
+	}
 	s.trials, err = plugindir.Open(o)
 	return err
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/policy"
 	"github.com/guesthand/guesthand/host/internal/runtag"
@@ -121,13 +123,21 @@ func runModule(shared *stage.Attempt, p *plugindir.Plugin) {
 	}
 	a.Result = p.Module().Run(call)
 	a.d.endRun()
-	a.Result.Log = a.q.worker.Stages.MaskLog(p.Handler(), a.Delivery, a.Result.Log)
-	a.Result.KeptLog = a.q.worker.Stages.MaskLog(p.Handler(), a.Delivery, a.Result.KeptLog)
+	if h := p.Handler(); h.Plan != "" && len(h.Redact) > 0 { // a customer pays for the search
+		a.Result.CPU += cputime.Measure(func(*cputime.Meter) { a.maskLogs(h) })
+	} else {
+		a.maskLogs(h)
+	}
 	if a.Trace != nil {
 		a.Trace.UsedCPU(a.Result.CPU)
 	}
 	a.RunHeaders = call.Headers
 	call.Reset(engine.Input{}) // the call outlives the message, and must not keep the message's bytes in memory
+}
+
+func (a *attempt) maskLogs(h *config.Handler) {
+	a.Result.Log = a.q.worker.Stages.MaskLog(h, a.Delivery, a.Result.Log)
+	a.Result.KeptLog = a.q.worker.Stages.MaskLog(h, a.Delivery, a.Result.KeptLog)
 }
 
 // endOfRun returns the End that follows from the result of a run.

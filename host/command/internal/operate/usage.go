@@ -75,14 +75,23 @@ func printUsageJSON(w io.Writer, r meter.Report) error {
 
 func printUsage(w io.Writer, r meter.Report, by []string) error {
 	seconds := func(ms float64) string { return fmt.Sprintf("%.3f", ms/1000) }
-	err := cli.Table(w, strings.ToUpper(strings.Join(by, " "))+" RUNS CPU-SECONDS OUTSIDE-RUNS", func(add func(...any)) {
+	heads := strings.ToUpper(strings.Join(by, " ")) + " RUNS CPU-SECONDS OUTSIDE-RUNS"
+	hasStarts := r.Total.HostStartsMS > 0
+	if hasStarts {
+		heads += " HOST-STARTS"
+	}
+	err := cli.Table(w, heads, func(add func(...any)) {
 		for _, item := range r.Items {
 			names := map[string]string{"day": item.Day, "queue": item.Queue, "job": item.Job, "customer": item.Customer}
 			var cells []any
 			for _, grouping := range by {
 				cells = append(cells, cli.OrDash(names[grouping]))
 			}
-			add(append(cells, item.Runs, seconds(item.CPUMS), seconds(item.OutsideMS))...)
+			cells = append(cells, item.Runs, seconds(item.CPUMS), seconds(item.OutsideMS))
+			if hasStarts {
+				cells = append(cells, seconds(item.HostStartsMS))
+			}
+			add(cells...)
 		}
 	})
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/engine/internal/cpu"
 	"github.com/guesthand/guesthand/host/internal/base/coro"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
 	"github.com/guesthand/guesthand/host/internal/outbound/gunzip"
 )
 
@@ -31,7 +31,7 @@ type inflater struct {
 	next  func() ([]byte, bool)
 	stop  func()
 	pause func([]byte) bool
-	meter cpu.Meter // of the coroutine, which has another thread than the run
+	meter cputime.Meter // of the coroutine, which has another thread than the run
 
 	input []byte // in the guest's memory, so only set during a call
 	last  bool   // no more input follows

@@ -1,3 +1,4 @@
+// Package cpu divides the processors among the jobs that compute for long.
 package cpu
 
 import (

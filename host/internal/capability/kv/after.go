@@ -53,6 +53,10 @@ const (
 	maxPlannedSize = 1 << 10
 )
 
+// MaxPlannedInPlan returns Grant.MaxPlanned for a customer's handler that may send so many messages. The host makes the changes
+// after the run, where no timeout holds. Libraries plan a few changes for each unique job that a run sends.
+func MaxPlannedInPlan(sends int) int { return min(max(1000, 4*sends), maxPlanned) }
+
 // plan is what one call asks for.
 type plan struct {
 	verdicts []Verdict
@@ -73,8 +77,8 @@ func (s *session) admitPlan(x *capability.Exchange) (key string, err error) {
 	if w, isWorker := s.run.(capability.Worker); isWorker && w.Side() == capability.InBackground {
 		return "", capability.ErrSkipped
 	}
-	if len(x.Body) > maxPlannedSize || s.planned >= maxPlanned {
-		return "", fmt.Errorf("%w: a run can plan %d changes of up to %d bytes", capability.ErrTooLarge, maxPlanned, maxPlannedSize)
+	if len(x.Body) > maxPlannedSize || s.planned >= s.mayPlan {
+		return "", fmt.Errorf("%w: a run can plan %d changes of up to %d bytes", capability.ErrTooLarge, s.mayPlan, maxPlannedSize)
 	}
 	x.Own = p
 	return key, nil

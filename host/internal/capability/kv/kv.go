@@ -3,6 +3,7 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,8 @@ func op(name string, effect capability.Effect, unrecorded error) *capability.Op 
 // Grant is what a handler with the key kv has, beside its bucket.
 type Grant struct {
 	MaxBytes int64 // of keys and values; 0: only the bucket knows
+	// MaxPlanned is how many changes a run may plan for after its verdict; 0: the default.
+	MaxPlanned int
 }
 
 type session struct {
@@ -63,11 +66,12 @@ type session struct {
 	warned bool
 	// planned counts the changes that follow the verdict, and held is the memory that they take.
 	planned, held int
+	mayPlan       int
 }
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 	g, _ := grant.(Grant)
-	return &session{kind: k, run: r, most: g.MaxBytes}
+	return &session{kind: k, run: r, most: g.MaxBytes, mayPlan: cmp.Or(g.MaxPlanned, maxPlanned)}
 }
 
 // Admit implements capability.Session.

@@ -126,7 +126,7 @@ func (u *upload) start() error {
 	u.mu.Unlock()
 	u.s.bodies.moving.Go(func() {
 		defer close(f.answered)
-		f.response, f.err = u.s.grant.Client.Do(ctx, r)
+		f.response, f.err = u.s.ask(ctx, r)
 		// Only a server that has begun a successful response may still want the body.
 		if f.err != nil || f.response.Rest == nil || f.response.Status >= http.StatusMultipleChoices {
 			f.body.refuse()

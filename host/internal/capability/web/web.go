@@ -16,6 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/base/cputime"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -50,7 +51,8 @@ type Grant struct {
 type session struct {
 	kind     *capability.Kind
 	run      capability.Run
-	grant    *Grant // nil: not granted
+	grant    *Grant           // nil: not granted
+	account  *cputime.Account // for decompression; may be nil
 	durable  bool
 	taped    bool
 	streamed atomic.Bool // a response has, so the run has no record
@@ -65,7 +67,16 @@ type session struct {
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 	g, _ := grant.(*Grant)
-	return &session{kind: k, run: r, grant: g, durable: r.Durable(), taped: r.Taped()}
+	s := &session{kind: k, run: r, grant: g, durable: r.Durable(), taped: r.Taped()}
+	if billed, ok := r.(capability.Billed); ok {
+		s.account = billed.Account()
+	}
+	return s
+}
+
+// ask passes a request to the handler's client.
+func (s *session) ask(ctx context.Context, r egress.Request) (*egress.Response, error) {
+	return s.grant.Client.Do(cputime.WithAccount(ctx, s.account), r)
 }
 
 func onlyReads(c *capability.Call) bool {
@@ -166,7 +177,7 @@ func (s *session) send(ctx context.Context, x *capability.Exchange) (*egress.Res
 	r := o.request(&x.Call)
 	r.Copied, r.Reserve = x.Copied, x.Reserve
 	if !o.stream || o.run == nil {
-		response, err := s.grant.Client.Do(ctx, r)
+		response, err := s.ask(ctx, r)
 		if o.stream && errors.Is(err, capability.ErrTooLarge) {
 			err = s.whyWhole(err)
 		}
@@ -177,7 +188,7 @@ func (s *session) send(ctx context.Context, x *capability.Exchange) (*egress.Res
 	if ctx != o.run {
 		defer context.AfterFunc(ctx, cancel)()
 	}
-	response, err := s.grant.Client.Do(lasting, r)
+	response, err := s.ask(lasting, r)
 	return response, cancel, err
 }
 

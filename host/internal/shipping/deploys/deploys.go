@@ -54,8 +54,8 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 	}
 	c, meter, plugins := s.Config(), feature.Of[metered.Usage](s.Parts).Meter, s.Host.Plugins
 	meter.Handlers = func() int { return d.shipper.Plugins.Len() }
-	plugins.Engine, plugins.OnCPU, plugins.Checks = d.engine, meter.Outside, filepath.Join(shipping.Dir(c), "checked.json")
-	d.shipper, err = shipping.Open(ctx, shipping.Options{Plugins: plugins, ID: s.Host.ID, Name: s.Name,
+	plugins.Engine, plugins.OnCPU, plugins.Checks = d.engine, meter.Loaded, filepath.Join(shipping.Dir(c), "checked.json")
+	d.shipper, err = shipping.Open(ctx, shipping.Options{Plugins: plugins, ID: s.Host.ID, Name: s.Name, OnTrialCPU: meter.Outside,
 		Peers:       func(ctx context.Context) ([]shipping.Peer, error) { return Peers(ctx, s) },
 		Bucket:      func(o drivers.BucketOptions) cas.ReadBucket { return s.Bucket(c.Store.Broker, o) },
 		ClearValues: d.clearValues, Leftover: d.leftover, Stores: s.Stores})

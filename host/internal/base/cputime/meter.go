@@ -1,5 +1,5 @@
-// Package cpu measures the processor time of guests, and divides the processors among the jobs that compute for long.
-package cpu
+// Package cputime measures the processor time of guests, and of the work that the host does for them.
+package cputime
 
 import (
 	"runtime"
@@ -121,3 +121,21 @@ func (m *Meter) Used() time.Duration { return m.used }
 
 // AtMost returns an upper bound for the processor time of a running meter. It needs no system call.
 func (m *Meter) AtMost(now time.Time) time.Duration { return m.used + now.Sub(m.began) }
+
+// Exceeds reports whether a running meter has counted more than limit. Below the limit it needs no system call.
+func (m *Meter) Exceeds(limit time.Duration, now time.Time) bool {
+	if m.AtMost(now) <= limit {
+		return false
+	}
+	m.Update(now)
+	return m.used > limit
+}
+
+// Measure calls work with a running meter, and returns the processor time of work.
+func Measure(work func(*Meter)) time.Duration {
+	var m Meter
+	m.Start(time.Now())
+	work(&m)
+	m.Stop(time.Now())
+	return m.Used()
+}

@@ -1,4 +1,5 @@
-package records
+// Package fields finds the values of named fields in texts of many formats, and replaces them.
+package fields
 
 import (
 	"bytes"
@@ -17,14 +18,14 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 )
 
-// fieldNames are the names of the fields whose values a record must not have. This file finds these values in a text.
-type fieldNames []string
+// Redacted takes the place of a value.
+const Redacted = "redacted"
 
-// edit replaces the value of a field. No stand-in needs an escape, so it fits at any depth of nested text.
-type edit struct {
-	from, to int
-	standIn  string
-	value    string // without escapes, if it is a string or a number
+// Edit replaces the value of a field. No stand-in needs an escape, so it fits at any depth of nested text.
+type Edit struct {
+	From, To int
+	StandIn  string
+	Value    string // without escapes, if it is a string or a number
 }
 
 const (
@@ -32,20 +33,16 @@ const (
 	maxNesting = 4
 	// maxUnpacked is how much of a compressed body is searched, in bytes. A longer one is left out.
 	maxUnpacked = 8 << 20
+	// checkEvery is how many bytes are searched between two calls of givesUp.
+	checkEvery = 4 << 10
 )
 
-// has also looks at the parts of a name like order[card], which a form keeps when it is turned into JSON.
-func (f fieldNames) has(name string) bool {
-	is := func(name string) bool {
-		return slices.ContainsFunc(f, func(n string) bool { return strings.EqualFold(n, name) })
-	}
-	return is(name) || strings.Contains(name, "[") && slices.ContainsFunc(strings.Split(strings.ReplaceAll(name, "]", ""), "["), is)
-}
-
-// edits returns the edits for a text, in order and without overlaps. If the text names a field, but has a format in which
+// Edits returns the edits for a text, in order and without overlaps. If the text names a field, but has a format in which
 // its value cannot be found, the one edit replaces all of it.
-func (f fieldNames) edits(text []byte, depth int) []edit {
-	if len(f) == 0 || len(text) == 0 {
+func (f *Names) Edits(text []byte) []Edit { return f.edits(text, 0) }
+
+func (f *Names) edits(text []byte, depth int) []Edit {
+	if f.Empty() || len(text) == 0 || f.givesUp() {
 		return nil
 	}
 	if depth > maxNesting {
@@ -59,7 +56,7 @@ func (f fieldNames) edits(text []byte, depth int) []edit {
 		all = append(all, original(v, f.edits(v.Text, depth+1))...)
 	}
 	if len(all) > 0 {
-		return merged(all)
+		return Merged(all)
 	}
 	if all = f.inBase64(text, depth); len(all) > 0 {
 		return all
@@ -67,26 +64,26 @@ func (f fieldNames) edits(text []byte, depth int) []edit {
 	return wholly(text, f.inTable(text) || f.inBinary(text))
 }
 
-func wholly(text []byte, replace bool) []edit {
+func wholly(text []byte, replace bool) []Edit {
 	if !replace {
 		return nil
 	}
-	return []edit{{to: len(text), standIn: redacted}}
+	return []Edit{{To: len(text), StandIn: Redacted}}
 }
 
-func original(v secrets.View, all []edit) []edit {
+func original(v secrets.View, all []Edit) []Edit {
 	for i, e := range all {
-		all[i].from, all[i].to = v.Original(e.from, e.to)
+		all[i].From, all[i].To = v.Original(e.From, e.To)
 	}
 	return all
 }
 
-// merged sorts edits, and joins overlapping ones.
-func merged(all []edit) (out []edit) {
-	slices.SortStableFunc(all, func(a, b edit) int { return a.from - b.from })
+// Merged sorts edits, and joins overlapping ones.
+func Merged(all []Edit) (out []Edit) {
+	slices.SortStableFunc(all, func(a, b Edit) int { return a.From - b.From })
 	for _, e := range all {
-		if n := len(out) - 1; n >= 0 && e.from <= out[n].to {
-			out[n].to = max(out[n].to, e.to)
+		if n := len(out) - 1; n >= 0 && e.From <= out[n].To {
+			out[n].To = max(out[n].To, e.To)
 		} else {
 			out = append(out, e)
 		}
@@ -94,20 +91,21 @@ func merged(all []edit) (out []edit) {
 	return out
 }
 
-func apply(text []byte, all []edit) []byte {
+// Apply returns a text with edits, which must be in order and must not overlap. It does not change the text.
+func Apply(text []byte, all []Edit) []byte {
 	if len(all) == 0 {
 		return text
 	}
 	var out []byte
 	done := 0
 	for _, e := range all {
-		out, done = append(append(out, text[done:e.from]...), e.standIn...), e.to
+		out, done = append(append(out, text[done:e.From]...), e.StandIn...), e.To
 	}
 	return append(out, text[done:]...)
 }
 
 // inJSON visits each string of valid JSON. It is the name of a field, or a text of its own.
-func (f fieldNames) inJSON(text []byte, depth int) (all []edit) {
+func (f *Names) inJSON(text []byte, depth int) (all []Edit) {
 	const space = " \t\r\n"
 	for i := 0; i < len(text); i++ {
 		if text[i] != '"' {
@@ -120,9 +118,9 @@ func (f fieldNames) inJSON(text []byte, depth int) (all []edit) {
 			content = view.Text
 		}
 		if rest, isName := bytes.CutPrefix(bytes.TrimLeft(text[to+1:], space), []byte(":")); isName {
-			if f.has(string(content)) {
+			if f.Has(string(content)) {
 				e := valueAt(text, len(text)-len(bytes.TrimLeft(rest, space)))
-				all, i = append(all, e), e.to // a quote, a bracket, a comma or a space
+				all, i = append(all, e), e.To // a quote, a bracket, a comma or a space
 			}
 			continue
 		}
@@ -131,7 +129,7 @@ func (f fieldNames) inJSON(text []byte, depth int) (all []edit) {
 			inner = original(view, inner)
 		}
 		for _, e := range inner {
-			e.from, e.to = from+e.from, from+e.to
+			e.From, e.To = from+e.From, from+e.To
 			all = append(all, e)
 		}
 	}
@@ -169,26 +167,26 @@ var (
 
 // valueAt returns the edit for the value that begins at i. Its stand-in has the same type, so that the handler can still
 // read it.
-func valueAt(text []byte, i int) edit {
+func valueAt(text []byte, i int) Edit {
 	if i < len(text) && strings.IndexByte(`"'{[`, text[i]) >= 0 {
-		e := edit{from: i + 1, to: closing(text, i)}
+		e := Edit{From: i + 1, To: closing(text, i)}
 		if text[i] == '"' || text[i] == '\'' {
-			e.standIn, e.value = redacted, string(text[e.from:e.to])
-			if v, ok := secrets.Unescaped(text[e.from:e.to]); ok {
-				e.value = string(v.Text)
+			e.StandIn, e.Value = Redacted, string(text[e.From:e.To])
+			if v, ok := secrets.Unescaped(text[e.From:e.To]); ok {
+				e.Value = string(v.Text)
 			}
 		}
 		return e
 	}
 	value := string(bytes.TrimRight(word.Find(text[i:]), " \t"))
-	e := edit{i, i + len(value), redacted, value}
+	e := Edit{i, i + len(value), Redacted, value}
 	switch {
 	case value == "true" || value == "false":
-		e.standIn = "false"
+		e.StandIn = "false"
 	case value == "null":
-		e.standIn = value
+		e.StandIn = value
 	case number.MatchString(value):
-		e.standIn = "0"
+		e.StandIn = "0"
 	}
 	return e
 }
@@ -207,20 +205,34 @@ var (
 )
 
 // inText finds fields in forms, queries, XML, YAML, and what only resembles JSON: several values, a cut one, or a log line.
-func (f fieldNames) inText(text []byte) (all []edit) {
+func (f *Names) inText(text []byte) (all []Edit) {
 	lower := lowered(text)
-	for _, name := range f {
-		done := 0
-		for from, to := range words(lower, string(lowered([]byte(name)))) {
-			if from < done {
+	done := map[int32]int{} // by name: the end of its latest value
+	for from, c := range lower {
+		if from%checkEvery == 0 && f.givesUp() {
+			return nil
+		}
+		if f.first[c] == 0 || !beginsWord(lower, from) {
+			continue
+		}
+		for name, length := range f.beginning(lower[from:]) {
+			if from < done[name] {
 				continue
 			}
-			if e, ok := afterName(text, lower, from, to); ok {
-				all, done = append(all, e), e.to
+			if f.givesUp() {
+				return nil
+			}
+			if e, ok := afterName(text, lower, from, from+length); ok {
+				all = append(all, e)
+				done[name] = e.To
 			}
 		}
 	}
 	return all
+}
+
+func beginsWord(text []byte, i int) bool {
+	return i == 0 || !inWord(text[i-1]) || bytes.HasSuffix(text[:i], []byte("%5b"))
 }
 
 // words returns the places at which a word of a text begins with prefix.
@@ -233,8 +245,7 @@ func words(text []byte, prefix string) iter.Seq2[int, int] {
 			}
 			from := to + n
 			to = from + len(prefix)
-			begins := from == 0 || !inWord(text[from-1]) || bytes.HasSuffix(text[:from], []byte("%5b"))
-			if begins && !yield(from, to) {
+			if beginsWord(text, from) && !yield(from, to) {
 				return
 			}
 		}
@@ -242,17 +253,19 @@ func words(text []byte, prefix string) iter.Seq2[int, int] {
 }
 
 // afterName returns the edit for the value that follows the name from..to, if there is one.
-func afterName(text, lower []byte, from, to int) (e edit, ok bool) {
+func afterName(text, lower []byte, from, to int) (e Edit, ok bool) {
 	before, rest := lower[max(0, from-100):from], lower[to:]
-	until := func(start int, end string) edit {
+	until := func(start int, end string) Edit {
 		value, _, _ := bytes.Cut(lower[start:], []byte(end))
-		return edit{start, start + len(value), redacted, string(text[start:][:len(value)])}
+		return Edit{start, start + len(value), Redacted, string(text[start:][:len(value)])}
 	}
 	if m := inPart.Find(rest); m != nil && bytes.Contains(before, []byte("form-data")) {
 		return until(to+len(m), "\r\n--"), true
 	}
-	if m, tag := inTag.Find(rest), tagStart.FindSubmatch(before); m != nil && tag != nil {
-		return until(to+len(m), "</"+string(tag[1])+string(lower[from:to])+">"), true
+	if m := inTag.Find(rest); m != nil {
+		if tag := tagStart.FindSubmatch(before); tag != nil {
+			return until(to+len(m), "</"+string(tag[1])+string(lower[from:to])+">"), true
+		}
 	}
 	if m := inForm.Find(rest); m != nil {
 		start := to + len(m)
@@ -260,10 +273,10 @@ func afterName(text, lower []byte, from, to int) (e edit, ok bool) {
 			return valueAt(text, start), true
 		}
 		value := text[start:][:formValue.FindIndex(text[start:])[0]]
-		return edit{start, start + len(value), redacted, formDecoded(value)}, true
+		return Edit{start, start + len(value), Redacted, formDecoded(value)}, true
 	}
 	if m := inBlock.FindSubmatchIndex(rest); m != nil {
-		return edit{from: to + m[2], to: to + m[3], standIn: redacted}, true
+		return Edit{From: to + m[2], To: to + m[3], StandIn: Redacted}, true
 	}
 	if m := inObject.FindSubmatch(rest); m != nil { // its group belongs to the value
 		return valueAt(text, to+len(m[0])-len(m[1])), true
@@ -292,7 +305,7 @@ func lowered(text []byte) []byte {
 func inWord(c byte) bool { return c == '_' || c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' }
 
 // inBase64 redacts a text that is all Base64, and encodes it again.
-func (f fieldNames) inBase64(text []byte, depth int) []edit {
+func (f *Names) inBase64(text []byte, depth int) []Edit {
 	if bytes.ContainsAny(text[:min(len(text), 16)], " .:,{") { // most texts, so do not copy them
 		return nil
 	}
@@ -302,24 +315,24 @@ func (f fieldNames) inBase64(text []byte, depth int) []edit {
 			if len(all) == 0 {
 				return nil
 			}
-			return []edit{{to: len(text), standIn: alphabet.EncodeToString(apply(plain, all)), value: all[0].value}}
+			return []Edit{{To: len(text), StandIn: alphabet.EncodeToString(Apply(plain, all)), Value: all[0].Value}}
 		}
 	}
 	return nil
 }
 
 // inTable reports whether a field is a column of CSV.
-func (f fieldNames) inTable(text []byte) bool {
+func (f *Names) inTable(text []byte) bool {
 	head, rows, _ := bytes.Cut(text, []byte("\n"))
 	if len(bytes.TrimSpace(rows)) == 0 {
 		return false
 	}
 	columns := strings.FieldsFunc(string(head), func(r rune) bool { return strings.ContainsRune(",;|\t", r) })
-	return slices.ContainsFunc(columns, func(c string) bool { return f.has(strings.Trim(c, "\ufeff\"' \r")) })
+	return slices.ContainsFunc(columns, func(c string) bool { return f.Has(strings.Trim(c, "\ufeff\"' \r")) })
 }
 
 // inBinary reports whether a field may be in bytes that are not UTF-8 text, such as MessagePack, UTF-16 or gzip.
-func (f fieldNames) inBinary(data []byte) bool {
+func (f *Names) inBinary(data []byte) bool {
 	if utf8.Valid(data) && bytes.IndexByte(data, 0) < 0 {
 		return false
 	}
@@ -334,7 +347,18 @@ func (f fieldNames) inBinary(data []byte) bool {
 	return f.occurIn(bytes.ReplaceAll(data, []byte{0}, nil))
 }
 
-func (f fieldNames) occurIn(data []byte) bool {
+func (f *Names) occurIn(data []byte) bool {
 	lower := lowered(data)
-	return slices.ContainsFunc(f, func(name string) bool { return bytes.Contains(lower, lowered([]byte(name))) })
+	for i, c := range lower {
+		if i%checkEvery == 0 && f.givesUp() {
+			return true
+		}
+		if f.first[c] == 0 {
+			continue
+		}
+		for range f.beginning(lower[i:]) {
+			return true
+		}
+	}
+	return false
 }

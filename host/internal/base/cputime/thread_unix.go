@@ -1,6 +1,6 @@
 //go:build linux || darwin || freebsd
 
-package cpu
+package cputime
 
 import (
 	"time"
