@@ -26,7 +26,7 @@ type step struct {
 	c    byte
 }
 
-// NewNames returns nil if there are no names.
+// NewNames returns nil for an empty list.
 func NewNames(names []string) *Names {
 	if len(names) == 0 {
 		return nil
@@ -78,7 +78,7 @@ func (f *Names) beginning(lower []byte) iter.Seq2[int32, int] {
 	}
 }
 
-// Empty reports whether there are no names.
+// Empty reports whether the list of names is empty.
 func (f *Names) Empty() bool { return f == nil }
 
 // Has ignores case. It also looks at the parts of a name like order[card], which a form keeps when it is turned into JSON.

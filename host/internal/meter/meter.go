@@ -36,7 +36,7 @@ type Account struct {
 type Use struct {
 	Runs int64         `json:"runs"`
 	CPU  time.Duration `json:"cpu"`
-	// HostStarts is the processor time of the starts that a host has chosen. It is no part of CPU, so older hosts do not bill it.
+	// HostStarts is the processor time of the starts that a host has chosen. It is not part of CPU, so older hosts do not bill it.
 	HostStarts time.Duration `json:"host_starts,omitempty"`
 }
 

@@ -56,7 +56,7 @@ type Sum struct {
 	CPUMS float64 `json:"cpu_ms"`
 	// OutsideMS is the part of CPUMS that belongs to no run: the starts of loads, and work between messages.
 	OutsideMS float64 `json:"outside_ms"`
-	// HostStartsMS is the time for which hosts have started customers' handlers by their own choice. It is no part of CPUMS.
+	// HostStartsMS is the time for which hosts have started customers' handlers by their own choice. It is not part of CPUMS.
 	HostStartsMS float64 `json:"host_starts_ms,omitempty"`
 }
 

@@ -145,7 +145,7 @@ func TestMaskingCountsForACustomer(t *testing.T) {
 			row := masks.Describe(a, ledger.Row{CPU: a.Result.CPU})
 			stagetest.Equal(t, "the payload", string(row.Message.Payload), `{"card":"redacted"}`)
 			if (row.CPU > 0) != counts || row.CPU != a.Result.CPU {
-				t.Errorf("in plan %q, the row has %s and the result %s; want the same, and more than 0: %v", plan, row.CPU, a.Result.CPU, counts)
+				t.Errorf("plan %q: the row has %s and the result %s; want the same, and over 0: %v", plan, row.CPU, a.Result.CPU, counts)
 			}
 		}
 	}

@@ -1,6 +1,8 @@
 package payloads
 
 import (
+	"time"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fields"
@@ -25,7 +27,11 @@ type shown struct {
 	handler  *config.Handler
 	redacted []string
 	masker   masker
+	used     time.Duration // by the masking of a customer's messages so far
 }
+
+// viewTime is the processor time for masking all messages of one customer's handler in one answer. Later payloads are replaced as a whole.
+const viewTime = 4 * maskTime
 
 // Message returns what may be shown of a message, or nil if its handler hides it. size is that of the whole payload, of which
 // d may have only the beginning.
@@ -48,7 +54,10 @@ func (v *Viewer) Message(d *drivers.Delivery, size int) *ledger.Message {
 		m.reads = max(0, min(m.reads, len(d.Payload)-1))
 	}
 	var message *ledger.Message
-	bounded(rules.handler, func(spent func() bool) {
+	rules.used += bounded(rules.handler, func(spent func() bool) {
+		if rules.used > viewTime {
+			spent = func() bool { return true }
+		}
 		m.fields = fields.Redactor(rules.redacted, m.head(d.Payload), d.Headers, spent)
 		message = m.payload(d.Payload, v.Limit)
 		m.addHeaders(message, d.Headers, rules.redacted, queue.Format)

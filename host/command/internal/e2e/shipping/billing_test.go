@@ -60,10 +60,10 @@ func TestCustomersCallsAreBoundedAndCounted(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, strings.Replace(billingConfig, "[admin]", "kv = { max_keys = 10 }\n[admin]", 1))
 	s.Write(".env", "key=the-key-of-this-test")
-	s.Write("planner.js", `export default async () => {
+	s.Write("planner.js", `export default () => {
   let planned = 0;
   try {
-    for (; planned < 5000; planned++) await guesthand.call("kv_expire_after", "dead k" + planned, "v");
+    for (; planned < 5000; planned++) guesthand.call("kv_expire_after", { target: "dead k" + planned, body: "v" });
   } catch {}
   return "planned " + planned + ".";
 };`)
