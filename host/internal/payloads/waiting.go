@@ -1,11 +1,13 @@
 package payloads
 
 import (
+	"time"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/fields"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
 )
 
 // Viewer applies the ledger's rules to unfinished messages, whether or not the ledger keeps payloads. It serves one answer,
@@ -22,9 +24,14 @@ type Viewer struct {
 
 // shown has the rules for the messages of one handler.
 type shown struct {
+	handler  *config.Handler
 	redacted []string
 	masker   masker
+	used     time.Duration // by the masking of a customer's messages so far
 }
+
+// viewTime is the processor time for masking all messages of one customer's handler in one answer. Later payloads are replaced as a whole.
+const viewTime = 4 * maskTime
 
 // Message returns what may be shown of a message, or nil if its handler hides it. size is that of the whole payload, of which
 // d may have only the beginning.
@@ -46,13 +53,17 @@ func (v *Viewer) Message(d *drivers.Delivery, size int) *ledger.Message {
 	if size > len(d.Payload) { // the masker must see that the payload goes on
 		m.reads = max(0, min(m.reads, len(d.Payload)-1))
 	}
-	if len(rules.redacted) > 0 {
-		m.fields = records.Redactor(rules.redacted, m.head(d.Payload), d.Headers)
-	}
-	message := m.payload(d.Payload, v.Limit)
+	var message *ledger.Message
+	rules.used += bounded(rules.handler, func(spent func() bool) {
+		if rules.used > viewTime {
+			spent = func() bool { return true }
+		}
+		m.fields = fields.Redactor(rules.redacted, m.head(d.Payload), d.Headers, spent)
+		message = m.payload(d.Payload, v.Limit)
+		m.addHeaders(message, d.Headers, rules.redacted, queue.Format)
+	})
 	message.Size = size
 	message.Whole = message.Whole && size == len(d.Payload) && d.Broken == ""
-	m.addHeaders(message, d.Headers, rules.redacted, queue.Format)
 	return message
 }
 
@@ -78,7 +89,7 @@ func (v *Viewer) rules(p *plugindir.Plugin, h *config.Handler) *shown {
 	if h.HidePayload {
 		return nil
 	}
-	rules := &shown{redacted: h.Redacted(), masker: newMasker(v.Limit, h.Redacted())}
+	rules := &shown{handler: h, redacted: h.Redacted(), masker: newMasker(v.Limit, h.Redacted())}
 	rules.masker.scrubbers = v.keeper.scrubbersOf(v.Config, p, h)
 	return rules
 }
