@@ -44,7 +44,7 @@ func ReadDead(ctx context.Context, d drivers.DeadLetters, after string, f func(d
 
 func (o *Operations) site() dead.Site {
 	return dead.Site{Name: o.brokers.options.Worker, Running: o.worker != nil, Config: o.config, Logger: o.brokers.options.Logger,
-		Ledger: o.ledger, Peers: o.peers, Open: o.Dead, Count: o.count, Journals: o.journal}
+		Ledger: o.ledger, Peers: o.peers, Owners: o.owners, Open: o.Dead, Count: o.count, Journals: o.journal}
 }
 
 // Dead implements Service.
@@ -62,7 +62,17 @@ func (o *Operations) Dead(ctx context.Context, queue string) (drivers.DeadLetter
 
 // Causes implements Service.
 func (o *Operations) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
-	return o.site().Causes(ctx, queue)
+	return o.CausesOf(ctx, queue, dead.Filter{})
+}
+
+// CausesOf is Causes for the dead letters of a job or a customer. Its filter's type is internal, and may change.
+func (o *Operations) CausesOf(ctx context.Context, queue string, f dead.Filter) ([]causes.Cause, error) {
+	return o.site().Causes(ctx, queue, f)
+}
+
+// EachDead is ReadDead for the dead letters of a job or a customer. Its filter's type is internal, and may change.
+func (o *Operations) EachDead(ctx context.Context, queue string, f dead.Filter, after string, visit func(drivers.DeadLetter) bool) error {
+	return o.site().Each(ctx, queue, f, after, visit)
 }
 
 // StartBatch implements Service.

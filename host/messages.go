@@ -16,7 +16,7 @@ type History = peers.History
 
 func (o *Operations) lookup() peers.Lookup {
 	return peers.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses,
-		Ends: o.ends, Kept: o.results.StoreOf, Older: o.results.HasOlderHosts}
+		Owners: o.owners, Ends: o.ends, Kept: o.results.StoreOf, Older: o.results.HasOlderHosts}
 }
 
 // Runs implements Service.

@@ -24,6 +24,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/whose"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -41,6 +44,7 @@ type Operations struct {
 	batches  dead.Batches
 	features feature.Site
 	results  *results.Results
+	owners   whose.Owners
 	ends     *peers.Ends // nil if no host runs
 	stores   *fill.Board // nil if no host runs
 	// markGauges count the cancellations that found no room, by broker. It is nil if no host runs.
@@ -70,12 +74,26 @@ func NewOperations(c *config.Config, b *Brokers, l *ledger.Ledger) *Operations {
 // openFeatures opens the list of features. running is nil for a command.
 func (o *Operations) openFeatures(ctx context.Context, running *feature.Host) error {
 	b := o.brokers
+	known := sync.OnceValue(func() *shipping.Owners { return o.ownersOnDisk(ctx) })
+	if running != nil {
+		known = func() *shipping.Owners { return &feature.Of[shipping.Shipper](o.Features()).Owners }
+	}
+	o.owners = func(job string) record.Owner { return known().Of(job) }
 	o.features = feature.Site{Name: b.options.Worker, Config: o.config, Log: o.logger(), Peers: o.peers, Known: b.known, Queue: b.Queue,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.bucket(broker, o) },
-		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Stores: o.stores, Host: running}
+		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Owners: o.owners, Stores: o.stores, Host: running}
 	err := builtin.All.Open(ctx, &o.features)
 	o.results = feature.Of[results.Results](o.Features())
 	return err
+}
+
+// ownersOnDisk returns the owners of jobs for a command.
+func (o *Operations) ownersOnDisk(ctx context.Context) *shipping.Owners {
+	owners, err := shipping.OwnersOnDisk(ctx, o.config())
+	if err != nil {
+		o.logger().Warn("could not read who owns the handlers; messages count for the customers that they name", logkey.Error, err)
+	}
+	return owners
 }
 
 // Features is for package admin, whose routes use the open features. Its type is internal, and may change.

@@ -24,7 +24,7 @@ func (s *Server) backlog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	page, err := s.view.Backlog(r.Context(), peers.BacklogQuery{Queue: r.PathValue("queue"), State: query.Get("state"),
-		Job: query.Get("job"), After: query.Get("after"), Limit: limit})
+		Job: query.Get("job"), Customer: query.Get("customer"), After: query.Get("after"), Limit: limit})
 	respond(s, w, page, err)
 }
 
@@ -83,7 +83,7 @@ func (s *Server) addContent(r *http.Request, q question, f *Fate) {
 
 // Backlog is the client's side of the host's method of that name.
 func (c *Client) Backlog(ctx context.Context, q peers.BacklogQuery) (page peers.Backlog, err error) {
-	query := url.Values{"state": {q.State}, "job": {q.Job}, "after": {q.After}}
+	query := url.Values{"state": {q.State}, "job": {q.Job}, "customer": {q.Customer}, "after": {q.After}}
 	if q.Limit > 0 {
 		query.Set("limit", strconv.Itoa(q.Limit))
 	}

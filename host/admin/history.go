@@ -2,15 +2,17 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
-// history handles GET /v1/history?step=minute&queue=Q&job=J&since=TIME&by=time,queue.
+// history handles GET /v1/history?step=minute&queue=Q&job=J&customer=C&since=TIME&by=time,queue.
 func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	step, ok := map[string]time.Duration{"": ledger.Minute, "minute": ledger.Minute, "hour": ledger.Hour}[q.Get("step")]
@@ -34,6 +36,28 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	h, err := s.view.History(r.Context(), f)
+	h, err := s.historyOf(r.Context(), f, q.Get("customer"))
 	respond(s, w, h, err)
+}
+
+// historyOf returns the history of a customer's handlers, or of all jobs for "".
+func (s *Server) historyOf(ctx context.Context, f ledger.HistoryFilter, customer string) (host.History, error) {
+	if customer == "" {
+		return s.view.History(ctx, f)
+	}
+	if err := s.checkOwner(ctx, "the history", customer); err != nil {
+		return host.History{}, err
+	}
+	byJob := f.ByJob
+	f.ByJob = true // a sum would include the jobs of others
+	all, err := s.view.History(ctx, f)
+	all.Versions = keep(all.Versions, func(v ledger.Version) bool { return s.ownerOf(v.Job).Customer == customer })
+	all.Items = keep(all.Items, func(p ledger.Period) bool { return s.ownerOf(p.Job).Customer == customer })
+	if !byJob {
+		for i := range all.Items {
+			all.Items[i].Job = ""
+		}
+		all.Items = sumPeriods(all.Items)
+	}
+	return all, err
 }

@@ -19,6 +19,8 @@ type selection struct {
 	search string // in lower case
 	after  string // the key of the last item of the previous page
 	limit  int    // 0: all
+
+	job, customer string
 }
 
 // paging says where a page is in its list.
@@ -39,7 +41,8 @@ type listPage[T any] struct {
 func (s *Server) selecting(handle func(http.ResponseWriter, *http.Request, selection)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
-		sel := selection{search: strings.ToLower(strings.TrimSpace(q.Get("search"))), after: q.Get("after")}
+		sel := selection{search: strings.ToLower(strings.TrimSpace(q.Get("search"))), after: q.Get("after"),
+			job: q.Get("job"), customer: q.Get("customer")}
 		if q.Get("limit") != "" {
 			var err error
 			if sel.limit, err = api.Limit(q); err != nil {
@@ -78,12 +81,18 @@ func pageOf[T any](sel selection, all []T, key func(T) string, found func(T) boo
 
 func (s *Server) handlers(w http.ResponseWriter, r *http.Request, sel selection) {
 	all, err := s.view.Handlers(r.Context())
-	respond(s, w, pageOf(sel, all, func(h plugindir.Status) string { return h.Job }, sel.findsHandler), err)
+	found := func(h plugindir.Status) bool { return s.selectsJob(sel, h.Job) && sel.findsHandler(h) }
+	respond(s, w, pageOf(sel, all, func(h plugindir.Status) string { return h.Job }, found), err)
 }
 
 // problems handles GET /v1/problems. Their urgency changes all the time, so pages are in the order of their ids.
 func (s *Server) problems(w http.ResponseWriter, r *http.Request, sel selection) {
+	if err := s.checkOwner(r.Context(), "the list of problems", sel.customer); err != nil {
+		s.fail(w, statusOf(err), err)
+		return
+	}
 	all, err := s.view.Problems(r.Context())
+	all = keep(all, func(p host.Problem) bool { return s.selectsJob(sel, p.Job) })
 	if sel.limit > 0 || sel.after != "" {
 		slices.SortFunc(all, func(a, b host.Problem) int { return cmp.Compare(a.ID, b.ID) })
 	}
@@ -99,7 +108,7 @@ type setupPage struct {
 
 func (s *Server) setup(w http.ResponseWriter, r *http.Request, sel selection) {
 	all := s.view.Setup(r.Context())
-	found := func(h host.HandlerSetup) bool { return sel.finds(h.Job) }
+	found := func(h host.HandlerSetup) bool { return s.selectsJob(sel, h.Job) && sel.finds(h.Job) }
 	page := pageOf(sel, all.Handlers, func(h host.HandlerSetup) string { return h.Job }, found)
 	all.Handlers = page.Items
 	s.answer(w, http.StatusOK, setupPage{all, page.paging})

@@ -3,16 +3,21 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/dead"
 )
 
-// causes handles GET /v1/causes?queue=Q.
+// causes handles GET /v1/causes?queue=Q&job=J&customer=C.
 func (s *Server) causes(w http.ResponseWriter, r *http.Request) {
-	cs, err := s.view.Causes(r.Context(), r.URL.Query().Get("queue"))
+	f, err := callerOf(r).letterFilter(r.URL.Query())
+	if err != nil {
+		s.fail(w, statusOf(err), err)
+		return
+	}
+	cs, err := s.view.Causes(r.Context(), r.URL.Query().Get("queue"), f)
 	respond(s, w, api.ListOf(cs), err)
 }
 
@@ -23,7 +28,12 @@ func (c *Client) Problems(ctx context.Context) ([]host.Problem, error) {
 
 // Causes implements Service.
 func (c *Client) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
-	q := url.Values{}
+	return c.CausesOf(ctx, queue, dead.Filter{})
+}
+
+// CausesOf is the client's side of the host's method of that name.
+func (c *Client) CausesOf(ctx context.Context, queue string, f dead.Filter) ([]causes.Cause, error) {
+	q := letterQuery(f)
 	if queue != "" {
 		q.Set("queue", queue)
 	}

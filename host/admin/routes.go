@@ -130,6 +130,10 @@ func (s *Server) protect(rt route) http.HandlerFunc {
 		case err != nil:
 			s.refuse(w, r, http.StatusForbidden, refusedRole, err)
 		case strings.HasPrefix(rt.Pattern, "GET "):
+			if err := rt.checkFilters(r); err != nil {
+				s.fail(w, statusOf(err), err)
+				return
+			}
 			rt.handle(w, r)
 		default:
 			s.audit(w, r, rt)

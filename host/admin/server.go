@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -26,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/service"
 )
 
 const (
@@ -372,29 +372,26 @@ func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, http.StatusBadRequest, err)
 		return
 	}
-	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		c, queue, chosen := callerOf(r), r.PathValue("queue"), s.chosen(r.URL.Query())
-		page, err := deadPage(r.Context(), d, r.URL.Query().Get("after"), limit, func(l drivers.DeadLetter) bool {
-			return c.Covers(queue, l.Job) && chosen(l)
-		})
-		page.Items = c.visibleLetters(queue, page.Items)
-		page.Summaries = summariesOf(page.Items)
-		return page, err
-	})
-}
-
-// chosen returns whether a dead letter has the cause and the customer of a query.
-func (s *Server) chosen(q url.Values) func(drivers.DeadLetter) bool {
-	cause, customer := q.Get("cause"), q.Get("customer")
-	customerOf := func(drivers.DeadLetter) string { return "" }
-	if customer != "" {
-		if f := causes.CustomerAt(s.host.Setup().Customer); f != nil {
-			customerOf = f
+	c, queue, q := callerOf(r), r.PathValue("queue"), r.URL.Query()
+	f, err := c.letterFilter(q)
+	if err != nil {
+		s.fail(w, statusOf(err), err)
+		return
+	}
+	// A page has fewer letters if they are large. Only an empty page means the end.
+	var page letterPage
+	cause, size := q.Get("cause"), 0
+	err = service.DeadFiltererOf(s.host).EachDead(r.Context(), queue, f, q.Get("after"), func(l drivers.DeadLetter) bool {
+		if c.Covers(queue, l.Job) && (cause == "" || causes.Of(l) == cause) {
+			page.Items = append(page.Items, l)
+			size += len(l.Payload)
 		}
-	}
-	return func(l drivers.DeadLetter) bool {
-		return (cause == "" || causes.Of(l) == cause) && (customer == "" || customerOf(l) == customer)
-	}
+		page.More = len(page.Items) == limit || size >= fullPage
+		return !page.More
+	})
+	page.Items = c.visibleLetters(queue, page.Items)
+	page.Summaries = summariesOf(page.Items)
+	respond(s, w, page, err)
 }
 
 // letterPage is a part of a list of dead letters.
@@ -413,22 +410,6 @@ func summariesOf(letters []drivers.DeadLetter) map[string]string {
 		}
 	}
 	return all
-}
-
-// deadPage returns at most limit of the chosen dead letters, or fewer if they are large. Only an empty page means the
-// end.
-func deadPage(ctx context.Context, d drivers.DeadLetters, after string, limit int, chosen func(drivers.DeadLetter) bool) (letterPage, error) {
-	var page []drivers.DeadLetter
-	size, full := 0, false
-	err := host.ReadDead(ctx, d, after, func(l drivers.DeadLetter) bool {
-		if chosen(l) {
-			page = append(page, l)
-			size += len(l.Payload)
-		}
-		full = len(page) == limit || size >= fullPage
-		return !full
-	})
-	return letterPage{List: api.ListOf(page), More: full}, err
 }
 
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {

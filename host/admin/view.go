@@ -12,7 +12,9 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/base/jobname"
+	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -58,11 +60,11 @@ func (v view) Problems(ctx context.Context) ([]host.Problem, error) {
 // seesProblem hides problems without a queue from limited callers, because their texts can be about any queue.
 func (c caller) seesProblem(p host.Problem) bool { return c.Covers(p.Queue, p.Job) }
 
-func (v view) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
+func (v view) Causes(ctx context.Context, queue string, f dead.Filter) ([]causes.Cause, error) {
 	if c := callerIn(ctx); !c.Sees(queue, "") { // the error for an unknown queue names the others
 		return nil, c.Outside(fmt.Sprintf("queue %.100q", queue))
 	}
-	all, err := v.host.Causes(ctx, queue)
+	all, err := service.DeadFiltererOf(v.host).CausesOf(ctx, queue, f)
 	return keep(all, func(c causes.Cause) bool { return callerIn(ctx).Covers(c.Queue, c.Job) }), err
 }
 

@@ -5,10 +5,8 @@ import (
 	"github.com/guesthand/guesthand/host/limit"
 )
 
-const (
-	maxCustomer = 100      // bytes of a customer's name
-	maxPayload  = 64 << 10 // larger payloads are not searched
-)
+// maxCustomer is the most bytes of a customer's name.
+const maxCustomer = 100
 
 // CustomerAt returns a function that finds the customer of a dead letter. For "" the function is nil.
 func CustomerAt(where limit.Key) func(drivers.DeadLetter) string {
@@ -16,9 +14,6 @@ func CustomerAt(where limit.Key) func(drivers.DeadLetter) string {
 		return nil
 	}
 	return func(l drivers.DeadLetter) string {
-		if len(l.Payload) > maxPayload {
-			l.Payload = nil
-		}
 		return drivers.Abridge(where.Of(l.Headers, l.Payload), maxCustomer)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/whose"
 	"github.com/guesthand/guesthand/host/journal"
 )
 
@@ -26,6 +27,7 @@ type Site struct {
 	Logger  *slog.Logger
 	Ledger  *ledger.Ledger
 	Peers   ask.Peers
+	Owners  whose.Owners
 	// These functions return a queue's dead letters, its counts, and the journals of its messages.
 	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
 	Count    func(ctx context.Context, queue string) (drivers.Counts, error)
@@ -82,20 +84,42 @@ func getEntry(ctx context.Context, d drivers.DeadLetters, entry string) ([]drive
 	return slices.DeleteFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry != entry }), nil
 }
 
+// Filter selects dead letters by their job and their customer. A field that is "" selects all.
+type Filter struct {
+	Job      string // a handler, or a job as messages name it
+	Customer string
+}
+
+// selects returns a function that reports whether a dead letter of a queue passes a filter.
+func (at Site) selects(queue string, f Filter) func(drivers.DeadLetter) bool {
+	c := at.Config()
+	q := c.Queues[queue]
+	return func(l drivers.DeadLetter) bool {
+		hasJob := f.Job == "" || f.Job == l.Job || f.Job == q.Route(l.Job)
+		return hasJob && (f.Customer == "" || f.Customer == at.Owners.Letter(c, &q, l))
+	}
+}
+
+// Each is Read for the dead letters of a queue that pass a filter.
+func (at Site) Each(ctx context.Context, queue string, f Filter, after string, visit func(drivers.DeadLetter) bool) error {
+	d, err := at.Open(ctx, queue)
+	if err != nil {
+		return err
+	}
+	selected := at.selects(queue, f)
+	return Read(ctx, d, after, func(l drivers.DeadLetter) bool { return !selected(l) || visit(l) })
+}
+
 // Causes groups the dead letters of a queue by their cause, or those of all queues for "".
-func (at Site) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
+func (at Site) Causes(ctx context.Context, queue string, f Filter) ([]causes.Cause, error) {
 	queues := []string{queue}
 	if queue == "" {
 		queues = slices.Sorted(maps.Keys(at.Config().Queues))
 	}
 	var all []causes.Cause
 	for _, name := range queues {
-		d, err := at.Open(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		g := at.newGroups()
-		if err := Read(ctx, d, "", func(l drivers.DeadLetter) bool { g.Add(l); return true }); err != nil {
+		g := at.newGroups(name)
+		if err := at.Each(ctx, name, f, "", func(l drivers.DeadLetter) bool { g.Add(l); return true }); err != nil {
 			return nil, err
 		}
 		all = append(all, g.List()...)
@@ -103,6 +127,8 @@ func (at Site) Causes(ctx context.Context, queue string) ([]causes.Cause, error)
 	return all, at.addOrigins(ctx, all)
 }
 
-func (at Site) newGroups() *causes.Groups {
-	return &causes.Groups{Customer: causes.CustomerAt(at.Config().Customer)}
+func (at Site) newGroups(queue string) *causes.Groups {
+	c := at.Config()
+	q := c.Queues[queue]
+	return &causes.Groups{Customer: func(l drivers.DeadLetter) string { return at.Owners.Letter(c, &q, l) }}
 }

@@ -45,7 +45,7 @@ const (
 
 // NewIndex returns an empty index.
 func NewIndex(at Site, queue string) *Index {
-	x := &Index{at: at, queue: queue, by: at.Config().Customer, groups: at.newGroups()}
+	x := &Index{at: at, queue: queue, by: at.Config().Customer, groups: at.newGroups(queue)}
 	x.known.Store(&Known{})
 	return x
 }
@@ -60,7 +60,7 @@ func (x *Index) Update(ctx context.Context, count int, exact bool) error {
 	defer x.mu.Unlock()
 	if by := x.at.Config().Customer; by != x.by { // A reload has changed the key that names the customer, so start again.
 		x.by = by
-		x.groups = x.at.newGroups()
+		x.groups = x.at.newGroups(x.queue)
 		x.after = ""
 	}
 	if count == 0 && x.groups.Len() == 0 {
@@ -83,7 +83,7 @@ func (x *Index) readAgain(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
-	x.groups = x.at.newGroups()
+	x.groups = x.at.newGroups(x.queue)
 	x.after = ""
 	err = x.read(ctx, n.Dead)
 	saved := min(time.Since(x.resting), indexRest*indexBurst)

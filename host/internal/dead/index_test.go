@@ -123,17 +123,17 @@ func TestCausesKeepTheirOrigins(t *testing.T) {
 		f.add(2, "boom", "ann")
 		f.letters[0].Digest = "v2"
 		for _, queue := range []string{"", "q"} {
-			all, err := f.at.Causes(t.Context(), queue)
+			all, err := f.at.Causes(t.Context(), queue, Filter{})
 			is(t, "Causes()", err, nil)
 			equal(t, "the number of causes, and Count, First and Digest", fmt.Sprintln(len(all), all[0].Count, all[0].First.Unix(), all[0].Digest), "1 2 1 v1\n")
 		}
 		f.start(Replay, Selection{}, 0)
 		equal(t, "the beginning of the cause in a second replay", (<-told)[0].Began.Unix(), 1)
 
-		_, err := f.at.Causes(t.Context(), "unknown")
+		_, err := f.at.Causes(t.Context(), "unknown", Filter{})
 		is(t, "Causes() of an unknown queue", err, errBroker)
 		f.err = errBroker
-		_, err = f.at.Causes(t.Context(), "q")
+		_, err = f.at.Causes(t.Context(), "q", Filter{})
 		is(t, "Causes() without a broker", err, errBroker)
 	})
 

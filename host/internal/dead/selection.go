@@ -18,8 +18,9 @@ type Selection struct {
 	Queue   string   `json:"queue"`
 	Entries []string `json:"entries,omitempty"`
 	Cause   string   `json:"cause,omitempty"` // the id of their cause
-	// Customer selects only the letters of one customer. It needs the configuration's key customer.
+	// Customer selects only the letters of one customer, and Job only those of one job.
 	Customer string `json:"customer,omitempty"`
+	Job      string `json:"job,omitempty"`
 	After    string `json:"after,omitempty"` // only letters after this entry
 	Limit    int    `json:"limit,omitempty"` // at most this many, the oldest first; 0: all
 	// Before selects only letters that died before this time.
@@ -34,8 +35,9 @@ func (s Selection) validate() error {
 	if s.Limit < 0 || s.Entries != nil && len(s.Entries) == 0 {
 		return fmt.Errorf("%w: limit is negative or entries is empty; leave them out to select all", drivers.ErrInvalid)
 	}
-	if s.Entries != nil && (s.Cause != "" || s.Customer != "" || s.Cohort != "" || s.After != "" || s.Limit != 0 || !s.Before.IsZero()) {
-		return fmt.Errorf("%w: entries cannot be combined with cause, customer, cohort, after, before or limit", drivers.ErrInvalid)
+	filtered := cmp.Or(s.Cause, s.Customer, s.Job, s.Cohort, s.After) != "" || s.Limit != 0 || !s.Before.IsZero()
+	if s.Entries != nil && filtered {
+		return fmt.Errorf("%w: entries cannot be combined with cause, customer, job, cohort, after, before or limit", drivers.ErrInvalid)
 	}
 	return nil
 }
@@ -64,7 +66,8 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	if len(s.Entries) > 0 {
 		return nil
 	}
-	groups := at.newGroups()
+	groups := &causes.Groups{}
+	selected := at.selects(s.Queue, Filter{Job: s.Job, Customer: s.Customer})
 	err := Read(ctx, d, s.After, func(l drivers.DeadLetter) bool {
 		if s.Cause != "" && causes.Of(l) != s.Cause || !s.Before.IsZero() && !l.Died.Before(s.Before) {
 			return true
@@ -73,7 +76,7 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 			return true
 		}
 		groups.Add(l)
-		if s.Customer == "" || groups.Customer != nil && groups.Customer(l) == s.Customer {
+		if selected(l) {
 			add(l)
 		}
 		return s.Limit == 0 || len(b.letters) < s.Limit

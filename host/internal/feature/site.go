@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/internal/whose"
 	"github.com/guesthand/guesthand/host/internal/worker"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/metrics"
@@ -35,6 +36,8 @@ type Site struct {
 	Send, Publish func(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error)
 	// Lookup returns what finds runs and messages on all hosts. It must not be called by Feature.Open.
 	Lookup func() peers.Lookup
+	// Owners finds the customers of jobs and messages. It must not be called by Feature.Open.
+	Owners whose.Owners
 	// Stores shows how full the stores are. It is nil for a command.
 	Stores *fill.Board
 	// Parts are the features that are open.

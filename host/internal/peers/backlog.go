@@ -3,6 +3,7 @@ package peers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/payloads"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/whose"
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
@@ -30,15 +32,18 @@ const (
 	listedPayload = 4 << 10
 	// maxPageBytes is the size of payloads and headers after which a page ends.
 	maxPageBytes = 4 << 20
+	// maxWholeBytes is how many bytes of large payloads are read for one page, to find their customers.
+	maxWholeBytes = 64 << 20
 )
 
 // BacklogQuery selects a page of a queue's backlog.
 type BacklogQuery struct {
-	Queue string
-	State string // "" for the waiting messages, and then the delayed ones
-	Job   string // a handler, or a job as messages name it
-	After string // the Next of the previous page
-	Limit int
+	Queue    string
+	State    string // "" for the waiting messages, and then the delayed ones
+	Job      string // a handler, or a job as messages name it
+	Customer string
+	After    string // the Next of the previous page
+	Limit    int
 	// Visible, unless it is nil, selects the messages that exist for the caller.
 	Visible func(worker.Waiting) bool
 }
@@ -125,6 +130,7 @@ type walk struct {
 	held          map[heldName]bool // the messages of other hosts; nil until they are needed
 	page          Backlog
 	bytes         int
+	wholeBytes    int
 }
 
 type heldName struct{ id, ticket string }
@@ -158,7 +164,7 @@ func (w *walk) fill(ctx context.Context) error {
 		}
 		// One more message than the page takes shows whether another page follows.
 		o := drivers.ListOptions{Delayed: w.state == StateDelayed, After: w.cursor, Limit: w.Limit - len(w.page.Items) + 1}
-		if call > 0 && (w.Job != "" || w.Visible != nil) {
+		if call > 0 && (w.Job != "" || w.Customer != "" || w.Visible != nil) {
 			o.Limit = drivers.MaxListed
 		}
 		part, err := w.lister.ListWaiting(ctx, o)
@@ -190,7 +196,16 @@ func (w *walk) add(ctx context.Context, ms []drivers.Listed) (full bool, err err
 	for i := range ms {
 		m := &ms[i]
 		item := w.describe(m)
-		selected := (w.Job == "" || w.Job == item.Job || w.Job == m.Job) && (w.Visible == nil || w.Visible(item.Waiting))
+		selected := w.Job == "" || w.Job == item.Job || w.Job == m.Job
+		if selected && item.Customer == "" && m.Size > len(m.Payload) && whose.InPayload(w.lookup.Config(), &w.config) {
+			if w.wholeBytes >= maxWholeBytes {
+				return true, nil
+			}
+			if item.Customer, err = w.customerOfLarge(ctx, m); err != nil {
+				return false, err
+			}
+		}
+		selected = selected && (w.Customer == "" || w.Customer == item.Customer) && (w.Visible == nil || w.Visible(item.Waiting))
 		if selected && m.MaybeHeld {
 			if err := w.learnHeld(ctx); err != nil {
 				return false, err
@@ -212,6 +227,19 @@ func (w *walk) add(ctx context.Context, ms []drivers.Listed) (full bool, err err
 		w.cursor = m.Cursor
 	}
 	return false, nil
+}
+
+// customerOfLarge returns the customer of a message of whose payload the broker has listed only the beginning.
+func (w *walk) customerOfLarge(ctx context.Context, m *drivers.Listed) (string, error) {
+	w.wholeBytes += m.Size
+	found, err := w.lister.At(m.Entry, func(*drivers.Delivery) bool { return true }).FindWaiting(ctx, m.ID)
+	switch {
+	case errors.Is(err, drivers.ErrNotFound), errors.Is(err, drivers.ErrUnsupported): // a worker may have taken the message
+		return "", nil
+	case err != nil || len(found) == 0:
+		return "", err
+	}
+	return whose.Named(w.lookup.Config(), &w.config, found[0]), nil
 }
 
 // learnHeld asks the other hosts which messages they hold, once for a page.

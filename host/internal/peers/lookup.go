@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/kept"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/whose"
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
 
@@ -21,6 +22,7 @@ type Lookup struct {
 	Peers  ask.Peers
 	Queue  func(ctx context.Context, name string) (drivers.Queue, error)
 	Pauses func() (*worker.Pauses, error)
+	Owners whose.Owners
 	Ends   *Ends // nil if no host runs
 	// Kept returns the store that has the results of a queue, or nil.
 	Kept func(queue string) *kept.Store

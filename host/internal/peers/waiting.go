@@ -12,7 +12,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
@@ -250,12 +249,10 @@ func (l Lookup) waitingWithID(ctx context.Context, c config.Queue, id string) ([
 	return ds, err
 }
 
-// atBroker describes a message that waits at the broker of a queue, with the customer that it names.
+// atBroker describes a message that waits at the broker of a queue, with its customer.
 func (l Lookup) atBroker(c config.Queue, d *drivers.Delivery) worker.Waiting {
 	w := worker.AtBroker(c, d)
-	if customerOf := causes.CustomerAt(cmp.Or(l.Config().Customer, c.Fair)); customerOf != nil {
-		w.Customer = customerOf(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
-	}
+	w.Customer = l.Owners.Message(l.Config(), &c, d)
 	return w
 }
 

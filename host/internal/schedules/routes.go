@@ -11,7 +11,7 @@ import (
 
 var routes = []api.Route{
 	{Pattern: "GET /v1/schedules", Roles: api.Read, Reach: api.ByJob, Handle: list, Operation: api.Operation{
-		ID: "listSchedules", Summary: "The schedules", Answer: api.List[Status]{}}},
+		ID: "listSchedules", Summary: "The schedules", Parameters: "job", Answer: api.List[Status]{}}},
 	{Pattern: "POST /v1/schedules/{schedule}/run", Roles: api.Operate, Reach: api.ByJob, Handle: runNow, Operation: api.Operation{
 		ID: "runSchedule", Summary: "Send the message of a schedule now", Answer: api.Started{}}},
 }
@@ -30,6 +30,8 @@ func visible(r *api.Request) ([]Status, error) {
 
 func list(r *api.Request) (any, error) {
 	all, err := visible(r)
+	job := r.URL.Query().Get("job")
+	all = slices.DeleteFunc(all, func(s Status) bool { return job != "" && job != s.Job })
 	return api.ListOf(all), err
 }
 

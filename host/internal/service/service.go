@@ -10,6 +10,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/meter/usage"
 	"github.com/guesthand/guesthand/host/internal/peers"
@@ -18,6 +20,7 @@ import (
 var (
 	_ Awaiter       = (*host.Operations)(nil)
 	_ Backlogger    = (*host.Operations)(nil)
+	_ DeadFilterer  = (*host.Operations)(nil)
 	_ usage.Service = (*host.Operations)(nil)
 	_ Targeter      = (*host.Operations)(nil)
 )
@@ -30,6 +33,42 @@ type Awaiter interface {
 // Backlogger is a Service that lists the messages which wait at a queue's broker.
 type Backlogger interface {
 	Backlog(ctx context.Context, q peers.BacklogQuery) (peers.Backlog, error)
+}
+
+// DeadFilterer is a Service that selects dead letters by their job and their customer.
+type DeadFilterer interface {
+	EachDead(ctx context.Context, queue string, f dead.Filter, after string, visit func(drivers.DeadLetter) bool) error
+	CausesOf(ctx context.Context, queue string, f dead.Filter) ([]causes.Cause, error)
+}
+
+// DeadFiltererOf returns s if it is a DeadFilterer. Otherwise it returns one that refuses every filter but the empty one.
+func DeadFiltererOf(s host.Service) DeadFilterer {
+	if f, ok := s.(DeadFilterer); ok {
+		return f
+	}
+	return unfiltered{s}
+}
+
+type unfiltered struct{ s host.Service }
+
+var errNoFilter = fmt.Errorf("this program cannot select dead letters by job or customer: %w", drivers.ErrUnsupported)
+
+func (u unfiltered) EachDead(ctx context.Context, queue string, f dead.Filter, after string, visit func(drivers.DeadLetter) bool) error {
+	if f != (dead.Filter{}) {
+		return errNoFilter
+	}
+	d, err := u.s.Dead(ctx, queue)
+	if err != nil {
+		return err
+	}
+	return dead.Read(ctx, d, after, visit)
+}
+
+func (u unfiltered) CausesOf(ctx context.Context, queue string, f dead.Filter) ([]causes.Cause, error) {
+	if f != (dead.Filter{}) {
+		return nil, errNoFilter
+	}
+	return u.s.Causes(ctx, queue)
 }
 
 // Targeter is a Service that can tell messages with the same id apart.

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/whose"
 )
 
 // Row describes an attempt that has ended, for the ledger and for the message's sender.
@@ -131,8 +132,7 @@ func (a *Attempt) Customer() string {
 	return a.customer
 }
 
-// Customer returns the customer that a message belongs to, or "". The key of a limit does not name a customer, because its
-// value may be a secret.
+// Customer returns the customer that a message belongs to, or "". Package whose has the rule.
 func (q *Queue) Customer(d *drivers.Delivery) string {
 	if owner := q.Host.CustomerOf(q.Config().Route(d.Job)); owner != "" {
 		return owner
@@ -141,9 +141,5 @@ func (q *Queue) Customer(d *drivers.Delivery) string {
 }
 
 func (q *Queue) customerNamedIn(d *drivers.Delivery) string {
-	customerOf := causes.CustomerAt(cmp.Or(q.Host.Config().Customer, q.Config().Fair))
-	if customerOf == nil {
-		return ""
-	}
-	return customerOf(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
+	return whose.Named(q.Host.Config(), q.Config(), d)
 }

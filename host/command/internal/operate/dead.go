@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/dead"
+	"github.com/guesthand/guesthand/host/internal/service"
 )
 
 // deadPage is the number of dead letters in one answer. They may be large.
@@ -68,10 +71,8 @@ func eachDead(ctx context.Context, d drivers.DeadLetters, f func(drivers.DeadLet
 	}
 }
 
-var errEnough = errors.New("enough")
-
 func newDeadList(g *cli.Globals) *cobra.Command {
-	limit, byCause := 0, false
+	limit, byCause, filter := 0, false, dead.Filter{}
 	c := &cobra.Command{
 		Use: "list QUEUE", Short: "List a queue's dead letters, oldest first, or their causes",
 		Args: func(c *cobra.Command, args []string) error {
@@ -82,39 +83,47 @@ func newDeadList(g *cli.Globals) *cobra.Command {
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if byCause {
-				return listCauses(c.Context(), g, c.OutOrStdout(), strings.Join(args, ""))
+				return listCauses(c.Context(), g, c.OutOrStdout(), strings.Join(args, ""), filter)
 			}
-			return withDead(c.Context(), g, args[0], func(d drivers.DeadLetters) error {
-				n := 0
-				each := func(print func(drivers.DeadLetter) error) error {
-					err := eachDead(c.Context(), d, func(l drivers.DeadLetter) error {
-						if n++; limit > 0 && n > limit {
-							return errEnough
-						}
-						return print(l)
-					})
-					if errors.Is(err, errEnough) {
-						return nil
-					}
-					return err
-				}
-				if g.JSON {
-					return each(func(l drivers.DeadLetter) error { return cli.JSONLine(c.OutOrStdout(), l) })
-				}
-				var failed error
-				err := cli.Table(c.OutOrStdout(), "DIED JOB ATTEMPT ID ENTRY REASON", func(add func(...any)) {
-					failed = each(func(l drivers.DeadLetter) error {
-						add(cli.Clock(l.Died), cli.OrDash(l.Job), l.LastAttempt(), l.ID, l.Entry, causes.First(l.Reason))
-						return nil
-					})
-				})
-				return errors.Join(failed, err)
-			})
+			return listDead(c.Context(), g, c.OutOrStdout(), args[0], filter, limit)
 		},
 	}
 	c.Flags().IntVarP(&limit, "limit", "n", 0, "at most this `number`; 0 means all")
 	c.Flags().BoolVar(&byCause, "by-cause", false, "count them by cause; without QUEUE, those of all queues")
+	c.Flags().StringVar(&filter.Job, "job", "", "only those of this `job`")
+	c.Flags().StringVar(&filter.Customer, "customer", "", "only those of this `customer`")
 	return c
+}
+
+// listDead prints at most limit dead letters, or all for 0.
+func listDead(ctx context.Context, g *cli.Globals, out io.Writer, queue string, f dead.Filter, limit int) error {
+	s, done, err := g.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if _, err := s.Dead(ctx, queue); err != nil { // before the table's heading is printed
+		return err
+	}
+	var failed error
+	each := func(print func(drivers.DeadLetter)) error {
+		n := 0
+		return service.DeadFiltererOf(s).EachDead(ctx, queue, f, "", func(l drivers.DeadLetter) bool {
+			print(l)
+			n++
+			return failed == nil && n != limit
+		})
+	}
+	if g.JSON {
+		err = each(func(l drivers.DeadLetter) { failed = cli.JSONLine(out, l) })
+		return errors.Join(failed, err)
+	}
+	err = cli.Table(out, "DIED JOB ATTEMPT ID ENTRY REASON", func(add func(...any)) {
+		failed = each(func(l drivers.DeadLetter) {
+			add(cli.Clock(l.Died), cli.OrDash(l.Job), l.LastAttempt(), l.ID, l.Entry, causes.First(l.Reason))
+		})
+	})
+	return errors.Join(failed, err)
 }
 
 func newDeadShow(g *cli.Globals) *cobra.Command {
@@ -182,20 +191,23 @@ func newDeadChange(g *cli.Globals, verb, short, done string, change func(drivers
 		Use: verb + " QUEUE ID...", Short: short,
 		Args: func(c *cobra.Command, args []string) error {
 			set := c.Flags().Changed // an empty variable in a script must not select more letters
+			filtered := cmp.Or(some.Cause, some.Customer, some.Job) != ""
 			switch {
 			case len(args) == 0:
 				return errors.New("name a queue")
-			case set("cause") && some.Cause == "", set("customer") && some.Customer == "":
-				return errors.New("--cause and --customer must not be empty")
+			case set("cause") && some.Cause == "", set("customer") && some.Customer == "", set("job") && some.Job == "":
+				return errors.New("--cause, --customer and --job must not be empty")
 			case set("cohort") && (some.Cohort == "" || all || len(args) > 1):
 				return errors.New("--cohort needs the id of a cohort, and cannot be combined with ids or --all")
 			case set("limit") && some.Limit < 1:
 				return errors.New("--limit must be at least 1")
-			case (some.Limit != 0 || some.Customer != "") && some.Cause == "":
-				return errors.New("--limit and --customer need a --cause")
+			case some.Limit != 0 && !filtered:
+				return errors.New("--limit needs --cause, --customer or --job")
 			case some.Cause != "" && (all || len(args) > 1):
 				return errors.New("use ids, --all or --cause, not several of them")
-			case some.Cause != "", some.Cohort != "":
+			case filtered && (all || len(args) > 1):
+				return errors.New("--customer and --job cannot be combined with ids or --all")
+			case filtered, some.Cohort != "":
 				return nil
 			case all && len(args) > 1:
 				return errors.New("use ids or --all, not both")
@@ -205,7 +217,7 @@ func newDeadChange(g *cli.Globals, verb, short, done string, change func(drivers
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if some.Cause != "" || some.Cohort != "" || some.FromStart {
+			if cmp.Or(some.Cause, some.Customer, some.Job, some.Cohort) != "" || some.FromStart {
 				some.Queue = args[0]
 				return changeCause(c.Context(), g, c.OutOrStdout(), host.Verb(verb), some, args[1:])
 			}
@@ -233,8 +245,9 @@ func newDeadChange(g *cli.Globals, verb, short, done string, change func(drivers
 	c.Flags().BoolVar(&all, "all", false, "all dead letters of the queue")
 	c.Flags().StringVar(&some.Cause, "cause", "", "all dead letters with this `cause`; see: guesthand dead list --by-cause")
 	c.Flags().StringVar(&some.Cohort, "cohort", "", "all dead members of the cohort with this `ID`")
-	c.Flags().StringVar(&some.Customer, "customer", "", "with --cause, only those of this `customer`")
-	c.Flags().IntVarP(&some.Limit, "limit", "n", 0, "with --cause, only this `number`, the oldest first")
+	c.Flags().StringVar(&some.Customer, "customer", "", "all dead letters of this `customer`")
+	c.Flags().StringVar(&some.Job, "job", "", "all dead letters of this `job`")
+	c.Flags().IntVarP(&some.Limit, "limit", "n", 0, "with --cause, --customer or --job, only this `number`, the oldest first")
 	if host.Verb(verb) == host.Replay {
 		c.Flags().BoolVar(&some.FromStart, "from-start", false, "forget what durable handlers have done, so that they repeat all requests")
 	}

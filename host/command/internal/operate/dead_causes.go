@@ -11,16 +11,18 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/dead"
+	"github.com/guesthand/guesthand/host/internal/service"
 )
 
 // listCauses prints the causes of a queue's dead letters, or those of all queues for "".
-func listCauses(ctx context.Context, g *cli.Globals, out io.Writer, queue string) error {
+func listCauses(ctx context.Context, g *cli.Globals, out io.Writer, queue string, f dead.Filter) error {
 	s, done, err := g.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
-	all, err := s.Causes(ctx, queue)
+	all, err := service.DeadFiltererOf(s).CausesOf(ctx, queue, f)
 	if err != nil {
 		return err
 	}

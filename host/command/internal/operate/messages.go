@@ -54,6 +54,7 @@ func NewMessages(g *cli.Globals) *cobra.Command {
 	fl.BoolVar(&f.waiting, "waiting", false, "only the messages that are ready to run")
 	fl.BoolVar(&f.delayed, "delayed", false, "only the messages that wait for a time, including retries")
 	fl.StringVar(&f.query.Job, "job", "", "only this `job`")
+	fl.StringVar(&f.query.Customer, "customer", "", "only the messages of this `customer`")
 	fl.StringVar(&f.query.After, "after", "", "go on at the `cursor` that the previous page has printed")
 	fl.IntVarP(&f.query.Limit, "limit", "n", 100, "at most this `number`")
 	fl.BoolVar(&f.all, "all", false, "all messages, without a limit")
