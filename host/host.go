@@ -157,7 +157,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
 		return err
 	}
-	if h.ledger, err = openLedger(ctx, c, h.ledgerLog(c)); err != nil {
+	if h.ledger, err = openLedger(ctx, c, h.ledgerLog(c), func() bool { return len(h.Config().Plans) > 0 }); err != nil {
 		return err
 	}
 	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
@@ -176,6 +176,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	}
 	h.shipping = feature.Of[shipping.Shipper](h.Features())
 	h.plugins = h.shipping.Plugins
+	ledger.SetOwners(h.ledger, h.shipping.Owners.CustomerOf)
 	h.metrics.Watch(scraped{h})
 	stages := core.With(h.Features().Stages()...)
 	if err := stages.Check(); err != nil {
@@ -283,11 +284,11 @@ func (h *Host) recording(job string) config.Handler { return h.Config().Handlers
 func CacheDir(c *config.Config) string { return filepath.Join(c.Data, "cache") }
 
 // openLedger opens the configured ledger. For "none" it returns nil, which records nothing.
-func openLedger(ctx context.Context, c *config.Config, log *slog.Logger) (*ledger.Ledger, error) {
+func openLedger(ctx context.Context, c *config.Config, log *slog.Logger, hasPlans func() bool) (*ledger.Ledger, error) {
 	if c.Ledger.Driver == "none" {
 		return nil, nil
 	}
-	l, err := ledger.Open(ctx, ledger.Options{Path: c.Ledger.Path, Keep: c.Ledger.Keep, MaxBytes: c.Ledger.Max, Logger: log})
+	l, err := ledger.OpenShared(ctx, ledger.Options{Path: c.Ledger.Path, Keep: c.Ledger.Keep, MaxBytes: c.Ledger.Max, Logger: log}, hasPlans)
 	if err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}

@@ -131,6 +131,15 @@ func (q *queue) withDead(ctx context.Context, f func(l *deadList, now time.Time)
 	})[0]
 }
 
+// DeadSize returns how full the list of dead letters is, for a host that makes room before the oldest letters are dropped.
+func (q *queue) DeadSize(ctx context.Context) (size drivers.BucketSize, err error) {
+	err = q.withDead(ctx, func(l *deadList, _ time.Time) error {
+		size = drivers.BucketSize{Keys: len(l.entries), Bytes: int64(l.bytes), MaxKeys: l.max, MaxBytes: int64(l.maxBytes)}
+		return nil
+	})
+	return size, err
+}
+
 // ListDead implements drivers.DeadLetters.
 func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	var found []drivers.DeadLetter

@@ -76,6 +76,17 @@ func (dl *deadLetters) ListDead(ctx context.Context, after string, limit int) ([
 	return out, nil
 }
 
+// DeadSize returns how full the stream of dead letters is, for a host that makes room before the server drops the oldest letters.
+func (dl *deadLetters) DeadSize(ctx context.Context) (drivers.BucketSize, error) {
+	s, err := dl.d.stream(ctx, dl.n.deadStream)
+	if err != nil {
+		return drivers.BucketSize{}, wrap(err, "dead letters of "+dl.n.queue)
+	}
+	info := s.CachedInfo()
+	return drivers.BucketSize{Keys: int(info.State.Msgs), Bytes: int64(info.State.Bytes),
+		MaxKeys: int(max(0, info.Config.MaxMsgs)), MaxBytes: max(0, info.Config.MaxBytes)}, nil
+}
+
 // GetDead implements drivers.DeadLetters. A search by id reads the headers of all dead letters.
 func (dl *deadLetters) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
 	if m, err := dl.deadEntry(ctx, entryOrID); err == nil {

@@ -80,7 +80,7 @@ func (s *Store) Keep(ends []End) {
 func (s *Store) Settled(r Ref) { s.waiters.release(r.key()) }
 
 func (s *Store) appendEnd(entries []entry, e End) []entry {
-	h, result := head{End: e}, e.Row.Result
+	h, result, holder := head{End: e}, e.Row.Result, s.o.holderOf(e.Ref)
 	h.Row.Result = nil
 	switch {
 	case int64(len(result)) > s.o.Max/4:
@@ -88,7 +88,7 @@ func (s *Store) appendEnd(entries []entry, e End) []entry {
 	case len(result) > smallResult:
 		h.Name = rand.Text()
 		for part := range slices.Chunk(result, partSize) {
-			entries = append(entries, entry{h.partKey(h.Parts), part, s.o.Keep + time.Minute})
+			entries = append(entries, entry{h.partKey(h.Parts), part, s.o.Keep + time.Minute, holder})
 			h.Parts++
 		}
 		result = nil
@@ -98,7 +98,7 @@ func (s *Store) appendEnd(entries []entry, e End) []entry {
 		s.warn("could not keep the result of a message", err)
 		return entries
 	}
-	return append(entries, entry{e.Ref.key(), slices.Concat(text, []byte("\n"), result), s.o.Keep})
+	return append(entries, entry{e.Ref.key(), slices.Concat(text, []byte("\n"), result), s.o.Keep, holder})
 }
 
 // End returns how a message ended, or nil if it has not, or if that is no longer kept.

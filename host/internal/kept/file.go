@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -192,12 +193,19 @@ func (f *File) insert(entries []entry, owed string) error {
 				return err
 			}
 		}
-		return f.trim(ctx, tx, len(entries))
+		shared := slices.ContainsFunc(entries, func(e entry) bool { return e.holder != 0 })
+		if shared {
+			if err := noteHolders(ctx, tx, entries); err != nil {
+				return err
+			}
+		}
+		return f.trim(ctx, tx, len(entries), shared)
 	})
 }
 
-// trim drops expired entries, more than were just written, and then the oldest ones while the file is too large.
-func (f *File) trim(ctx context.Context, tx *sql.Tx, written int) error {
+// trim drops expired entries, more than were just written, and then the oldest ones while the file is too large. If the file is
+// shared, those are the oldest of its largest holders.
+func (f *File) trim(ctx context.Context, tx *sql.Tx, written int, shared bool) error {
 	_, err := tx.ExecContext(ctx, "DELETE FROM entries WHERE rowid IN (SELECT rowid FROM entries WHERE expires <= ? LIMIT ?)",
 		time.Now().UnixMilli(), 1000+written)
 	for step := 1; err == nil; step = min(2*step, 1000) {
@@ -205,7 +213,11 @@ func (f *File) trim(ctx context.Context, tx *sql.Tx, written int) error {
 		if err = tx.QueryRowContext(ctx, usedBytes).Scan(&used); err != nil || used <= f.max {
 			break
 		}
-		err = f.dropOldest(ctx, tx, step)
+		if shared {
+			err = f.giveWay(ctx, tx, used)
+		} else {
+			err = f.dropOldest(ctx, tx, step)
+		}
 	}
 	return err
 }
@@ -248,9 +260,15 @@ func (f *File) owed(ctx context.Context, store string, most int) (entries []entr
 	if db == nil {
 		return nil, err
 	}
+	holder := "0"
+	if has, err := hasHolders(ctx, db); err != nil {
+		return nil, err
+	} else if has {
+		holder = "coalesce((SELECT holder FROM held WHERE held.key = entries.key), 0)"
+	}
 	now := time.Now().UnixMilli()
-	rows, err := db.QueryContext(ctx, "SELECT key, expires, value FROM entries WHERE owed = ? AND +expires > ? ORDER BY rowid LIMIT ?",
-		store, now, most)
+	rows, err := db.QueryContext(ctx, "SELECT key, expires, value, "+holder+
+		" FROM entries WHERE owed = ? AND +expires > ? ORDER BY rowid LIMIT ?", store, now, most)
 	if err != nil {
 		return nil, err
 	}
@@ -259,7 +277,7 @@ func (f *File) owed(ctx context.Context, store string, most int) (entries []entr
 		var e entry
 		var name []byte
 		var expires int64
-		if err := rows.Scan(&name, &expires, &e.value); err != nil {
+		if err := rows.Scan(&name, &expires, &e.value, &e.holder); err != nil {
 			return nil, err
 		}
 		copy(e.key[:], name)

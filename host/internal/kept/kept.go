@@ -6,7 +6,7 @@
 //
 // Ends and labels are entries in a bucket of the store (shared.go). If no other host could read them, they are in a file of
 // the data directory instead (file.go). That file also takes them while the store is away. Both places drop their oldest
-// entries when they are full.
+// entries when they are full. With plans, they drop the oldest entries of whoever holds the most (holders.go).
 package kept
 
 import (
@@ -51,6 +51,10 @@ type Options struct {
 	Bucket, Existing drivers.Bucket
 	Gauge            *fill.Gauge // counts the losses of the bucket
 	Logger           *slog.Logger
+	// HasPlans reports whether the configuration has plans. Owner then returns the customer whose handler gets the messages of a
+	// job, or "". Both may be nil.
+	HasPlans func() bool
+	Owner    func(queue, job string) string
 }
 
 // Store has the ends and labels of the queues that share one store. Its methods may be called concurrently.
@@ -92,9 +96,10 @@ func keyOf(parts ...string) key {
 }
 
 type entry struct {
-	key   key
-	value []byte
-	ttl   time.Duration
+	key    key
+	value  []byte
+	ttl    time.Duration
+	holder holder
 }
 
 // get returns the value of an entry, or nil if there is none.
@@ -228,6 +233,9 @@ func (s *Store) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { s.shared.announce(ctx) })
 	running.Go(func() { s.watch(ctx) })
+	if s.o.HasPlans != nil {
+		running.Go(func() { s.shared.countAhead(ctx) })
+	}
 	s.copyToStore(ctx)
 	running.Wait()
 }

@@ -97,13 +97,16 @@ type host struct {
 }
 
 // start starts a host with its data in dir. shared may be nil.
-func start(t *testing.T, dir string, shared *store) host {
+func start(t *testing.T, dir string, shared *store, change ...func(*kept.Options)) host {
 	log, board := &stagetest.Log{}, &fill.Board{}
 	o := kept.Options{Keep: keep, Max: most, File: kept.NewFile(filepath.Join(dir, "results.db"), most, true), Broker: "b",
 		Logger: log.Logger(), Gauge: board.Add(fill.Store{Place: "b"})}
 	o.File.Gauge = board.Add(fill.Store{})
 	if shared != nil {
 		o.Bucket, o.Existing = shared, shared
+	}
+	for _, c := range change {
+		c(&o)
 	}
 	s := kept.New(o)
 	ctx, cancel := context.WithCancel(context.Background())

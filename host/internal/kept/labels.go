@@ -130,12 +130,13 @@ func (s *Store) appendLabels(entries []entry, m drivers.Message, l Label) []entr
 		s.warn("could not note a sent message", err)
 		return entries
 	}
-	entries = append(entries, entry{idKey(l.Queue, "", l.ID), text, ttl})
+	holder := s.o.holderOf(l.Ref)
+	entries = append(entries, entry{idKey(l.Queue, "", l.ID), text, ttl, holder})
 	if !l.Unique() {
-		entries = append(entries, entry{idKey(l.Queue, l.Job, l.ID), text, ttl}, entry{ticketKey(l.Ref), text, ttl})
+		entries = append(entries, entry{idKey(l.Queue, l.Job, l.ID), text, ttl, holder}, entry{ticketKey(l.Ref), text, ttl, holder})
 	}
 	if key := keyOfMessage(m); key != "" && key != l.Ticket {
-		entries = append(entries, entry{duplicateKey(l.Queue, l.Job, key), text, ttl})
+		entries = append(entries, entry{duplicateKey(l.Queue, l.Job, key), text, ttl, holder})
 	}
 	return entries
 }

@@ -1,6 +1,7 @@
 package kept
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -33,6 +34,36 @@ func pageKey(n uint64) []byte { return strconv.AppendUint([]byte("page-"), n, 10
 type listed struct {
 	key key
 	sum uint32
+	// These are zero unless the entry has a holder.
+	holder  holder
+	size    uint32 // of its value
+	expires uint32 // in Unix seconds
+}
+
+// On a page, an entry with a holder is followed by a note of the same length: heldMark, the holder, the size, and when it expires.
+// Older hosts take the note for an entry that is gone.
+const heldMark = "holder"
+
+func (e listed) appendTo(page []byte) []byte {
+	page = binary.BigEndian.AppendUint32(append(page, e.key[:]...), e.sum)
+	if e.holder == 0 {
+		return page
+	}
+	page = append(append(page, heldMark...), binary.BigEndian.AppendUint64(nil, uint64(e.holder))[8-holderSize:]...)
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(page, e.size), e.expires)
+}
+
+func parsePage(page []byte) (entries []listed) {
+	for ; len(page) >= listedSize; page = page[listedSize:] {
+		note, isNote := bytes.CutPrefix(page, []byte(heldMark))
+		if !isNote || len(entries) == 0 {
+			entries = append(entries, listed{key: key(page[:len(key{})]), sum: binary.BigEndian.Uint32(page[len(key{}):])})
+			continue
+		}
+		e := &entries[len(entries)-1]
+		e.holder, e.size, e.expires = holderIn(note), binary.BigEndian.Uint32(note[holderSize:]), binary.BigEndian.Uint32(note[holderSize+4:])
+	}
+	return entries
 }
 
 // hint returns about the number of the next page for headKey, and of the first page for tailKey. It may be low.
@@ -67,10 +98,7 @@ func (b *shared) page(ctx context.Context, n uint64) (entries []listed, err erro
 	ctx, cancel := context.WithTimeout(ctx, storeTime)
 	defer cancel()
 	value, err := b.read(ctx, pageKey(n))
-	for ; len(value) >= listedSize; value = value[listedSize:] {
-		entries = append(entries, listed{key(value[:len(key{})]), binary.BigEndian.Uint32(value[len(key{}):])})
-	}
-	return entries, err
+	return parsePage(value), err
 }
 
 // announce lists new entries in the log, until ctx ends.
@@ -101,14 +129,28 @@ func (b *shared) flush() error {
 		if entries, more = b.takeUnlisted(pageEntries); len(entries) == 0 {
 			return nil
 		}
-		if err := b.append(ctx, entries); err != nil {
-			b.mu.Lock()
-			b.unlisted = append(entries, b.unlisted...)
-			b.mu.Unlock()
+		err := b.append(ctx, entries)
+		if err != nil {
+			b.listLater(entries)
+		}
+		if errors.Is(err, errNoPage) {
+			more, err = true, b.makeRoom(ctx, 2*listedSize*len(entries)+entrySize)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// errNoPage says that a bucket with holders has no room for a page. Its entries must count before anything is dropped for it.
+var errNoPage = errors.New("no room for a page")
+
+// listLater puts older entries before those that wait for the log.
+func (b *shared) listLater(entries []listed) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.unlisted = append(entries, b.unlisted...)
 }
 
 func (b *shared) takeUnlisted(most int) (entries []listed, more bool) {
@@ -124,13 +166,19 @@ func (b *shared) takeUnlisted(most int) (entries []listed, more bool) {
 func (b *shared) append(ctx context.Context, entries []listed) error {
 	var page []byte
 	for _, e := range entries {
-		page = binary.BigEndian.AppendUint32(append(page, e.key[:]...), e.sum)
+		page = e.appendTo(page)
 	}
 	if err := b.findEnd(ctx); err != nil {
 		return err
 	}
 	for taken := true; taken; {
-		err := b.withRoom(ctx, &entries, len(page), func() error { return b.bucket.Create(ctx, pageKey(b.next), page, b.keep) })
+		err := b.withRoom(ctx, &entries, len(page), func() error {
+			err := b.bucket.Create(ctx, pageKey(b.next), page, b.keep)
+			if errors.Is(err, drivers.ErrQuota) && b.hasPlans() {
+				return errNoPage
+			}
+			return err
+		})
 		if taken = errors.Is(err, drivers.ErrExists); err != nil && !taken {
 			return err
 		}
@@ -148,7 +196,7 @@ func (b *shared) findEnd(ctx context.Context) error {
 	rewound, err := b.rewound(ctx, head, b.next)
 	if rewound {
 		b.log.Warn("the store has lost its newest results, so the broker was probably restored or emptied; new results are kept")
-		b.next = head
+		b.next, b.census = head, census{}
 	}
 	b.next = max(b.next, head)
 	return err

@@ -68,7 +68,9 @@ func (d *Letters) ReplayDead(ctx context.Context, entry string) error {
 	return nil
 }
 
-func (s *Store) noteReplay(death *End) { s.put([]entry{{death.replayKey(), []byte("{}"), s.o.Keep}}) }
+func (s *Store) noteReplay(death *End) {
+	s.put([]entry{{death.replayKey(), []byte("{}"), s.o.Keep, s.o.holderOf(death.Ref)}})
+}
 
 // death returns the kept end that belongs to a dead letter, or nil.
 func (d *Letters) death(ctx context.Context, entry string) (*End, error) {

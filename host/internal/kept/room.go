@@ -12,8 +12,11 @@ import (
 
 // makeRoom drops the oldest entries, until it has freed about twice bytes. The caller holds changing.
 func (b *shared) makeRoom(ctx context.Context, bytes int) error {
-	freed, err := b.shed(ctx, 2*bytes)
-	if errors.Is(err, drivers.ErrUnsupported) {
+	var freed bool
+	var err error
+	if b.hasPlans() {
+		freed, err = b.giveWay(ctx, int64(2*bytes))
+	} else if freed, err = b.shed(ctx, 2*bytes); errors.Is(err, drivers.ErrUnsupported) {
 		freed, err = b.dropPages(ctx, 2*bytes)
 	}
 	if err == nil && !freed {

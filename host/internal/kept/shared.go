@@ -7,6 +7,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -41,6 +42,8 @@ func BucketOptions(max int64) drivers.BucketOptions {
 type shared struct {
 	bucket, existing drivers.Bucket
 	keep             time.Duration
+	max              int64
+	hasPlans         func() bool
 	log              *slog.Logger
 	gauge            *fill.Gauge
 	tooLarge         rate.Sometimes // limits a warning
@@ -52,10 +55,11 @@ type shared struct {
 	changing   chan struct{} // holds a token while the log is changed; it guards what follows
 	next       uint64        // no page before this one is free
 	cannotShed bool
+	census     census
 }
 
 func newShared(o Options) *shared {
-	return &shared{bucket: o.Bucket, existing: o.Existing, keep: o.Keep, log: o.Logger, gauge: o.Gauge,
+	return &shared{bucket: o.Bucket, existing: o.Existing, keep: o.Keep, max: o.Max, hasPlans: o.hasPlans, log: o.Logger, gauge: o.Gauge,
 		tooLarge: rate.Sometimes{Interval: time.Minute}, written: make(chan struct{}, 1), changing: make(chan struct{}, 1)}
 }
 
@@ -146,7 +150,7 @@ func (b *shared) putOnce(entries []entry, writeTime time.Duration) (refused []en
 	for i, e := range entries {
 		switch {
 		case errs[i] == nil:
-			b.unlisted = append(b.unlisted, listed{e.key, crc32.ChecksumIEEE(e.value)})
+			b.unlisted = append(b.unlisted, e.listed())
 		case errors.Is(errs[i], drivers.ErrQuota):
 			refused = append(refused, e)
 		case errors.Is(errs[i], drivers.ErrTooLarge): // another try would fail too, and hold up all later entries
@@ -156,6 +160,15 @@ func (b *shared) putOnce(entries []entry, writeTime time.Duration) (refused []en
 		}
 	}
 	return refused, err
+}
+
+// listed returns what the log says of an entry that was just written.
+func (e entry) listed() listed {
+	l := listed{key: e.key, sum: crc32.ChecksumIEEE(e.value), holder: e.holder}
+	if e.holder != 0 {
+		l.size, l.expires = uint32(len(e.value)), uint32(min(time.Now().Add(e.ttl).Unix()+1, math.MaxUint32))
+	}
+	return l
 }
 
 // write returns an error for each write.

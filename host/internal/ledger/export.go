@@ -157,7 +157,11 @@ func (r *reader) exportBlocks(ctx context.Context, e *Exported, high int64) erro
 		}
 		rows, damage := b.unpack(func(*Row) bool { return true })
 		r.noteDamage(n.Int64, damage)
-		e.Skipped = e.Skipped || damage != nil
+		var written int
+		if err := r.tx.QueryRowContext(ctx, "SELECT rows FROM blocks WHERE n = ?", n.Int64).Scan(&written); err != nil {
+			return err
+		}
+		e.Skipped = e.Skipped || damage != nil || len(rows) < written
 		for i := range rows {
 			size += rows[i].size()
 		}

@@ -39,9 +39,10 @@ const (
 // Ledger is an open ledger. Its methods may be called concurrently. On a nil Ledger they do
 // nothing, so a host without a ledger needs no special case.
 type Ledger struct {
-	o     Options
-	log   *slog.Logger
-	store atomic.Pointer[store]
+	o       Options
+	log     *slog.Logger
+	store   atomic.Pointer[store]
+	holders holders
 
 	mu      sync.Mutex
 	waiting batch
@@ -72,13 +73,18 @@ type damage struct {
 type batch struct {
 	successes, others         []Row
 	successBytes, othersBytes int
+	reserve                   map[reserveKey]usage // see crowdsOut
 }
 
 func (b *batch) empty() bool { return len(b.successes)+len(b.others) == 0 }
 
 // Open opens a ledger and creates the file if it is missing. A damaged file is renamed and replaced
 // by a new one. A file from a newer version is an error. ctx bounds only the opening.
-func Open(ctx context.Context, o Options) (*Ledger, error) {
+func Open(ctx context.Context, o Options) (*Ledger, error) { return OpenShared(ctx, o, nil) }
+
+// OpenShared is Open for a host that may have plans. While hasPlans returns true, the ledger deletes no run for room before
+// SetOwners was called. hasPlans may be nil.
+func OpenShared(ctx context.Context, o Options, hasPlans func() bool) (*Ledger, error) {
 	if o.Path == "" {
 		return nil, errors.New("open ledger: no path")
 	}
@@ -90,6 +96,7 @@ func Open(ctx context.Context, o Options) (*Ledger, error) {
 	l := &Ledger{
 		o:       o,
 		log:     o.Logger,
+		holders: holders{exist: hasPlans},
 		wake:    make(chan struct{}, 1),
 		full:    make(chan struct{}, 1),
 		flushes: make(chan chan error),
@@ -139,7 +146,7 @@ func (l *Ledger) Record(r Row) {
 	}
 	success := r.plainSuccess()
 	l.mu.Lock()
-	if l.closed || l.o.ReadOnly || !l.waiting.put(r, success) {
+	if l.closed || l.o.ReadOnly || l.crowdsOut(&r, success) || !l.waiting.put(r, success) {
 		l.mu.Unlock()
 		if success {
 			l.droppedSuccesses.Add(1)

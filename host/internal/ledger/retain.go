@@ -29,6 +29,9 @@ type retainer struct {
 	shrink bool      // the file was over its size and is not yet down to limit minus slack
 	err    error     // why the last step failed
 	probe  *probe.Probe
+
+	holders *holders
+	sweep   *sweep // nil unless one has begun
 }
 
 // step does a small part of the work and reports whether there is more.
@@ -63,15 +66,14 @@ func (r *retainer) bound(ctx context.Context, s *store, o Options, now time.Time
 		r.shrink = true
 	}
 	if over := used - (limit - limit/sizeSlack); r.shrink && over > 0 {
-		dropped, err := s.dropOldest(ctx, over)
-		for _, v := range dropped {
-			if o.Keep > 0 && v.finished >= now.Add(-o.Keep).UnixNano() { // without Keep, the size is meant to decide
-				r.probe.Dropped(v.runs)
-			}
+		if r.holders.shared() {
+			return r.giveWay(ctx, s, o, now, used, over)
 		}
+		dropped, err := s.dropOldest(ctx, over)
+		r.count(dropped, o, now)
 		return len(dropped) > 0, err
 	}
-	r.shrink = false
+	r.shrink, r.sweep = false, nil
 	if used+free <= limit {
 		return false, nil
 	}
@@ -82,6 +84,15 @@ func (r *retainer) bound(ctx context.Context, s *store, o Options, now time.Time
 	}
 	_, left, err := s.size(ctx)
 	return left < free, err
+}
+
+// count counts the runs that were deleted before their age.
+func (r *retainer) count(dropped []victim, o Options, now time.Time) {
+	for _, v := range dropped {
+		if o.Keep > 0 && v.finished >= now.Add(-o.Keep).UnixNano() { // without Keep, the size is meant to decide
+			r.probe.Dropped(v.runs)
+		}
+	}
 }
 
 // size returns how many bytes of the database are in use, and how many are free pages.
@@ -104,12 +115,13 @@ type victim struct {
 
 // oldestRows and oldestBlocks select the first victims that finished before a time.
 const (
-	plainSizes = `SELECT n, finished, 300 + octet_length(error) + coalesce(length(result), 0) + octet_length(log) +
-		coalesce(length(payload), 0) + octet_length(details), 1, false FROM runs`
+	plainVictim = `n, finished, 300 + octet_length(error) + coalesce(length(result), 0) + octet_length(log) +
+		coalesce(length(payload), 0) + octet_length(details), 1, false`
+	blockVictim = `n, last, length(ids) + length(block_rows.rows) + coalesce(length(logs), 0) + coalesce(length(details), 0),
+		blocks.rows, true`
+	plainSizes   = "SELECT " + plainVictim + " FROM runs"
 	oldestRows   = plainSizes + " WHERE finished < ? ORDER BY finished, n LIMIT ?"
-	oldestBlocks = `SELECT n, last, length(ids) + length(block_rows.rows) + coalesce(length(logs), 0) + coalesce(length(details), 0),
-		blocks.rows, true
-		FROM blocks JOIN block_rows USING (n) WHERE last < ? ORDER BY last, n LIMIT ?`
+	oldestBlocks = "SELECT " + blockVictim + " FROM blocks JOIN block_rows USING (n) WHERE last < ? ORDER BY last, n LIMIT ?"
 )
 
 // expire deletes some rows and blocks that finished before a time, and returns how many.
@@ -134,18 +146,8 @@ func (s *store) drop(ctx context.Context, before, bytes int64) ([]victim, error)
 	if err != nil || len(victims) == 0 {
 		return nil, err
 	}
-	var rows, blocks []int64
-	for _, v := range victims {
-		if v.isBlock {
-			blocks = append(blocks, v.n)
-		} else {
-			rows = append(rows, v.n)
-		}
-	}
-	for table, list := range map[string][]int64{"runs": rows, "blocks": blocks, "block_rows": blocks} {
-		if err := deleteRows(ctx, tx, table, list); err != nil {
-			return nil, err
-		}
+	if err := deleteVictims(ctx, tx, victims); err != nil {
+		return nil, err
 	}
 	if _, err := tx.ExecContext(ctx, dropStaleCopies); err != nil {
 		return nil, err
@@ -200,6 +202,23 @@ func readVictims(ctx context.Context, tx *sql.Tx, bytes int64, query string, arg
 		bytes -= v.size
 	}
 	return list, rows.Err()
+}
+
+func deleteVictims(ctx context.Context, tx *sql.Tx, victims []victim) error {
+	var rows, blocks []int64
+	for _, v := range victims {
+		if v.isBlock {
+			blocks = append(blocks, v.n)
+		} else {
+			rows = append(rows, v.n)
+		}
+	}
+	for table, list := range map[string][]int64{"runs": rows, "blocks": blocks, "block_rows": blocks} {
+		if err := deleteRows(ctx, tx, table, list); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func deleteRows(ctx context.Context, tx *sql.Tx, table string, list []int64) error {

@@ -33,7 +33,7 @@ type writing struct {
 func (l *Ledger) writer(ctx context.Context) {
 	defer close(l.done)
 	defer l.cancel()
-	w := &writing{Ledger: l, retain: retainer{probe: probe.Of(l.log)}, dropsNotedAt: time.Now()}
+	w := &writing{Ledger: l, retain: retainer{probe: probe.Of(l.log), holders: &l.holders}, dropsNotedAt: time.Now()}
 	ticker := time.NewTicker(retainEvery)
 	defer ticker.Stop()
 	due := time.After(0) // an earlier process may have left a file over its limits

@@ -82,6 +82,9 @@ func (l *letters) count(ctx context.Context) error {
 	if bound > 0 && n.Dead >= bound {
 		l.gauge.Dropped(min(died, l.size.Keys+died-bound))
 	}
+	if own := l.site.Config().Queues[l.queue].DeadMax; own > 0 { // with plans, the broker's bound is higher
+		bound = min(bound, own)
+	}
 	l.size = drivers.BucketSize{Keys: n.Dead, MaxKeys: bound}
 	l.counted = time.Now()
 	return nil

@@ -3,6 +3,7 @@ package builtin
 
 import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
+	"github.com/guesthand/guesthand/host/internal/deadroom"
 	"github.com/guesthand/guesthand/host/internal/diagnose/brokerwatch"
 	"github.com/guesthand/guesthand/host/internal/durable/signals"
 	"github.com/guesthand/guesthand/host/internal/feature"
@@ -19,6 +20,7 @@ import (
 // worker instances use the others while they stop, so it is the last one, and is closed first.
 var All = feature.List{
 	history.Feature,
+	deadroom.Feature,
 	brokerwatch.Feature,
 	results.Feature,
 	usage.Feature,

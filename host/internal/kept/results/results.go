@@ -41,6 +41,10 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	for broker, f := range s.Peers.Fleets {
 		options := kept.Options{Keep: c.Results.Keep, Max: c.Results.Max, File: r.file, Broker: broker,
 			Logger: s.Log.With(logkey.Broker, broker)}
+		if c.Store.Handlers { // plans need the store, but a reload can add the first one
+			options.HasPlans = func() bool { return len(s.Config().Plans) > 0 }
+			options.Owner = r.ownerOf
+		}
 		if b := c.Brokers[broker]; !b.NeedsStore() && !b.Alone() {
 			bucket := kept.BucketOptions(c.Results.Max)
 			options.Bucket = s.Bucket(broker, bucket)
@@ -59,6 +63,11 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	}
 	return feature.Part{Value: r, Stages: []stage.Stage{kept.Stage(r.StoreOf)}, Entry: own, Run: feature.RunEach(r.stores), Problems: r.problems,
 		Letters: r.letters, Metrics: collector{r}, Close: r.close}, nil
+}
+
+func (r *Results) ownerOf(queue, job string) string {
+	q := r.site.Config().Queues[queue]
+	return r.site.Owners.Of(q.Route(job), time.Time{})
 }
 
 func (r *Results) letters(queue string, q drivers.Queue, d drivers.DeadLetters) drivers.DeadLetters {

@@ -1,0 +1,174 @@
+package kept
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/largest"
+)
+
+// The log has no gaps, so only its first pages can go. With plans, a full bucket takes them apart: it drops the entries of the
+// largest holders, and lists the others again at the end.
+
+const (
+	// cutShare is the part of the bucket that the largest holders owe together. So one round through the log frees that much.
+	cutShare = 16
+	// leastShare is the least part of the bucket that is freed at once.
+	leastShare = 256
+	// unlistedWaits is how often a host waits for the next page of other hosts, if they seem to have filled the bucket just now.
+	unlistedWaits = 10
+)
+
+// giveWay frees about bytes, or less if the holders must first be compared again. The caller holds changing.
+func (b *shared) giveWay(ctx context.Context, bytes int64) (freed bool, err error) {
+	size, err := b.size(ctx)
+	if err != nil {
+		return false, err
+	}
+	page, held, err := b.holdings(ctx)
+	for waits := 0; err == nil && waits < unlistedWaits && mayMissLargest(held, size); waits++ {
+		clock.Sleep(ctx, pageEvery)
+		if size, err = b.size(ctx); err == nil {
+			page, held, err = b.holdings(ctx)
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	unknown := spreadUnknown(held, size)
+	_, first, second := largest.Sum(held)
+	// A large write takes room in steps, so that its own holder counts for what it has got so far.
+	owed := max(size.MaxBytes/cutShare, min(bytes, (first-second)/2))
+	s := sorting{cut: largest.NewCut(held, owed), wanted: min(owed, max(bytes, size.MaxBytes/leastShare)), unknown: unknown,
+		seen: map[listed]bool{}}
+	defer func() {
+		b.listLater(s.stay)
+		signal(b.written)
+	}()
+	for s.wanted > 0 && page < b.next {
+		if page, err = b.sortPages(ctx, &s, page); err != nil {
+			return false, err
+		}
+	}
+	if s.wanted > 0 {
+		unlisted, _ := b.takeUnlisted(math.MaxInt)
+		goes, stay := s.sort(unlisted)
+		s.stay = append(s.stay, stay...)
+		err = b.dropAll(ctx, goes)
+	}
+	return s.freed, err
+}
+
+// mayMissLargest reports whether the bucket has more that is on no page than its largest known holder has.
+func mayMissLargest(held map[holder]int64, size drivers.BucketSize) bool {
+	total, first, _ := largest.Sum(held)
+	// Each entry may have a page of its own. Entries without a holder have no known size.
+	return held[0] == 0 && (size.Bytes-total > first || int64(size.Keys)*entrySize/2-total > first)
+}
+
+// spreadUnknown gives the entries without a holder the bytes that no other entry explains, and returns how many each has got.
+func spreadUnknown(held map[holder]int64, size drivers.BucketSize) (each int64) {
+	if held[0] == 0 {
+		return 0
+	}
+	total, _, _ := largest.Sum(held)
+	unknown := max(0, size.Bytes-total)
+	each = unknown / (held[0] / entrySize)
+	held[0] += unknown
+	return each
+}
+
+// sorting decides which entries go.
+type sorting struct {
+	cut     *largest.Cut[holder]
+	wanted  int64 // bytes that are still to be freed
+	unknown int64 // the size of an entry without a holder
+	freed   bool
+	pages   uint64 // taken apart so far
+	stay    []listed
+	seen    map[listed]bool // two hosts may have listed an entry again
+}
+
+// sort leaves out the entries that have expired. Those without a holder go with their page, as they would without plans.
+func (s *sorting) sort(entries []listed) (goes, stay []listed) {
+	now := time.Now().Unix()
+	for _, e := range entries {
+		switch {
+		case s.seen[e], e.holder != 0 && int64(e.expires) < now:
+			s.freed = true // the holders must be compared again
+		case e.holder == 0: // nothing says when it expires, so it could be listed again for ever
+			goes = append(goes, e)
+			s.wanted -= s.unknown + entrySize
+			s.freed = true
+		case s.wanted > 0 && s.cut.Take(e.holder, e.weight()):
+			goes = append(goes, e)
+			s.wanted -= e.weight()
+			s.freed = true
+		default:
+			stay = append(stay, e)
+		}
+		s.seen[e] = true
+	}
+	return goes, stay
+}
+
+// sortPages takes some pages apart, from the first one on. It returns the number of the new first page.
+func (b *shared) sortPages(ctx context.Context, s *sorting, first uint64) (next uint64, err error) {
+	pages, err := b.pages(ctx, first, s.step())
+	if err != nil {
+		return first, err
+	}
+	var goes []listed
+	var stay [][]listed // by page
+	for ; len(stay) < len(pages) && s.wanted > 0; s.pages++ {
+		entries := pages[len(stay)]
+		own, others := s.sort(entries)
+		goes, stay = append(goes, own...), append(stay, others)
+		if entries == nil { // another host is making room, and has taken the page
+			s.wanted, s.freed = 0, true
+		}
+	}
+	if err := b.dropAll(ctx, goes); err != nil {
+		return first, err
+	}
+	errs := inParallel(len(stay), func(i int) error { return b.bucket.Delete(ctx, pageKey(first+uint64(i))) })
+	for i, err := range errs {
+		if errors.Is(err, drivers.ErrNotFound) { // the host that has deleted the page lists its entries
+			errs[i] = nil
+		} else {
+			s.stay = append(s.stay, stay[i]...)
+		}
+	}
+	if err := cmp.Or(errs...); err != nil {
+		return first, err
+	}
+	next = first + uint64(len(stay))
+	b.census.forget(next)
+	err = b.setHint(ctx, tailKey, next)
+	if err == nil && next == b.next { // without pages, a head that is low looks like a restore
+		err = b.setHint(ctx, headKey, next)
+	}
+	if errors.Is(err, drivers.ErrQuota) { // another host may have taken the room
+		return next, nil
+	}
+	return next, err
+}
+
+// step returns how many pages to read next. The first few are usually enough.
+func (s *sorting) step() uint64 { return min(stepPages, 4+s.pages) }
+
+// dropAll drops entries in steps, because their values are read first.
+func (b *shared) dropAll(ctx context.Context, entries []listed) error {
+	for step := range slices.Chunk(entries, stepEntries) {
+		if _, err := b.drop(ctx, step, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,114 @@
+package kept_test
+
+import (
+	"bytes"
+	"context"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+)
+
+// Size implements drivers.Sizer.
+func (s *store) Size(ctx context.Context) (drivers.BucketSize, error) {
+	return s.Bucket.(drivers.Sizer).Size(ctx)
+}
+
+// withPlans makes each job a customer of its own.
+func withPlans(o *kept.Options) {
+	o.HasPlans = func() bool { return true }
+	o.Owner = func(_, job string) string { return job }
+}
+
+func refOf(job string, n int) kept.Ref {
+	return kept.Ref{Queue: "q", Job: job, ID: "7", Ticket: strconv.Itoa(n)}
+}
+
+// With a store, the quiet customer's results go through one host, and the greedy one's through another.
+func TestLargestHolderLosesItsOldestResults(t *testing.T) {
+	for name, c := range map[string]struct {
+		batches, each, size int
+		rest                time.Duration
+	}{
+		"large results":   {40, 1, most / 8, time.Second},
+		"many small ones": {60, 200, 10, time.Second},
+		"a burst":         {60, 1, most / 16, 0},
+		"one large batch": {1, 200, most / 32, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBothPlaces(t, func(t *testing.T, shared *store) {
+				quiet := start(t, t.TempDir(), shared, withPlans)
+				greedy := quiet
+				if shared != nil {
+					greedy = start(t, t.TempDir(), shared, withPlans)
+				}
+				own, result := bytes.Repeat([]byte("q"), 2000), make([]byte, c.size)
+				for batch := range c.batches {
+					quiet.finish(refOf("acme", batch), own)
+					var ends []kept.End
+					for i := range c.each {
+						ends = append(ends, kept.End{Ref: refOf("eve", batch*c.each+i), Row: ledger.Row{Result: result}})
+					}
+					greedy.Keep(ends)
+					for _, e := range ends {
+						greedy.Settled(e.Ref)
+					}
+					time.Sleep(c.rest)
+				}
+				quiet.finish(refOf("acme", c.batches), own)
+				greedy.finish(refOf("eve", -1), result)
+				time.Sleep(time.Minute)
+				synctest.Wait()
+				for batch := range c.batches + 1 {
+					greedy.wantResult(refOf("acme", batch), own)
+				}
+				quiet.wantResult(refOf("eve", -1), result)
+				if quiet.end(refOf("eve", 0)) != nil {
+					t.Error("the oldest result of the largest holder is still kept")
+				}
+				if log := quiet.log.String() + greedy.log.String(); log != "" {
+					t.Errorf("the hosts have logged %s", log)
+				}
+			})
+		})
+	}
+}
+
+func TestResultsFromBeforeThePlansMakeRoom(t *testing.T) {
+	inBothPlaces(t, func(t *testing.T, shared *store) {
+		dir, result := t.TempDir(), make([]byte, most/16)
+		h := start(t, dir, shared)
+		for i := range 14 {
+			h.finish(refOf("own", i), result)
+			time.Sleep(time.Second)
+		}
+		h.stop()
+		h = start(t, dir, shared, withPlans)
+		for i := range 4 {
+			h.finish(refOf("acme", i), result)
+		}
+		for i := range 4 {
+			h.wantResult(refOf("acme", i), result)
+		}
+		h.wantResult(refOf("own", 13), result)
+	})
+}
+
+func TestResultsKeepTheirHoldersWhileTheStoreIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := newStore(t)
+		h := start(t, t.TempDir(), shared, withPlans)
+		shared.away.Store(true)
+		h.finish(refOf("acme", 0), []byte("kept"))
+		shared.away.Store(false)
+		time.Sleep(time.Minute)
+		for i := range 40 {
+			h.finish(refOf("eve", i), make([]byte, most/16))
+		}
+		start(t, t.TempDir(), shared, withPlans).wantResult(refOf("acme", 0), []byte("kept"))
+	})
+}

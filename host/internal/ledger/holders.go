@@ -1,0 +1,57 @@
+package ledger
+
+import "sync/atomic"
+
+// holders says whose runs a ledger has. With plans, each customer is a holder, and so are all other jobs together. Whoever
+// holds the most gives way, in the file (giveway.go) and in the buffer.
+type holders struct {
+	exist func() bool // may be nil
+	of    atomic.Pointer[func(job string) string]
+}
+
+func (h *holders) shared() bool { return h.exist != nil && h.exist() }
+
+// SetOwners gives a ledger the function that returns the customer of a job's handler, or "".
+func SetOwners(l *Ledger, of func(job string) string) {
+	if l != nil {
+		l.holders.of.Store(&of)
+	}
+}
+
+// reserveShare is the part of a buffer that one holder may add once three quarters of it are used.
+const reserveShare = 64
+
+// usage is what a holder has of the last quarter of a buffer.
+type usage struct{ rows, bytes int }
+
+// crowdsOut reports whether a row must be dropped, so that the rest of a nearly full buffer is left to other holders. Otherwise it
+// counts the row. The caller holds mu.
+func (l *Ledger) crowdsOut(r *Row, success bool) bool {
+	b := &l.waiting
+	has, most := usage{len(b.others), b.othersBytes}, usage{maxOthers, maxOtherBytes}
+	if success {
+		has, most = usage{len(b.successes), b.successBytes}, usage{maxSuccesses, maxSuccessBytes}
+	}
+	if has.rows < most.rows/4*3 && has.bytes < most.bytes/4*3 {
+		return false
+	}
+	of := l.holders.of.Load()
+	if of == nil || !l.holders.shared() {
+		return false
+	}
+	key := reserveKey{(*of)(r.Job), success}
+	own := b.reserve[key]
+	if own.rows >= most.rows/reserveShare || own.bytes >= most.bytes/reserveShare {
+		return true
+	}
+	if b.reserve == nil {
+		b.reserve = map[reserveKey]usage{}
+	}
+	b.reserve[key] = usage{own.rows + 1, own.bytes + r.size()}
+	return false
+}
+
+type reserveKey struct {
+	holder  string
+	success bool
+}
