@@ -87,6 +87,9 @@ func (dl *deadLetters) DeadSize(ctx context.Context) (drivers.BucketSize, error)
 		MaxKeys: int(max(0, info.Config.MaxMsgs)), MaxBytes: max(0, info.Config.MaxBytes)}, nil
 }
 
+// BrokerBytes returns how much the account may store, or 0 if that is not known. A host with customers bounds their dead letters by it.
+func (dl *deadLetters) BrokerBytes(ctx context.Context) int64 { return dl.d.capacity(ctx) }
+
 // GetDead implements drivers.DeadLetters. A search by id reads the headers of all dead letters.
 func (dl *deadLetters) GetDead(ctx context.Context, entryOrID string) ([]drivers.DeadLetter, error) {
 	if m, err := dl.deadEntry(ctx, entryOrID); err == nil {

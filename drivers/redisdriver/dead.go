@@ -48,6 +48,9 @@ func (dl *deadLetters) reportDropped(c *call) {
 	}
 }
 
+// BrokerBytes returns the server's maxmemory, or 0. A host with customers bounds their dead letters by it.
+func (q *queue) BrokerBytes(context.Context) int64 { return q.d.server.maxMemory }
+
 // ListDead implements drivers.DeadLetters.
 func (dl *deadLetters) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	from := "-inf"

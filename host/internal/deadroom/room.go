@@ -17,10 +17,6 @@ import (
 )
 
 const (
-	// spareBytes is the most that the hosts leave free of a broker's bound in bytes. They leave at most half of it.
-	spareBytes = 256 << 20
-	// passes is into how many parts the spare room is divided. One part may pass a host's gate between two looks.
-	passes = 32
 	// stepLetters is the most letters that one step reads, and the most that it drops. stepTime is how long it may take.
 	stepLetters = 2048
 	stepTime    = time.Minute
@@ -28,16 +24,13 @@ const (
 	parallel = 16
 	// tolerance is the part of the limit by which a host's list of letters may always differ from the broker's count.
 	tolerance = 64
+	// confirmedTime is how long a holder counts as large after a new list has shown that.
+	confirmedTime = time.Minute
 )
 
 type queue interface {
 	drivers.Queue
 	drivers.DeadLetters
-}
-
-// sizer is a queue whose broker may also bound the bytes of its dead letters.
-type sizer interface {
-	DeadSize(ctx context.Context) (drivers.BucketSize, error)
 }
 
 // room keeps the dead letters of one queue within their limit. Only look uses the fields below the gate.
@@ -47,14 +40,20 @@ type room struct {
 	gauge    *fill.Gauge
 	holderOf func(drivers.DeadLetter) string
 
-	letters []letter // oldest first; empty while the room is less than half full
+	letters []letter // oldest first; empty while the room is roomy
 	after   string   // the entry that was read last
 	reread  bool     // letters was begun anew, and nothing was dropped since
+	// largest are the holders that had to give way when letters was last begun anew, at largestAt.
+	largest   []holder
+	largestAt time.Time
 }
+
+// holder is a customer, or "" for all other jobs.
+type holder = unique.Handle[string]
 
 type letter struct {
 	entry  string
-	holder unique.Handle[string]
+	holder holder
 	bytes  int64
 }
 
@@ -77,39 +76,6 @@ func sizeOf(l drivers.DeadLetter) int64 {
 	return int64(size)
 }
 
-// state says how full a room is. The broker drops letters itself beyond limit plus spare.
-type state struct{ used, limit, spare amount }
-
-// within reports whether the room has at most a share of its limit, plus a share of its spare room.
-func (s state) within(limit, spare float64) bool {
-	return float64(s.used.letters) <= limit*float64(s.limit.letters)+spare*float64(s.spare.letters) &&
-		float64(s.used.bytes) <= limit*float64(s.limit.bytes)+spare*float64(s.spare.bytes)
-}
-
-func (r *room) measure(ctx context.Context, q queue) (s state, err error) {
-	size := drivers.BucketSize{MaxKeys: q.Info().DeadMax}
-	if sized, ok := q.(sizer); ok {
-		size, err = sized.DeadSize(ctx)
-	} else if size.MaxKeys > 0 {
-		var n drivers.Counts
-		n, err = q.Counts(ctx)
-		size.Keys = n.Dead
-	}
-	s = state{used: amount{int64(size.Keys), size.Bytes}, limit: amount{unbounded, unbounded}, spare: amount{unbounded, unbounded}}
-	if bound := int64(size.MaxKeys); bound > 0 {
-		s.limit.letters = bound - min(spareLetters, bound/4)
-		if r.deadMax > 0 {
-			s.limit.letters = min(s.limit.letters, r.deadMax)
-		}
-		s.spare.letters = min(spareLetters, bound-s.limit.letters)
-	}
-	if size.MaxBytes > 0 {
-		s.spare.bytes = min(spareBytes, size.MaxBytes/2)
-		s.limit.bytes = size.MaxBytes - s.spare.bytes
-	}
-	return s, err
-}
-
 // look drops letters until the room is within its limit, and lets new ones pass as soon as that is near.
 func (r *room) look(ctx context.Context, q queue) (err error) {
 	for more := true; more && err == nil; {
@@ -126,34 +92,41 @@ func (r *room) step(ctx context.Context, q queue) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	pass := amount{max(1, s.spare.letters/passes), max(1, s.spare.bytes/passes)}
 	if s.within(1, 0.25) {
-		r.allow(pass)
+		r.allow(s.pass())
 	}
-	if s.within(0.5, 0) {
+	if s.roomy() || int64(len(r.letters)) > 2*s.letters.used+stepLetters { // in the second case, most of the list is gone
 		r.letters, r.after = nil, ""
+	}
+	if s.roomy() {
 		return false, nil
 	}
-	if more, err := r.read(ctx, q); more || err != nil || s.within(1, 0) {
+	more, err = r.read(ctx, q)
+	if s.owned.used = r.owned(); more || err != nil {
 		return more, err
+	}
+	if s.within(1, 0) {
+		r.allow(s.pass())
+		return false, nil
 	}
 	now, err := r.measure(ctx, q)
 	if err != nil {
 		return false, err
 	}
 	// Letters come and go while they are read, so only what both counts have is certain.
-	most := max(s.used.letters, now.used.letters)
-	s.used = amount{min(s.used.letters, now.used.letters), min(s.used.bytes, now.used.bytes)}
-	if !r.reread && r.misleads(s, most) {
+	most := max(s.letters.used, now.letters.used)
+	s.letters.used, s.bytes.used = min(s.letters.used, now.letters.used), min(s.bytes.used, now.bytes.used)
+	cut, weight := r.cut(s)
+	if !r.reread && r.misleads(s, most, cut.Holders()) {
 		r.letters, r.after, r.reread = nil, "", true
 		return true, nil
 	}
-	victims := r.victims(s)
-	if len(victims) == 0 {
-		if s.within(1, 0) {
-			return true, nil // another host has made room
-		}
-		r.allow(pass) // the broker counts letters that it does not list
+	if r.reread {
+		r.largest, r.largestAt = cut.Holders(), time.Now()
+	}
+	victims := r.take(cut, weight)
+	if len(victims) == 0 { // another host has made room, or the broker counts letters that it does not list
+		r.allow(s.pass())
 		return false, nil
 	}
 	r.reread = false
@@ -172,8 +145,8 @@ func (r *room) read(ctx context.Context, q queue) (more bool, err error) {
 	return n == stepLetters, err
 }
 
-func (r *room) held(weight func(letter) int64) map[unique.Handle[string]]int64 {
-	held := map[unique.Handle[string]]int64{}
+func (r *room) held(weight func(letter) int64) map[holder]int64 {
+	held := map[holder]int64{}
 	for _, l := range r.letters {
 		held[l.holder] += weight(l)
 	}
@@ -183,24 +156,52 @@ func (r *room) held(weight func(letter) int64) map[unique.Handle[string]]int64 {
 func byNumber(letter) int64  { return 1 }
 func byBytes(l letter) int64 { return l.bytes }
 
-// misleads reports whether the list is so wrong that it could choose a small holder. It still has the letters that others have
-// replayed or dropped, and can lack those that a broker has shown later than newer ones. most is the broker's highest count.
-func (r *room) misleads(s state, most int64) bool {
-	known, first, _ := largest.Sum(r.held(byNumber))
-	slack := min(s.limit.letters, most) / tolerance
-	return s.used.letters-known > slack || known-most > max(first/4, slack)
+func byOwnedBytes(l letter) int64 {
+	if l.holder.Value() == "" {
+		return 0
+	}
+	return l.bytes
 }
 
-// victims takes the letters out of the list that must go.
-func (r *room) victims(s state) (entries []string) {
-	weight := byNumber
-	need := min(s.used.letters, int64(len(r.letters))+s.limit.letters/tolerance) - s.limit.letters
-	if s.used.bytes > s.limit.bytes {
-		weight = byBytes
-		total, _, _ := largest.Sum(r.held(weight))
-		need = largest.Scale(s.used.bytes-s.limit.bytes, total, s.used.bytes)
+// owned returns the bytes of all customers' letters in the list.
+func (r *room) owned() (bytes int64) {
+	for _, l := range r.letters {
+		bytes += byOwnedBytes(l)
 	}
-	cut := largest.NewCut(r.held(weight), need)
+	return bytes
+}
+
+// cut returns who must give way for one of the limits that are exceeded, and how letters count for that limit.
+func (r *room) cut(s state) (*largest.Cut[holder], func(letter) int64) {
+	switch {
+	case s.owned.over() > 0:
+		return largest.NewCut(r.held(byOwnedBytes), s.owned.over()), byOwnedBytes
+	case s.bytes.over() > 0:
+		held := r.held(byBytes)
+		total, _, _ := largest.Sum(held)
+		return largest.NewCut(held, largest.Scale(s.bytes.over(), total, s.bytes.used)), byBytes
+	}
+	known := min(s.letters.used, int64(len(r.letters))+s.letters.limit/tolerance)
+	return largest.NewCut(r.held(byNumber), known-s.letters.limit), byNumber
+}
+
+// misleads reports whether the list is so wrong that the chosen holders could be small ones. It still has the letters that others have
+// replayed or dropped, and can lack those that a broker has shown later than newer ones. most is the broker's highest count.
+func (r *room) misleads(s state, most int64, chosen []holder) bool {
+	known, first, _ := largest.Sum(r.held(byNumber))
+	slack := min(s.letters.limit, most) / tolerance
+	if s.letters.used-known > slack || known-most > max(first/4, slack) {
+		return true
+	}
+	// In bytes, a few letters can make the largest holder.
+	confirmed := time.Since(r.largestAt) < confirmedTime && !slices.ContainsFunc(chosen, func(h holder) bool {
+		return !slices.Contains(r.largest, h)
+	})
+	return (s.owned.over() > 0 || s.bytes.over() > 0) && known > most && !confirmed
+}
+
+// take takes the letters out of the list that must go, and returns their entries.
+func (r *room) take(cut *largest.Cut[holder], weight func(letter) int64) (entries []string) {
 	r.letters = slices.DeleteFunc(r.letters, func(l letter) bool {
 		goes := len(entries) < stepLetters && cut.Take(l.holder, weight(l))
 		if goes {

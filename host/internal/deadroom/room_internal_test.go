@@ -21,6 +21,7 @@ type broker struct {
 	queue // only the methods below are implemented
 	t     *testing.T
 	bound drivers.BucketSize
+	bytes int64 // for all its data
 
 	mu      sync.Mutex
 	letters []drivers.DeadLetter
@@ -28,6 +29,8 @@ type broker struct {
 }
 
 func (b *broker) Info() drivers.Info { return drivers.Info{Caps: drivers.Caps{BrowseDead: true}} }
+
+func (b *broker) BrokerBytes(context.Context) int64 { return b.bytes }
 
 func (b *broker) DeadSize(context.Context) (drivers.BucketSize, error) {
 	b.mu.Lock()
@@ -115,7 +118,7 @@ func TestLargestHolderLosesItsOldest(t *testing.T) {
 			b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: bound}}, twoHosts(100)
 			b.bury(hosts, "acme", 20, 10)
 			b.bury(hosts, "", 5, 10)
-			b.bury(hosts, "eve", 2000, 10)
+			b.bury(hosts, "eve", 700, 10)
 			b.want("acme", 20, 20)
 			b.want("", 5, 5)
 			b.want("eve", 50, 75)
@@ -157,4 +160,16 @@ func TestLateLettersAreFound(t *testing.T) {
 	b.bury(hosts, "eve", 1, 10)
 	b.want("acme", 40, 40)
 	b.want("eve", 60, 60)
+}
+
+func TestCustomersShareAnEighthOfTheBroker(t *testing.T) {
+	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 1000 + spareLetters}, bytes: 80 << 20}, twoHosts(1000)
+	b.bury(hosts, "", 30, 1<<20)
+	b.bury(hosts, "acme", 100, 10)
+	b.bury(hosts, "acme", 9, 1<<20)
+	b.remove(func(l drivers.DeadLetter) bool { return l.Job == "acme" && len(l.Payload) > 10 })
+	b.bury(hosts, "eve", 100, 1<<20)
+	b.want("", 30, 30)
+	b.want("acme", 100, 100)
+	b.want("eve", 8, 9)
 }

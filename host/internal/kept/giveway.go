@@ -150,14 +150,11 @@ func (b *shared) sortPages(ctx context.Context, s *sorting, first uint64) (next 
 	}
 	next = first + uint64(len(stay))
 	b.census.forget(next)
-	err = b.setHint(ctx, tailKey, next)
-	if err == nil && next == b.next { // without pages, a head that is low looks like a restore
-		err = b.setHint(ctx, headKey, next)
+	if err := b.setHint(ctx, tailKey, next); !errors.Is(err, drivers.ErrQuota) {
+		return next, err
 	}
-	if errors.Is(err, drivers.ErrQuota) { // another host may have taken the room
-		return next, nil
-	}
-	return next, err
+	b.refusedTail = next // another host has taken the room
+	return next, nil
 }
 
 // step returns how many pages to read next. The first few are usually enough.

@@ -112,3 +112,22 @@ func TestResultsKeepTheirHoldersWhileTheStoreIsAway(t *testing.T) {
 		start(t, t.TempDir(), shared, withPlans).wantResult(refOf("acme", 0), []byte("kept"))
 	})
 }
+
+// One host's page is taken apart while the head is still low.
+func TestLowHeadIsNotTakenForARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared, result := newStore(t), make([]byte, most/16)
+		h := start(t, t.TempDir(), shared, withPlans)
+		h.finish(refOf("acme", 0), []byte("kept"))
+		time.Sleep(time.Millisecond) // the first page is written, and the next one is not due yet
+		for i := range 20 {
+			h.finish(refOf("eve", i), result)
+		}
+		check(t, shared.Put(t.Context(), []byte("head"), make([]byte, 8), 0))
+		time.Sleep(time.Second)
+		if log := h.log.String(); log != "" {
+			t.Errorf("the host has logged %s", log)
+		}
+		h.wantResult(refOf("acme", 0), []byte("kept"))
+	})
+}

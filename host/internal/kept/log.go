@@ -184,12 +184,21 @@ func (b *shared) append(ctx context.Context, entries []listed) error {
 		}
 		b.next++
 	}
-	return b.withRoom(ctx, &entries, 8, func() error { return b.setHint(ctx, headKey, b.next) })
+	err := b.withRoom(ctx, &entries, 8, func() error { return b.setHint(ctx, headKey, b.next) })
+	if err == nil {
+		b.refusedTail = 0
+	}
+	return err
 }
 
 // findEnd sets next. After a restore, this host's own number would leave a gap, behind which no search finds the older pages.
 func (b *shared) findEnd(ctx context.Context) error {
 	head, err := b.hint(ctx, headKey)
+	if err == nil && b.hasPlans() { // a page can be taken apart before the head counts it, which must not look like a restore
+		var tail uint64
+		tail, err = b.hint(ctx, tailKey)
+		head = max(head, tail, b.refusedTail)
+	}
 	if err != nil {
 		return err
 	}

@@ -52,10 +52,11 @@ type shared struct {
 	unlisted []listed      // written by this host, and not yet in the log
 	written  chan struct{} // has a token after a write
 
-	changing   chan struct{} // holds a token while the log is changed; it guards what follows
-	next       uint64        // no page before this one is free
-	cannotShed bool
-	census     census
+	changing    chan struct{} // holds a token while the log is changed; it guards what follows
+	next        uint64        // no page before this one is free
+	cannotShed  bool
+	refusedTail uint64 // a tail for which the bucket had no room, until the next head is stored
+	census      census
 }
 
 func newShared(o Options) *shared {
