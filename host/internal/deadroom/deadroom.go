@@ -1,7 +1,7 @@
-// Package deadroom is the feature that keeps one customer from pushing out the dead letters of others.
+// Package deadroom is the feature that shares the room for dead letters among customers.
 //
 // A broker drops the oldest letters of a full queue. So with plans, the broker gets a higher bound, and the hosts keep dead.max
-// themselves: they drop the oldest letters of whoever holds the most. New letters wait while the hosts are behind with that.
+// themselves: they drop the oldest letters of the largest holder. New letters wait while the hosts are behind with that.
 package deadroom
 
 import (

@@ -42,8 +42,8 @@ type room struct {
 
 	letters []letter // oldest first; empty while the room is roomy
 	after   string   // the entry that was read last
-	reread  bool     // letters was begun anew, and nothing was dropped since
-	// largest are the holders that had to give way when letters was last begun anew, at largestAt.
+	reread  bool     // letters was read from scratch, and nothing was dropped since
+	// largest are the holders that had to give way when letters was last read from scratch, at largestAt.
 	largest   []holder
 	largestAt time.Time
 }
@@ -186,7 +186,7 @@ func (r *room) cut(s state) (*largest.Cut[holder], func(letter) int64) {
 }
 
 // misleads reports whether the list is so wrong that the chosen holders could be small ones. It still has the letters that others have
-// replayed or dropped, and can lack those that a broker has shown later than newer ones. most is the broker's highest count.
+// replayed or dropped, and can lack letters that a broker has shown later than newer ones. most is the broker's highest count.
 func (r *room) misleads(s state, most int64, chosen []holder) bool {
 	known, first, _ := largest.Sum(r.held(byNumber))
 	slack := min(s.letters.limit, most) / tolerance

@@ -55,7 +55,8 @@ func adopt(ctx context.Context, tx *sql.Tx) error {
 	var some bool
 	err := tx.QueryRowContext(ctx, "SELECT (SELECT count(*) FROM entries) > (SELECT count(*) FROM held)").Scan(&some)
 	if err == nil && some {
-		_, err = tx.ExecContext(ctx, "INSERT OR IGNORE INTO held SELECT key, ?, rowid, length(value) + ? FROM entries", holderNamed(""), rowSize)
+		_, err = tx.ExecContext(ctx, "INSERT OR IGNORE INTO held SELECT key, ?, rowid, length(value) + ? FROM entries",
+			holderNamed(""), rowSize)
 	}
 	return err
 }

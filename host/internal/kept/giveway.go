@@ -163,9 +163,41 @@ func (s *sorting) step() uint64 { return min(stepPages, 4+s.pages) }
 // dropAll drops entries in steps, because their values are read first.
 func (b *shared) dropAll(ctx context.Context, entries []listed) error {
 	for step := range slices.Chunk(entries, stepEntries) {
-		if _, err := b.drop(ctx, step, nil); err != nil {
+		var parts []drivers.BucketWrite
+		others := slices.DeleteFunc(step, func(e listed) bool {
+			if e.size == partSize { // a part is never written again, so it need not be read
+				parts = append(parts, drivers.BucketWrite{Key: e.key.inBucket(), Delete: true})
+			}
+			return e.size == partSize
+		})
+		b.gauge.Dropped(len(parts))
+		var err error
+		if len(parts) > 0 {
+			err = cmp.Or(b.write(ctx, parts)...)
+		}
+		if err == nil && len(others) > 0 {
+			_, err = b.drop(ctx, others, nil)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// withoutSurplus leaves out the entries of a write that their own holder's later ones would push out at once. All sends wait for a write.
+func (b *shared) withoutSurplus(entries []entry) []entry {
+	if int64(sizeOf(entries)) <= b.max || !b.hasPlans() {
+		return entries
+	}
+	var newest []entry
+	held := map[holder]int{}
+	for _, e := range slices.Backward(entries) {
+		if held[e.holder] += len(e.value) + entrySize; int64(held[e.holder]) <= b.max {
+			newest = append(newest, e)
+		}
+	}
+	b.gauge.Dropped(len(entries) - len(newest))
+	slices.Reverse(newest)
+	return newest
 }

@@ -6,7 +6,7 @@
 //
 // Ends and labels are entries in a bucket of the store (shared.go). If no other host could read them, they are in a file of
 // the data directory instead (file.go). That file also takes them while the store is away. Both places drop their oldest
-// entries when they are full. With plans, they drop the oldest entries of whoever holds the most (holders.go).
+// entries when they are full. With plans, they drop the oldest entries of the largest holder (holders.go).
 package kept
 
 import (

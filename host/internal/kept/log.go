@@ -146,7 +146,7 @@ func (b *shared) flush() error {
 // errNoPage says that a bucket with holders has no room for a page. Its entries must count before anything is dropped for it.
 var errNoPage = errors.New("no room for a page")
 
-// listLater puts older entries before those that wait for the log.
+// listLater puts older entries before the entries that wait for the log.
 func (b *shared) listLater(entries []listed) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -93,6 +93,7 @@ func (b *shared) readMany(ctx context.Context, keys [][]byte) ([][]byte, error) 
 
 // put stores entries, and drops the oldest entries if the bucket is full. writeTime limits each write to the store.
 func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
+	entries = b.withoutSurplus(entries)
 	for {
 		if entries, err = b.putOnce(entries, writeTime); err != nil {
 			return err

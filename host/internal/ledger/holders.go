@@ -2,8 +2,8 @@ package ledger
 
 import "sync/atomic"
 
-// holders says whose runs a ledger has. With plans, each customer is a holder, and so are all other jobs together. Whoever
-// holds the most gives way, in the file (giveway.go) and in the buffer.
+// holders says whose runs a ledger has. With plans, each customer is a holder, and so are all other jobs together. The
+// largest holder gives way, in the file (giveway.go) and in the buffer.
 type holders struct {
 	exist func() bool // may be nil
 	of    atomic.Pointer[func(job string) string]

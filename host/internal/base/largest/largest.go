@@ -1,4 +1,4 @@
-// Package largest decides who gives way in a full store: those who hold the most, until they are level with the next.
+// Package largest decides who gives way in a full store: the largest holders, until they are level with the next.
 package largest
 
 import (
@@ -56,7 +56,7 @@ func (c *Cut[K]) Take(holder K, size int64) bool {
 	return true
 }
 
-// Holders returns those who must still give something up, the largest first.
+// Holders returns the holders that must still give something up, the largest first.
 func (c *Cut[K]) Holders() []K {
 	return slices.SortedFunc(maps.Keys(c.due), func(a, b K) int { return cmp.Compare(c.due[b], c.due[a]) })
 }

@@ -81,7 +81,8 @@ func TestGreedyCustomerGivesWay(t *testing.T) {
 			quiet.SendAll("q", []drivers.Message{{Job: "acme-sync", Payload: []byte(dies)}, {Job: "own", Payload: []byte(dies)},
 				{ID: "kept", Job: "acme-sync", Payload: []byte("headers"), Headers: drivers.Header{"X-Price": {"7.70"}}}})
 			quiet.Idle()
-			large := drivers.Message{Job: "eve-sync", Payload: []byte("headers"), Headers: drivers.Header{"X-Bulk": {strings.Repeat("x", 8000)}}}
+			large := drivers.Message{Job: "eve-sync", Payload: []byte("headers"),
+				Headers: drivers.Header{"X-Bulk": {strings.Repeat("x", 8000)}}}
 			greedy.SendAll("q", slices.Repeat([]drivers.Message{{Job: "eve-sync", Payload: []byte(dies)}, large}, 400))
 			hosttest.Eventually(t, 3*sitetest.Patience, "the dead letters to be within dead.max", func() bool {
 				return quiet.Drained("q") && greedy.Drained("q") && quiet.Queue("q").Dead <= 100
