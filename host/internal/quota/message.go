@@ -28,7 +28,7 @@ func senderOf(h drivers.Header) (customer string, generation int) {
 
 // holderOf returns the customer for whom a message counts, or "". job is the message's handler.
 func (q *Quota) holderOf(job string, h drivers.Header) string {
-	if o := q.ownerOf(job); o.Exists() {
+	if o := q.site.Owners(job); o.Exists() {
 		return o.Customer
 	}
 	customer, _ := senderOf(h)

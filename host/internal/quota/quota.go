@@ -17,7 +17,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
@@ -36,10 +35,9 @@ const (
 
 // Quota has the counts of all queues. Its methods may be called concurrently.
 type Quota struct {
-	site    *feature.Site
-	ownerOf func(job string) record.Owner
-	counts  map[string]*count        // by queue; empty for a command
-	gauges  map[string]drivers.Sizer // by broker; see measure
+	site   *feature.Site
+	counts map[string]*count        // by queue; empty for a command
+	gauges map[string]drivers.Sizer // by broker; see measure
 	// byDefault is the bound of a plan without the setting.
 	byDefault atomic.Int64
 	urgent    chan struct{} // has an entry if the other hosts should learn of a change now
@@ -50,8 +48,7 @@ type Quota struct {
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
-	owners := sync.OnceValue(func() *shipping.Owners { return &feature.Of[shipping.Shipper](s.Parts).Owners }) // a later feature
-	q := newQuota(s, func(job string) record.Owner { return owners().Of(job) })
+	q := newQuota(s)
 	if s.Host == nil {
 		return feature.Part{Value: q}, nil
 	}
@@ -65,8 +62,8 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	return feature.Part{Value: q, Stages: []stage.Stage{q.stage()}, Run: q.run, Serve: q.serve, Problems: q.problems}, nil
 }
 
-func newQuota(s *feature.Site, ownerOf func(string) record.Owner) *Quota {
-	q := &Quota{site: s, ownerOf: ownerOf, counts: map[string]*count{}, urgent: make(chan struct{}, 1), senders: map[step]bool{},
+func newQuota(s *feature.Site) *Quota {
+	q := &Quota{site: s, counts: map[string]*count{}, urgent: make(chan struct{}, 1), senders: map[step]bool{},
 		gauges: map[string]drivers.Sizer{}, stopped: map[string]*stop{}}
 	q.byDefault.Store(mostByDefault)
 	return q
@@ -134,7 +131,7 @@ func (q *Quota) Send(ctx context.Context, queue string, ms []drivers.Message, se
 	var admitted []drivers.Message
 	var places []int
 	for i, m := range ms {
-		owners[i] = q.ownerOf(settings.Route(m.Job))
+		owners[i] = q.site.Owners(settings.Route(m.Job))
 		if err := q.reserve(queue, owners[i], sizeOf(m.Headers, len(m.Payload))); err != nil {
 			sent[i] = drivers.Sent{ID: m.ID, Err: err}
 			continue

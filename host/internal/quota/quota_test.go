@@ -38,12 +38,13 @@ func newFleet(t *testing.T) fleet {
 func (f fleet) host(id string) *Quota {
 	site := &feature.Site{Config: f.Host.Config, Log: f.Log.Logger(), Host: &feature.Host{ID: id},
 		Queue: func(_ context.Context, name string) (drivers.Queue, error) { return f.Queues[name], nil }}
-	q := newQuota(site, func(job string) record.Owner {
+	site.Owners = func(job string) record.Owner {
 		if customer := map[string]string{"job": "eve", "other": "acme"}[job]; customer != "" {
 			return record.Owner{ID: job, Plan: "basic", Customer: customer}
 		}
 		return record.Owner{}
-	})
+	}
+	q := newQuota(site)
 	q.counts["q"] = newCount("q", f.bucket)
 	return q
 }

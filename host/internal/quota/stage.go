@@ -113,7 +113,7 @@ func (q *Quota) admit(a *stage.Attempt, freed int64) error {
 	for _, m := range a.FollowUps {
 		job := a.Queue.Host.Queues[m.Queue].Config().Route(m.Job)
 		if customer := q.holderOf(job, m.Headers); customer != "" {
-			q.add(m.Queue, customer, sizeOf(m.Headers, len(m.Payload)), q.bound(cmp.Or(h.Plan, q.ownerOf(job).Plan)))
+			q.add(m.Queue, customer, sizeOf(m.Headers, len(m.Payload)), q.bound(cmp.Or(h.Plan, q.site.Owners(job).Plan)))
 		}
 	}
 	return nil
@@ -126,6 +126,6 @@ func (q *Quota) settled(a *stage.Attempt) {
 	if customer := q.holderOf(a.Job, a.Headers); customer != "" {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.add(a.Queue.Name, customer, -sizeOf(a.Headers, len(a.Payload)), q.bound(q.ownerOf(a.Job).Plan))
+		q.add(a.Queue.Name, customer, -sizeOf(a.Headers, len(a.Payload)), q.bound(q.site.Owners(a.Job).Plan))
 	}
 }
