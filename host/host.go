@@ -182,7 +182,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
-		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld,
+		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld, Past: h.past(),
 		Events: h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
 		OnEnd: h.messageEnded})
 	if err := h.openStore(ctx, c); err != nil {
@@ -207,7 +207,7 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 		o.Compiler = selfcompile.Command
 	}
 	return &feature.Host{ID: h.id, Metrics: h.metrics, Resources: h.resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
-		Broker: h.brokers.broker, Worker: func() *worker.Worker { return h.worker }, Journals: &h.journals.watch,
+		Broker: h.brokers.broker, Worker: func() *worker.Worker { return h.worker }, Journals: &h.journals.watch, Leftovers: h.leftovers(),
 		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.stores.Probe(codeStore, h.log),
 			Compiler: o.Compiler, Memory: c.Memory},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall,
@@ -417,6 +417,9 @@ func (h *Host) pluginChanged(c plugindir.Change) {
 		ev.Error = c.Err.Error()
 	case plugindir.Removed:
 		h.refused.Delete(c.Job)
+		if h.worker != nil {
+			h.worker.ForgetJob(c.Job)
+		}
 		ev.Reason = "removed"
 	}
 	if c.Kind == plugindir.Loaded && c.Old == "" { // the first version is not a reload

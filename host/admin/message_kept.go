@@ -68,6 +68,9 @@ func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *ke
 			f.MergedInto = m.ID
 		}
 	}
+	if only := callerIn(ctx).Scope.OnlyCustomer(); only != "" && end != nil && cmp.Or(end.Row.Customer, only) != only {
+		return f, nil // the job's name has belonged to another customer
+	}
 	switch {
 	case end != nil:
 		return f, s.describeEnd(ctx, l, q, m, end, &f)

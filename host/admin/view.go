@@ -56,14 +56,14 @@ func (v view) Problems(ctx context.Context) ([]host.Problem, error) {
 }
 
 // seesProblem hides problems without a queue from limited callers, because their texts can be about any queue.
-func (c caller) seesProblem(p host.Problem) bool { return c.Covers(p.Queue, p.Job) }
+func (c caller) seesProblem(p host.Problem) bool { return c.seesCause(p.Cause) }
 
 func (v view) Causes(ctx context.Context, queue string) ([]causes.Cause, error) {
 	if c := callerIn(ctx); !c.Sees(queue, "") { // the error for an unknown queue names the others
 		return nil, c.Outside(fmt.Sprintf("queue %.100q", queue))
 	}
 	all, err := v.host.Causes(ctx, queue)
-	return keep(all, func(c causes.Cause) bool { return callerIn(ctx).Covers(c.Queue, c.Job) }), err
+	return keep(all, callerIn(ctx).seesCause), err
 }
 
 func (v view) Batches(ctx context.Context) ([]host.Batch, error) {
@@ -334,7 +334,7 @@ func (v view) Calls(ctx context.Context, f ledger.Filter) (all host.Gathered[rec
 
 // visibleLetters returns what the caller may see of the dead letters of a queue.
 func (c caller) visibleLetters(queue string, letters []drivers.DeadLetter) []drivers.DeadLetter {
-	letters = keep(letters, func(l drivers.DeadLetter) bool { return c.Covers(queue, l.Job) })
+	letters = keep(letters, func(l drivers.DeadLetter) bool { return c.seesLetter(queue, l) })
 	if c.Has(api.Details) {
 		return letters
 	}

@@ -68,7 +68,7 @@ func (c caller) allowLetter(ctx context.Context, d drivers.DeadLetters, queue, e
 	switch i := slices.IndexFunc(letters, func(l drivers.DeadLetter) bool { return l.Entry == entry }); {
 	case i < 0:
 		return noLetter(entry)
-	case !c.Covers(queue, letters[i].Job):
+	case !c.seesLetter(queue, letters[i]):
 		return c.Outside("a dead letter of another job")
 	}
 	return nil

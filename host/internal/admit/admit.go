@@ -43,6 +43,8 @@ type Wait struct {
 	// Until is when the broker should deliver the message again if it is put back. If Until is zero, the room chooses
 	// the time, so that the messages of a job return one after the other.
 	Until time.Time
+	// Paced makes Until the earliest time, so that a large backlog returns slowly.
+	Paced bool
 	// Own is true if the reason to wait concerns only this message. If Own is false, a fair queue makes the other
 	// messages of the same customer wait behind this message.
 	Own bool

@@ -174,6 +174,8 @@ func (r *Room) returnToBroker(ctx context.Context, m *Message, w *Wait) {
 	case r.setAside(ctx, m, w):
 	case w.delay != nil:
 		r.PutBack(m, w.delay(ctx))
+	case w.Paced:
+		r.PutBack(m, m.putBackDelay(ctx, time.Until(w.Until), 0))
 	case w.Until.IsZero():
 		r.PutBack(m, m.putBackDelay(ctx, time.Second, m.gate.perSecond(time.Now())))
 	default:

@@ -64,8 +64,9 @@ type Host struct {
 	// Worker returns nil until all features are open.
 	Worker func() *worker.Worker
 	// Engine and Plugins are the host's options for the feature that loads the handlers.
-	Engine  engine.Options
-	Plugins plugindir.Options
+	Engine    engine.Options
+	Plugins   plugindir.Options
+	Leftovers Leftovers
 	// Journals knows whether durable messages wait for another key.
 	Journals *durable.Watch
 	// LastVersion returns the digest of the module that a durable message last ran on, or "".

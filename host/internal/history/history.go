@@ -32,7 +32,8 @@ type History struct {
 	// store is nil without [history], and sender is nil for a command too.
 	store  *pghistory.Store
 	sender *sender
-	ran    bool // Part.Run was called
+	ran    bool            // Part.Run was called
+	erased <-chan struct{} // see HoldUntil
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
@@ -60,7 +61,11 @@ func (h *History) run(ctx context.Context) error {
 	l := h.site.Lookup().Ledger
 	var running sync.WaitGroup
 	if h.sender != nil {
-		running.Go(func() { h.sender.run(ctx, l) })
+		running.Go(func() {
+			if h.awaitErasures(ctx) {
+				h.sender.run(ctx, l)
+			}
+		})
 		running.Go(func() { h.sender.tidy(ctx) })
 	}
 	h.roster.run(ctx, l)
@@ -74,7 +79,7 @@ func (h *History) close(ctx context.Context) error {
 		if err := l.Flush(ctx); err != nil {
 			h.site.Log.Debug("could not write the last runs", logkey.Error, err) // the ledger reports that
 		}
-		h.roster.leave(ctx, l, h.sender != nil && h.sender.handOver(ctx, l))
+		h.roster.leave(ctx, l, h.sender != nil && !h.held() && h.sender.handOver(ctx, l))
 	}
 	h.store.Close()
 	return nil

@@ -39,6 +39,8 @@ type sender struct {
 	handed time.Time // when the last of these runs has ended
 	told   time.Time // when the database has confirmed that
 
+	adding sync.Mutex // is held while runs are on their way from the ledger to the database
+
 	mu       sync.Mutex
 	complete time.Time // when the database has last had all runs
 	// failure and untidy are the errors of the last send and the last deletion.
@@ -119,7 +121,9 @@ func (s *sender) sendSegment(ctx context.Context, l *ledger.Ledger, segment ledg
 		return e, err
 	}
 	for more := segment != s.done; more; {
+		s.adding.Lock()
 		at, err := s.store.Add(ctx, s.ledger, segment, export)
+		s.adding.Unlock()
 		if err != nil {
 			return err
 		}

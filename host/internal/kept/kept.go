@@ -63,6 +63,7 @@ type Store struct {
 	outage   atomic.Pointer[Outage] // set while the store fails to take entries
 	warnings rate.Sometimes
 	waiters  waiters
+	erased   <-chan struct{} // see HoldUntil
 
 	writing chan struct{} // holds a token during a write
 	mu      sync.Mutex
@@ -228,6 +229,7 @@ func (s *Store) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	running.Go(func() { s.shared.announce(ctx) })
 	running.Go(func() { s.watch(ctx) })
+	s.awaitErasures(ctx)
 	s.copyToStore(ctx)
 	running.Wait()
 }

@@ -43,7 +43,7 @@ func (k keeper) keep(finishing []*stage.Attempt, _ time.Time) []error {
 	var ends []End
 	for _, a := range finishing {
 		ref, awaited := RefOf(a.Queue.Name, a.Delivery)
-		if !awaited || stage.Find[isKept](a.Notes) != nil || mergedIntoOwnCopy(a.End(), ref) {
+		if !awaited || stage.Find[isKept](a.Notes) != nil || mergedIntoOwnCopy(a.End(), ref) || a.Queue.Erased(a.Delivery) {
 			continue
 		}
 		stage.Note[isKept](&a.Notes)

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -135,7 +136,9 @@ func (r *reader) exportPlain(ctx context.Context, e *Exported, high int64) error
 	if len(sizes) > 0 {
 		e.Next.Run = sizes[len(sizes)-1].n
 	}
-	e.Skipped = int64(len(sizes)) < e.Next.Run-after
+	if e.Skipped, err = r.lost(ctx, false, after, e.Next.Run, int64(len(sizes))); err != nil {
+		return err
+	}
 	return r.eachPlain(ctx, " WHERE n > ? AND n <= ? ORDER BY n", []any{after, e.Next.Run}, func(row Row) { e.Rows = append(e.Rows, row) })
 }
 
@@ -145,7 +148,11 @@ func (r *reader) exportBlocks(ctx context.Context, e *Exported, high int64) erro
 		if err := r.tx.QueryRowContext(ctx, "SELECT min(n) FROM blocks WHERE n > ? AND n <= ?", e.Next.Block, high).Scan(&n); err != nil {
 			return err
 		}
-		e.Skipped = e.Skipped || n.Int64 != e.Next.Block+1
+		lost, err := r.lost(ctx, true, e.Next.Block, cmp.Or(n.Int64, high+1)-1, 0)
+		if err != nil {
+			return err
+		}
+		e.Skipped = e.Skipped || lost
 		if !n.Valid {
 			e.Next.Block = high
 			break

@@ -293,7 +293,7 @@ func (s *store) migrate(ctx context.Context) error {
 	default:
 		return versionError(s.path, v)
 	}
-	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+historyTables+copiesTable+aboutTables); err != nil {
+	if _, err := tx.ExecContext(ctx, upgrade+fmt.Sprintf("PRAGMA user_version = %d;", schemaVersion)+historyTables+copiesTable+aboutTables+eraseTables); err != nil {
 		return err
 	}
 	for _, column := range addedColumns {

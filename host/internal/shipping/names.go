@@ -14,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
@@ -149,7 +150,7 @@ func (n *names) troubles() (all []Trouble) {
 // not every broker can list them.
 func (o *Owners) Stage() stage.Stage {
 	return stage.Stage{BeforeAdmission: func(_ context.Context, a *stage.Attempt) *stage.Answer {
-		if a.Handler.Plan == "" || a.EnqueuedAt.IsZero() || !a.EnqueuedAt.Before(o.Of(a.Job).Since) {
+		if a.Handler.Plan == "" || !o.Of(a.Job).CameAfter(tree.FirstSent(a.Delivery)) {
 			return nil
 		}
 		return stage.EndAs(stage.DeadLetter("the message was sent while the job's name belonged to another customer"))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -22,6 +23,7 @@ import (
 // Owners has the owner of each job of a plan that this host has read from the store. Its methods may be called concurrently.
 type Owners struct {
 	byJob sync.Map // of owned
+	onEnd atomic.Pointer[func(job string, at time.Time)]
 }
 
 type owned struct {
@@ -30,6 +32,7 @@ type owned struct {
 }
 
 func (o *Owners) note(r record.Record) {
+	o.noteEnd(r)
 	if r.Owner.Exists() {
 		o.byJob.Store(r.Job, owned{r.Owner, r.Serving == 0})
 	} else {
@@ -156,11 +159,11 @@ func (ow *ownership) newOwner(u Upload, r record.Record, scope Scope) (record.Ow
 			"its file, and [handlers.%[1]s] in config.toml", u.Job)
 	}
 	customer, err := scope.customerOfNew(u.Job, u.Customer)
-	since := r.Owner.Since
+	since, earlier := r.Owner.Since, r.Owner.Earlier
 	if r.Owner.Exists() && r.Owner.Customer != customer {
-		since = time.Now().UTC()
+		since, earlier = time.Now().UTC(), r.Owner.Customer
 	}
-	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer, Since: since}, err
+	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer, Since: since, Earlier: earlier}, err
 }
 
 // eventJobs are the jobs that get the events about the messages of all customers.

@@ -118,6 +118,9 @@ func (a *Attempt) finishedAt() time.Time {
 // Customer returns the customer of the handler if it has one, and otherwise that of the message.
 func (a *Attempt) Customer() string {
 	if a.Handler != nil && a.Handler.Customer != "" {
+		if customer, earlier := a.Queue.earlierCustomer(a.Job, a.Delivery); earlier {
+			return customer
+		}
 		return a.Handler.Customer
 	}
 	switch { // finding it may parse the payload
@@ -135,6 +138,9 @@ func (a *Attempt) Customer() string {
 // value may be a secret.
 func (q *Queue) Customer(d *drivers.Delivery) string {
 	if owner := q.Host.CustomerOf(q.Config().Route(d.Job)); owner != "" {
+		if customer, earlier := q.earlierCustomer(q.Config().Route(d.Job), d); earlier {
+			return customer
+		}
 		return owner
 	}
 	return q.customerNamedIn(d)

@@ -21,6 +21,7 @@ type Host struct {
 	Queues  map[string]*Queue
 	// Customers returns the customer that a job's handler belongs to, or "". It is nil if no handler can have one.
 	Customers func(job string) string
+	Past      Past
 }
 
 // CustomerOf returns the customer that a job's handler belongs to, or "".

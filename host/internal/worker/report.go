@@ -51,7 +51,9 @@ func (a *attempt) report(err error) {
 		a.Trace.Settled(row.Outcome, a.failureText(), err)
 	}
 	a.count(row.Outcome, err)
-	q.worker.Ledger.Record(q.worker.Stages.Describe(&a.Attempt, row))
+	if !q.Erased(a.Delivery) {
+		q.worker.Ledger.Record(q.worker.Stages.Describe(&a.Attempt, row))
+	}
 	verdict := a.Decision().Verdict
 	a.Finished = err == nil && verdict != 0 && verdict != drivers.Requeue
 	q.worker.Stages.Settled(&a.Attempt)
@@ -85,7 +87,7 @@ func (a *attempt) emitEvent(s drivers.Settlement) {
 		out.OnDead(a.Delivery, a.q.Name, a.Job, s.Carry, s.Death)
 	case s.Verdict == drivers.Reject:
 		kind = events.Rejected
-	case a.End().Cause == abi.Cancelled:
+	case a.End().Cause == abi.Cancelled && !a.q.Erased(a.Delivery):
 		kind = events.Cancelled
 	default:
 		return
@@ -202,7 +204,7 @@ const maxStallRows = 10
 
 // recordStalls records the earlier deliveries of a message whose worker died or lost the lease. That worker could not record them.
 func (q *queue) recordStalls(d *delivery) {
-	if d.Stalled == 0 {
+	if d.Stalled == 0 || q.Erased(d.Delivery) {
 		return
 	}
 	job := q.route(d.Job)

@@ -38,6 +38,7 @@ type Options struct {
 	Logger  *slog.Logger
 	// Customers is stage.Host.Customers.
 	Customers func(job string) string
+	Past      stage.Past
 	// Withheld reports whether the messages of a job must wait, because this host cannot know its handler. May be nil.
 	Withheld func(job string) bool
 	// Bucket returns the key-value bucket of a handler that runs for a queue, or nil if the handler may not store values.
@@ -75,7 +76,7 @@ type Failure struct {
 func New(o Options) *Worker {
 	w := &Worker{Options: o, queues: map[string]*queue{}, rooms: admit.NewHost(), runner: o.Stages.Wrap(runModule),
 		host: stage.Host{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: o.Stages, Queues: map[string]*stage.Queue{},
-			Customers: o.Customers}}
+			Customers: o.Customers, Past: o.Past}}
 	for _, s := range o.Stages {
 		if s.EarlyRule != nil {
 			w.rooms.Early = append(w.rooms.Early, roomRule(s.EarlyRule))

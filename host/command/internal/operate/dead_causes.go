@@ -35,7 +35,7 @@ func listCauses(ctx context.Context, g *cli.Globals, out io.Writer, queue string
 }
 
 func causeText(c causes.Cause) string {
-	if who := customers(c); who != "" {
+	if who := customersText(c); who != "" {
 		return c.Text + " (" + who + ")"
 	}
 	return c.Text

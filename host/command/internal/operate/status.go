@@ -74,7 +74,7 @@ func printProblems(w io.Writer, problems []host.Problem) error {
 			where += ": "
 		}
 		fmt.Fprintln(w, cli.Printable(where+p.Text))
-		for _, line := range []string{numbers(p), customers(p.Cause), advice(p)} {
+		for _, line := range []string{numbers(p), customersText(p.Cause), advice(p)} {
 			if line == "" {
 				continue
 			}
@@ -124,7 +124,7 @@ func numbers(p host.Problem) string {
 	return strings.Join(parts, ", ")
 }
 
-func customers(c causes.Cause) string {
+func customersText(c causes.Cause) string {
 	if len(c.Customers) == 0 {
 		return ""
 	}

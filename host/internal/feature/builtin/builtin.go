@@ -3,6 +3,7 @@ package builtin
 
 import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
+	"github.com/guesthand/guesthand/host/internal/customers"
 	"github.com/guesthand/guesthand/host/internal/diagnose/brokerwatch"
 	"github.com/guesthand/guesthand/host/internal/durable/signals"
 	"github.com/guesthand/guesthand/host/internal/feature"
@@ -27,5 +28,6 @@ var All = feature.List{
 	signals.Feature,
 	schedules.Feature,
 	keys.Feature,
+	customers.Feature,
 	deploys.Feature,
 }

@@ -24,7 +24,7 @@ func Root(queue string, d *drivers.Delivery) string {
 	}
 	sent := ""
 	if !isTask(d) {
-		sent = strconv.FormatInt(firstSent(d).UnixMilli(), 10)
+		sent = strconv.FormatInt(FirstSent(d).UnixMilli(), 10)
 	}
 	return Name(queue, d.Job, d.ID, sent, string(d.Payload[:min(len(d.Payload), markedPayload)]))
 }
@@ -74,7 +74,8 @@ func taskID(h drivers.Header) string {
 	return h["id"][0]
 }
 
-func firstSent(d *drivers.Delivery) time.Time {
+// FirstSent returns when a message was sent, before any replay.
+func FirstSent(d *drivers.Delivery) time.Time {
 	if len(d.Headers[abi.HeaderReplays]) > 0 {
 		text, _ := d.Headers.Get(abi.HeaderFirstEnqueued)
 		if first, err := time.Parse(time.RFC3339Nano, text); err == nil && !first.IsZero() {

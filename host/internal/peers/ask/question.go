@@ -36,6 +36,8 @@ type Question struct {
 	Tree *Tree `json:"tree,omitempty"`
 	// ReadCancelledTrees asks the hosts to read which trees are cancelled, and to stop their messages.
 	ReadCancelledTrees bool `json:"read_cancelled_trees,omitempty"`
+	// Customers asks the hosts about paused and erased customers.
+	Customers *Customers `json:"customers,omitempty"`
 	// Now is the time of the asking host.
 	Now time.Time `json:"now"`
 }
@@ -45,6 +47,15 @@ type Tree struct {
 	Mark  string `json:"mark,omitempty"`
 	ID    string `json:"id,omitempty"`
 	Queue string `json:"queue,omitempty"`
+}
+
+// Customers asks a host to read which customers are paused or erased, and to say how far it has come. With Count, the host instead
+// counts what it has of that customer, within a token's Places and Plans. With Forget, it drops what it has read of its messages.
+type Customers struct {
+	Count  string   `json:"count,omitempty"`
+	Places []string `json:"places,omitempty"`
+	Plans  []string `json:"plans,omitempty"`
+	Forget string   `json:"forget,omitempty"`
 }
 
 // questionTime is how long a question may be on its way.

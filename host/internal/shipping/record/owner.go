@@ -16,12 +16,17 @@ type Owner struct {
 	Customer string `json:"customer"`
 	// Since is when the customer has taken the job's name after another customer, or zero.
 	Since time.Time `json:"since,omitzero"`
+	// Earlier is that other customer.
+	Earlier string `json:"earlier,omitempty"`
 	// Secrets has encrypted values by name. Copies of a record share the map, so replace it instead of changing it.
 	Secrets map[string][]byte `json:"secrets,omitempty"`
 }
 
 // Exists reports whether the job belongs to a plan, or did so until its removal.
 func (o Owner) Exists() bool { return o.ID != "" }
+
+// CameAfter reports whether the job's name has belonged to another customer at a time, which is zero if it is not known.
+func (o Owner) CameAfter(t time.Time) bool { return !t.IsZero() && t.Before(o.Since) }
 
 // Bucket returns the name of the bucket with the handler's stored values.
 func (o Owner) Bucket() string { return "plan-" + o.ID }

@@ -1,0 +1,44 @@
+package host
+
+import (
+	"context"
+	"errors"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/customers"
+	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/journal"
+)
+
+func (h *Host) past() stage.Past {
+	return stage.Past{Erased: feature.Of[customers.Customers](h.Features()).Erased, Owner: h.shipping.Owners.Before}
+}
+
+func (h *Host) leftovers() feature.Leftovers {
+	return feature.Leftovers{Dead: h.Dead, Resume: h.Resume, EraseJournal: h.eraseJournal, ForgetCauses: h.forgetCauses}
+}
+
+func (h *Host) eraseJournal(ctx context.Context, queue string, l drivers.DeadLetter) error {
+	c := h.Config()
+	q := c.Queues[queue]
+	if h.shipping.Owners.Of(q.Route(l.Job)).Exists() || c.LacksJournals(queue) != "" { // the handler of a plan is never durable
+		return nil
+	}
+	// Opening the journals would make their key, which a host without durable handlers does not have.
+	_, err := h.brokers.bucket(c.BucketBroker(queue), drivers.BucketOptions{Name: journal.BucketName, Existing: true}).Size(ctx)
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil
+	}
+	store, err := h.journal(queue)
+	if err != nil {
+		return err
+	}
+	return journal.EraseDead(ctx, store, queue, l)
+}
+
+func (h *Host) forgetCauses() {
+	for _, index := range h.dead {
+		index.Forget()
+	}
+}

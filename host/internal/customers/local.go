@@ -1,0 +1,273 @@
+package customers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/history/pghistory"
+	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+const (
+	// settleTime is how long a host waits for the erased messages that it holds. Those that take longer leave nothing either.
+	settleTime = 10 * time.Second
+	pollEvery  = 50 * time.Millisecond
+	// problemKind is the kind of the feature's problems.
+	problemKind problems.ProblemKind = "erasure"
+)
+
+// erasure is a mark with what one host adds to it.
+type erasure struct {
+	mark
+	// learnt is when this host has read the mark. Until then it may have run erased messages, so its runs count until then.
+	learnt time.Time
+	// workers has the processes of this host whose runs were erased, and late is true if one of these runs ended after the mark.
+	workers map[string]bool
+	late    bool
+	// messages has the jobs and ids of erased messages that have no result.
+	messages map[[2]string]bool
+}
+
+// newErasure returns the erasure of all that a customer has now.
+func newErasure(customer string, l limit) *erasure {
+	return erasureOf(mark{customer, time.Now().UnixMilli() + 1, l})
+}
+
+func erasureOf(m mark) *erasure {
+	return &erasure{mark: m, learnt: time.Now(), workers: map[string]bool{}, messages: map[[2]string]bool{}}
+}
+
+func (e *erasure) until() time.Time { return time.UnixMilli(max(e.At, e.learnt.UnixMilli()+1)) }
+
+// hasRun reports whether an erasure means a run. own is true if the run is on this host's disk.
+func (c *Customers) hasRun(e *erasure, r *ledger.Row, own bool) bool {
+	until := e.time()
+	if own || e.workers[r.Worker] {
+		until = e.until()
+	}
+	return r.Customer == e.Customer && !r.Finished.After(until) && c.covers(e.limit, r.Queue, r.Job)
+}
+
+// resultsOf selects the results of some erasures, and the labels of their messages.
+func (c *Customers) resultsOf(own bool, all ...*erasure) kept.Erasure {
+	owners := &c.shipper().Owners
+	return kept.Erasure{
+		End: func(r *ledger.Row) bool {
+			return slices.ContainsFunc(all, func(e *erasure) bool { return c.hasRun(e, r, own) })
+		},
+		Label: func(l kept.Label, ended bool) bool {
+			customer, earlier := owners.Before(l.Job, l.Sent)
+			if !earlier {
+				customer = owners.CustomerOf(l.Job)
+			}
+			return slices.ContainsFunc(all, func(e *erasure) bool {
+				owned := customer == e.Customer && c.coversEverywhere(e.limit, l.Job) // a label does not name its queue
+				return !l.Sent.After(e.time()) && (ended || owned || e.messages[[2]string{l.Job, l.ID}])
+			})
+		}}
+}
+
+func (c *Customers) coversEverywhere(l limit, job string) bool {
+	for queue := range c.site.Config().Queues {
+		if !c.covers(l, queue, job) {
+			return false
+		}
+	}
+	return true
+}
+
+// local is how far a host has come with the erasures in the list.
+type local struct {
+	wake chan struct{}
+	// clean is closed when the host's disk has had the erasures of the first list that it could read.
+	clean  chan struct{}
+	opened sync.Once
+
+	mu      sync.Mutex
+	pending []*erasure
+	// seen and done are the times of the last erasure that the host has read, and of the last one that it has carried out.
+	seen, done int64
+	failure    error
+	since      time.Time // of failure
+}
+
+// progress is a host's answer to the question how far it has come.
+type progress struct {
+	Host  string `json:"host"`
+	Done  int64  `json:"done"`
+	Error string `json:"error,omitempty"`
+}
+
+func (l *local) progress(host string) progress {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failure != nil {
+		return progress{host, l.done, l.failure.Error()}
+	}
+	return progress{Host: host, Done: l.done}
+}
+
+func (l *local) learn(erased []mark) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range erased {
+		if m.At > l.seen {
+			l.pending = append(l.pending, erasureOf(m))
+			l.seen = m.At
+			l.failure = nil // the leader of this erasure waits for the next try
+		}
+	}
+	signal(l.wake)
+}
+
+func (l *local) problems(map[string]error) []problems.Problem {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failure == nil {
+		return nil
+	}
+	return []problems.Problem{problems.New(problemKind, "", "", fmt.Sprintf("this host cannot erase a customer: %v", l.failure), l.since)}
+}
+
+// followErasures carries out the erasures that this host has read, and repeats them after a failure.
+func (c *Customers) followErasures(ctx context.Context) {
+	l := &c.local
+	for again := (<-chan time.Time)(nil); ; {
+		select {
+		case <-l.wake:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+		l.mu.Lock()
+		pending := slices.Clone(l.pending)
+		l.mu.Unlock()
+		err := c.eraseHere(ctx, pending)
+		if ctx.Err() != nil {
+			return
+		}
+		l.mu.Lock()
+		if again = nil; err != nil {
+			if l.since.IsZero() {
+				c.site.Log.Error("could not erase a customer on this host, trying again", logkey.Error, err)
+			}
+			l.since = cmp.Or(l.since, time.Now())
+			again = time.After(readEvery)
+		} else if len(pending) > 0 {
+			l.done, l.pending, l.since = pending[len(pending)-1].At, l.pending[len(pending):], time.Time{}
+		}
+		l.failure = err
+		l.mu.Unlock()
+	}
+}
+
+// eraseHere erases this host's disk, and then what the host may have written elsewhere before it has read the marks.
+func (c *Customers) eraseHere(ctx context.Context, pending []*erasure) error {
+	book := c.site.Lookup().Ledger
+	if len(pending) > 0 {
+		done, err := ledger.ErasedUntil(ctx, book)
+		if err != nil {
+			return err
+		}
+		pending = slices.DeleteFunc(slices.Clone(pending), func(e *erasure) bool { return e.At <= done })
+	}
+	if len(pending) > 0 {
+		c.awaitHeld(ctx)
+		if err := c.eraseDisk(ctx, pending); err != nil {
+			return err
+		}
+	}
+	c.local.opened.Do(func() { close(c.local.clean) })
+	for _, e := range pending {
+		if len(e.workers) > 0 {
+			_, err := c.history.Erase(ctx, c.inHistory(e, e.until(), slices.Collect(maps.Keys(e.workers))))
+			if err != nil {
+				return err
+			}
+		}
+		if e.late {
+			if err := c.eraseShared(ctx, e, &sweep{}); err != nil {
+				return err
+			}
+		}
+		c.forget(e.Customer)
+	}
+	if len(pending) == 0 {
+		return nil
+	}
+	return ledger.NoteErasedUntil(ctx, book, pending[len(pending)-1].At)
+}
+
+func (c *Customers) inHistory(e *erasure, until time.Time, workers []string) pghistory.Erasure {
+	return pghistory.Erasure{Customer: e.Customer, Until: until, Workers: workers,
+		Covers: func(queue, job string) bool { return c.covers(e.limit, queue, job) }}
+}
+
+// awaitHeld waits for the settlements of erased messages, because those that were decided before the mark can still leave something.
+func (c *Customers) awaitHeld(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, settleTime)
+	defer cancel()
+	w := c.site.Host.Worker()
+	for holds := true; holds && clock.Sleep(ctx, pollEvery); {
+		holds = false
+		for name, q := range w.StageQueues() {
+			w.EachHeld(name, func(d *drivers.Delivery) { holds = holds || c.Erased(q, d) })
+		}
+	}
+}
+
+func (c *Customers) eraseDisk(ctx context.Context, pending []*erasure) error {
+	of := map[string][]*erasure{}
+	for _, e := range pending {
+		of[e.Customer] = append(of[e.Customer], e)
+	}
+	jobs := map[string]bool{}
+	_, err := ledger.Erase(ctx, c.site.Lookup().Ledger, ledger.Erasure{Customers: slices.Collect(maps.Keys(of)),
+		Meant: func(r *ledger.Row) (meant bool) {
+			for _, e := range of[r.Customer] {
+				if c.hasRun(e, r, true) {
+					meant, e.workers[r.Worker], jobs[r.Job] = true, true, true
+					e.late = e.late || r.Finished.After(e.time())
+				}
+			}
+			return meant
+		}})
+	for job := range jobs {
+		c.site.Host.Worker().ForgetFailure(job)
+	}
+	if err == nil {
+		_, err = c.results.EraseHere(ctx, c.resultsOf(true, pending...))
+	}
+	if err == nil {
+		err = c.eraseRecords(ctx)
+	}
+	return err
+}
+
+// countHere counts what an erasure would delete on this host's disk.
+func (c *Customers) countHere(ctx context.Context, e *erasure) (n Counts, err error) {
+	n.Runs, err = ledger.Erase(ctx, c.site.Lookup().Ledger, ledger.Erasure{Customers: []string{e.Customer}, DryRun: true,
+		Meant: func(r *ledger.Row) bool { return c.hasRun(e, r, true) }})
+	if err == nil {
+		results := c.resultsOf(true, e)
+		results.DryRun = true
+		n.Results, err = c.results.EraseHere(ctx, results)
+	}
+	return n, err
+}
+
+// forget drops what this host has read of a customer's dead letters and waiting messages.
+func (c *Customers) forget(customer string) {
+	c.site.Host.Worker().ForgetCustomer(customer)
+	c.site.Host.Leftovers.ForgetCauses()
+}
