@@ -12,7 +12,7 @@ import (
 )
 
 func (h *Host) past() stage.Past {
-	return stage.Past{Erased: feature.Of[customers.Customers](h.Features()).Erased, Owner: h.shipping.Owners.Before}
+	return stage.Past{Erased: feature.Of[customers.Customers](h.Features()).Erased, Owners: h.shipping.Owners.Of}
 }
 
 func (h *Host) leftovers() feature.Leftovers {

@@ -134,6 +134,7 @@ function steer(w, done) {
 
 const whys = {signal: ['signal', 'warn', 'Its handler waits for a signal'], running: ['running', 'good', 'A host runs it now'], cancelled: ['cancelled', '', 'It was cancelled, and ends at its next delivery'],
   paused: ['paused', 'bad', 'Its queue or job is paused'], 'no-handler': ['no handler', 'bad', 'Its job has no working handler'],
+  'customer-paused': ['customer paused', 'bad', 'Its customer is paused'],
   delayed: ['delayed', 'warn', 'Its sender or handler asked for a later time'], retry: ['retry', 'warn', 'Its last run failed or was interrupted'], limit: ['limit', '', 'Others of its group run, and a limit over all hosts allows no more'],
   unique: ['unique', '', 'Other messages with its key are being merged into it'], debounce: ['debounce', '', 'It runs only if no newer message with its key arrives'],
   budget: ['budget', 'warn', 'Its job or customer has used up the processor time for this period'],

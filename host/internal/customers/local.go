@@ -60,16 +60,12 @@ func (c *Customers) hasRun(e *erasure, r *ledger.Row, own bool) bool {
 
 // resultsOf selects the results of some erasures, and the labels of their messages.
 func (c *Customers) resultsOf(own bool, all ...*erasure) kept.Erasure {
-	owners := &c.shipper().Owners
 	return kept.Erasure{
 		End: func(r *ledger.Row) bool {
 			return slices.ContainsFunc(all, func(e *erasure) bool { return c.hasRun(e, r, own) })
 		},
 		Label: func(l kept.Label, ended bool) bool {
-			customer, earlier := owners.Before(l.Job, l.Sent)
-			if !earlier {
-				customer = owners.CustomerOf(l.Job)
-			}
+			customer := cmp.Or(c.site.Owners.Of(l.Job, l.Sent), c.site.Owners(l.Job).Earlier)
 			return slices.ContainsFunc(all, func(e *erasure) bool {
 				owned := customer == e.Customer && c.coversEverywhere(e.limit, l.Job) // a label does not name its queue
 				return !l.Sent.After(e.time()) && (ended || owned || e.messages[[2]string{l.Job, l.ID}])

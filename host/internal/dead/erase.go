@@ -4,7 +4,7 @@ package dead
 func (x *Index) Forget() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.groups = x.at.newGroups()
+	x.groups = x.at.newGroups(x.queue)
 	x.after = ""
 	x.known.Store(&Known{})
 }

@@ -24,12 +24,6 @@ func (o *Owners) All() (all []OwnedJob) {
 	return all
 }
 
-// Before implements stage.Past.Owner.
-func (o *Owners) Before(job string, at time.Time) (customer string, other bool) {
-	owner := o.Of(job)
-	return owner.Earlier, owner.CameAfter(at)
-}
-
 // OnEnd sets a function that is called when the handler of a plan is removed, and when its name is taken. at is the time of that.
 // It is zero if the same customer takes the name after a removal that was reported. The function must return at once.
 func (o *Owners) OnEnd(f func(job string, at time.Time)) { o.onEnd.Store(&f) }
