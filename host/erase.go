@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/customers"
+	"github.com/guesthand/guesthand/host/internal/durable/parts"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/journal"
@@ -34,10 +35,14 @@ func (h *Host) eraseJournal(ctx context.Context, queue string, l drivers.DeadLet
 	if err != nil {
 		return err
 	}
-	return journal.EraseDead(ctx, store, queue, l)
+	return store.Abandon(parts.Erasing(ctx), queue, l)
 }
 
-func (h *Host) forgetCauses() {
+func (h *Host) forgetCauses(customer string) {
+	h.batches.ForgetTexts(func(job string) bool { // the letters of the operator's own jobs can be any customer's
+		owner := h.shipping.Owners.Of(job)
+		return !owner.Exists() || owner.Customer == customer || owner.Earlier == customer
+	})
 	for _, index := range h.dead {
 		index.Forget()
 	}

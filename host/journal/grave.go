@@ -223,10 +223,13 @@ func (s *Store) Abandon(ctx context.Context, queue string, l drivers.DeadLetter)
 	}
 	var own []string
 	for _, name := range names {
-		switch _, err := s.load(ctx, m, name, m.sameSend); {
+		switch r, err := s.load(ctx, m, name, m.sameSend); {
 		case errors.Is(err, errOthers):
 		case err == nil, isNewer(err), errors.As(err, new(*BadError)):
 			own = append(own, name)
+			if err := s.eraseIfAsked(ctx, r); err != nil {
+				return err
+			}
 		default:
 			return err
 		}

@@ -65,7 +65,7 @@ const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Datab
   key: 'Wrong key', journal: 'Lost journals', failing: 'Failing', 'no-handler': 'No handler',
   interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts',
   restored: 'Broker restored', eviction: 'Broker evicts', full: 'Full store',
-  package: 'Missing package', results: 'Results not shared', dead: 'Dead letters', paused: 'Paused'};
+  package: 'Missing package', results: 'Results not shared', erasure: 'Not erased', dead: 'Dead letters', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
 const small = (...c) => el('div', {class: 'muted'}, c);

@@ -173,7 +173,8 @@ async function versionsView(show, job) {
     if (mine !== asked) return; // this answer may be older than a change
     const refusal = refusalOf(job);
     const removable = mayDeploy(job) && (all?.serving || refusal);
-    show(heading('Versions of ' + clip(job), link('Runs', address('#/runs', {job})), Boolean(removable) && act('Remove', () => removeJob(job, all, change), 'danger')),
+    show(heading('Versions of ' + clip(job), link('Runs', address('#/runs', {job})), may('inspect') && link('Values', '#/values/' + q(job)),
+      Boolean(removable) && act('Remove', () => removeJob(job, all, change), 'danger')),
       refusal && el('p', {class: 'bad'}, 'This host has refused the newest module: ', refusal),
       servingOf(job).length > 1 && el('div', {class: 'words'}, 'The hosts serve:', spread(job)),
       all ? versionParts(all, change) : empty('This host has no versions of this job.'),

@@ -115,14 +115,15 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 		return h.Erased, err
 	}
 	silent, hostsErr := c.awaitHosts(ctx, e.At)
+	// Messages that were on their way back to a broker arrive there meanwhile. And a message that is sent after the answer must be
+	// younger than the mark, although some brokers have only whole seconds.
+	clock.Sleep(ctx, time.Until(e.time().Add(time.Second)))
 	sharedErr := c.eraseShared(ctx, e, s)
 	_, fileErr := c.results.EraseHere(ctx, c.resultsOf(false, e)) // it may have the labels of the messages that were just dropped
 	_, historyErr := c.history.Erase(ctx, c.inHistory(e, e.time(), nil))
 	c.forget(customer)
 	_, forgetErr := ask.Gather[any](ctx, c.site.Peers, ask.Question{Customers: &ask.Customers{Forget: customer}})
 	h.Notes, h.Silent = s.notes, silent
-	// Some brokers have only seconds, and a message that is sent after the answer must be younger than the mark.
-	clock.Sleep(ctx, time.Until(e.time().Truncate(time.Second).Add(time.Second)))
 	if err := errors.Join(removalErr, hostsErr, sharedErr, fileErr, historyErr, forgetErr); err != nil {
 		if by.Limited() { // the errors name hosts, brokers and files
 			c.site.Log.Warn("could not erase all of a customer", "customer", customer, logkey.Error, err)

@@ -265,5 +265,5 @@ func (c *Customers) countHere(ctx context.Context, e *erasure) (n Counts, err er
 // forget drops what this host has read of a customer's dead letters and waiting messages.
 func (c *Customers) forget(customer string) {
 	c.site.Host.Worker().ForgetCustomer(customer)
-	c.site.Host.Leftovers.ForgetCauses()
+	c.site.Host.Leftovers.ForgetCauses(customer)
 }

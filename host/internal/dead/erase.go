@@ -8,3 +8,14 @@ func (x *Index) Forget() {
 	x.after = ""
 	x.known.Store(&Known{})
 }
+
+// ForgetTexts removes the text of the cause from the batches of some jobs.
+func (bs *Batches) ForgetTexts(meant func(job string) bool) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	for _, b := range bs.all {
+		if b.Text != "" && meant(b.Job) {
+			b.Text = ""
+		}
+	}
+}

@@ -14,6 +14,6 @@ type Leftovers struct {
 	Resume func(context.Context, worker.Pause) error
 	// EraseJournal deletes the journal of a dead letter, if it has one.
 	EraseJournal func(ctx context.Context, queue string, l drivers.DeadLetter) error
-	// ForgetCauses drops what this host has read of dead letters.
-	ForgetCauses func()
+	// ForgetCauses drops what this host has read of dead letters that may be a customer's.
+	ForgetCauses func(customer string)
 }

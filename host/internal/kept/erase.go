@@ -67,10 +67,9 @@ func (e Erasure) in(ctx context.Context, p place) (ends int, err error) {
 			labels = append(labels, k)
 		}
 	})
-	for _, keys := range [][]key{parts, labels, heads} { // after a crash, only the ends lead to the others
-		if err == nil && len(keys) > 0 {
-			err = p.erase(ctx, keys)
-		}
+	// After a crash, only the ends lead to the other entries, so they come last.
+	if keys := slices.Concat(parts, labels, heads); err == nil && len(keys) > 0 {
+		err = p.erase(ctx, keys)
 	}
 	return len(heads), err
 }
@@ -97,6 +96,9 @@ func (f *File) each(ctx context.Context, visit func(key, []byte)) error {
 	return rows.Err()
 }
 
+// maxRebuilt is the size up to which an erasure writes the whole file anew, in bytes. Writers wait for that.
+const maxRebuilt = 64 << 20
+
 // erase also overwrites the entries' bytes in the file, and empties its write-ahead log.
 func (f *File) erase(ctx context.Context, keys []key) error {
 	db, err := f.open(ctx, false)
@@ -116,7 +118,13 @@ func (f *File) erase(ctx context.Context, keys []key) error {
 			return err
 		}
 	}
-	_, err = db.ExecContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)")
+	size, err := f.Size(ctx)
+	if err == nil && size.Bytes <= maxRebuilt { // the gaps of pages have copies of entries that SQLite has moved
+		_, err = db.ExecContext(ctx, "VACUUM")
+	}
+	if err == nil {
+		_, err = db.ExecContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)")
+	}
 	return err
 }
 

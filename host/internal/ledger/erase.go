@@ -42,13 +42,27 @@ func Erase(ctx context.Context, l *Ledger, e Erasure) (n int, err error) {
 	}
 	packed, err := s.erasePacked(ctx, e)
 	if err == nil && !e.DryRun && plain+packed > 0 {
-		// Free pages and the write-ahead log have earlier states of the rows. A busy reader only postpones the checkpoint.
-		_, err = s.write.ExecContext(ctx, "PRAGMA incremental_vacuum; PRAGMA wal_checkpoint(TRUNCATE)")
+		err = s.scrub(ctx)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("erase packed runs in the ledger: %w", err)
 	}
 	return plain + packed, nil
+}
+
+// maxRebuilt is the size up to which scrub writes the whole file anew, in bytes. The writer waits for that.
+const maxRebuilt = 64 << 20
+
+// scrub removes earlier states of rows. They are in the write-ahead log, and in the gaps of pages from which SQLite has moved rows.
+func (s *store) scrub(ctx context.Context) error {
+	used, _, err := s.size(ctx)
+	if err == nil && used <= maxRebuilt {
+		_, err = s.write.ExecContext(ctx, "VACUUM")
+	}
+	if err == nil {
+		_, err = s.write.ExecContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)") // a busy reader only postpones it
+	}
+	return err
 }
 
 func erasePlain(ctx context.Context, l *Ledger, s *store, e Erasure) (n int, err error) {

@@ -196,7 +196,7 @@ func (w *walk) add(ctx context.Context, ms []drivers.Listed) (full bool, err err
 	for i := range ms {
 		m := &ms[i]
 		item := w.describe(m)
-		selected := w.Job == "" || w.Job == item.Job || w.Job == m.Job
+		selected := (w.Job == "" || w.Job == item.Job || w.Job == m.Job) && !w.lookup.Erased(w.Queue, &m.Delivery)
 		if selected && item.Customer == "" && m.Size > len(m.Payload) && whose.InPayload(w.lookup.Config(), &w.config) {
 			if w.wholeBytes >= maxWholeBytes {
 				return true, nil

@@ -31,7 +31,7 @@ func (l Lookup) Content(ctx context.Context, w worker.Waiting, visible func(work
 	var size int
 	take := func(d *drivers.Delivery) {
 		meant := c.Route(d.Job) == w.Job && (worker.Target{ID: w.ID, Ticket: w.Ticket}).Selects(&c, d)
-		if found == nil && meant && visible(l.atBroker(c, d)) {
+		if found == nil && meant && !l.Erased(w.Queue, d) && visible(l.atBroker(c, d)) {
 			size = len(d.Payload)
 			head := d.Payload[:min(size, 2*shownPayload)] // the masker reads beyond the cut
 			found = &drivers.Delivery{Job: d.Job, Headers: d.Headers.Clone(), Payload: bytes.Clone(head), Broken: d.Broken}

@@ -246,7 +246,7 @@ func (l Lookup) waitingWithID(ctx context.Context, c config.Queue, id string) ([
 	case errors.Is(err, drivers.ErrNotFound), errors.Is(err, drivers.ErrUnsupported), errors.Is(err, context.DeadlineExceeded):
 		return nil, nil // the message is not there, or there are too many messages to search
 	}
-	return ds, err
+	return slices.DeleteFunc(ds, func(d *drivers.Delivery) bool { return l.Erased(c.Name, d) }), err
 }
 
 // atBroker describes a message that waits at the broker of a queue, with its customer.

@@ -25,9 +25,10 @@ func (d *deploys) leftover(ctx context.Context, job string) (string, error) {
 			return "", err
 		}
 		isOwn := func(named string) bool { return settings.Route(named) == job }
+		waits := func(m drivers.Listed) bool { return isOwn(m.Job) && !d.site.Lookup().Erased(name, &m.Delivery) }
 		// A waiting message of a removed job soon becomes a dead letter, so those are read last.
 		for _, delayed := range []bool{true, false} {
-			if found, err := hasWaiting(ctx, q, delayed, isOwn); found || (err != nil && !errors.Is(err, drivers.ErrUnsupported)) {
+			if found, err := hasWaiting(ctx, q, delayed, waits); found || (err != nil && !errors.Is(err, drivers.ErrUnsupported)) {
 				return "waiting messages in queue " + name, err
 			}
 		}
@@ -38,12 +39,12 @@ func (d *deploys) leftover(ctx context.Context, job string) (string, error) {
 	return "", nil
 }
 
-func hasWaiting(ctx context.Context, q drivers.Queue, delayed bool, isOwn func(job string) bool) (bool, error) {
+func hasWaiting(ctx context.Context, q drivers.Queue, delayed bool, isOwn func(drivers.Listed) bool) (bool, error) {
 	lister, ok := q.(drivers.Lister)
 	after := ""
 	for n := 0; ok && n < searchedPages; n++ {
 		page, err := lister.ListWaiting(ctx, drivers.ListOptions{Delayed: delayed, After: after, Limit: pageSize})
-		found := slices.ContainsFunc(page.Messages, func(m drivers.Listed) bool { return isOwn(m.Job) })
+		found := slices.ContainsFunc(page.Messages, isOwn)
 		if found || err != nil || page.Next == "" {
 			return found, err
 		}

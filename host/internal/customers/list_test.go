@@ -1,0 +1,59 @@
+package customers
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+
+var (
+	backend = limit{Places: []string{"q/*"}, Plans: []string{"basic"}}
+	own     = limit{Places: []string{"q/*"}, Plans: []string{"basic"}, Own: true}
+	team    = limit{Places: []string{"q/billing-*"}}
+)
+
+func TestWhoMayEndAPause(t *testing.T) {
+	limits := map[string]limit{"operator": {}, "backend": backend, "own": own, "team": team}
+	may := map[string]string{"operator": "operator backend own team", "backend": "backend own", "own": "own", "team": "team"}
+	for who, l := range limits {
+		for whose, other := range limits {
+			if got, want := l.includes(other), strings.Contains(may[who], whose); got != want {
+				t.Errorf("%s may end the pause of %s: %v, want %v", who, whose, got, want)
+			}
+		}
+	}
+}
+
+func TestFullListForgetsOnlyOldErasures(t *testing.T) {
+	filled := func(age time.Duration, n int) (l list) {
+		for i := range n {
+			l.Erased = append(l.Erased, mark{fmt.Sprintf("customer-%031d", i), time.Now().Add(-age).UnixMilli(), backend})
+		}
+		return l
+	}
+	if _, err := filled(0, 4000).encode(backend); err != nil {
+		t.Errorf("4,000 erasures do not fit: %v", err)
+	}
+	for _, by := range []limit{own, team} {
+		if _, err := filled(2*leastLife, 4000).encode(by); !errors.Is(err, drivers.ErrQuota) {
+			t.Errorf("a token with the limit %+v fills more than half of the list: error %v, want ErrQuota", by, err)
+		}
+	}
+	if _, err := filled(leastLife/2, 4500).encode(limit{}); !errors.Is(err, drivers.ErrQuota) {
+		t.Errorf("a list with too many young erasures gives the error %v, want ErrQuota", err)
+	}
+	text, err := filled(2*leastLife, 4500).encode(limit{})
+	hasFirst, hasLast := strings.Contains(string(text), fmt.Sprintf("%031d", 0)), strings.Contains(string(text), "04499")
+	if err != nil || len(text) > maxList || hasFirst || !hasLast {
+		t.Errorf("a list with too many old erasures has %d bytes, the first: %v, the last: %v, error %v; want only the latest ones",
+			len(text), hasFirst, hasLast, err)
+	}
+}
