@@ -87,7 +87,9 @@ type local struct {
 	wake chan struct{}
 	// clean is closed when the host's disk has had the erasures of the first list that it could read.
 	clean  chan struct{}
-	opened sync.Once
+	// Only followErasures uses these. onDisk is the time of the last erasure that this process has carried out on its disk.
+	opened bool
+	onDisk int64
 
 	mu      sync.Mutex
 	pending []*erasure
@@ -169,21 +171,13 @@ func (c *Customers) followErasures(ctx context.Context) {
 
 // eraseHere erases this host's disk, and then what the host may have written elsewhere before it has read the marks.
 func (c *Customers) eraseHere(ctx context.Context, pending []*erasure) error {
-	book := c.site.Lookup().Ledger
-	if len(pending) > 0 {
-		done, err := ledger.ErasedUntil(ctx, book)
-		if err != nil {
-			return err
-		}
-		pending = slices.DeleteFunc(slices.Clone(pending), func(e *erasure) bool { return e.At <= done })
+	if err := c.eraseDiskOnce(ctx, pending); err != nil {
+		return err
 	}
-	if len(pending) > 0 {
-		c.awaitHeld(ctx)
-		if err := c.eraseDisk(ctx, pending); err != nil {
-			return err
-		}
+	if !c.local.opened {
+		c.local.opened = true
+		close(c.local.clean)
 	}
-	c.local.opened.Do(func() { close(c.local.clean) })
 	for _, e := range pending {
 		if len(e.workers) > 0 {
 			_, err := c.history.Erase(ctx, c.inHistory(e, e.until(), slices.Collect(maps.Keys(e.workers))))
@@ -198,10 +192,35 @@ func (c *Customers) eraseHere(ctx context.Context, pending []*erasure) error {
 		}
 		c.forget(e.Customer)
 	}
+	return nil
+}
+
+// eraseDiskOnce leaves out the erasures that the disk has had, because the customer's name may be in use again.
+func (c *Customers) eraseDiskOnce(ctx context.Context, pending []*erasure) error {
 	if len(pending) == 0 {
 		return nil
 	}
-	return ledger.NoteErasedUntil(ctx, book, pending[len(pending)-1].At)
+	book := c.site.Lookup().Ledger
+	noted, err := ledger.ErasedUntil(ctx, book)
+	pending = slices.DeleteFunc(slices.Clone(pending), func(e *erasure) bool { return e.At <= max(noted, c.local.onDisk) })
+	if err != nil || len(pending) == 0 {
+		return err
+	}
+	if book == nil && !c.local.opened { // without a ledger, each start repeats all erasures
+		for _, e := range pending {
+			e.learnt = e.time()
+		}
+	}
+	c.awaitHeld(ctx)
+	if err := c.eraseDisk(ctx, pending); err != nil {
+		return err
+	}
+	last := pending[len(pending)-1].At
+	if err := ledger.NoteErasedUntil(ctx, book, last); err != nil {
+		return err
+	}
+	c.local.onDisk = last
+	return nil
 }
 
 func (c *Customers) inHistory(e *erasure, until time.Time, workers []string) pghistory.Erasure {

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/internal/whose"
 )
 
 // Counts is how much a customer has.
@@ -86,8 +87,12 @@ func (c *Customers) eraseWaiting(ctx context.Context, q *stage.Queue, e *erasure
 	var failed error
 	visit := func(m *drivers.Listed) bool {
 		// A list has only the beginning of a payload, which may not name the customer.
-		unsure := m.Size > len(m.Payload) && q.Customer(&m.Delivery) == ""
+		unsure := m.Size > len(m.Payload) && whose.InPayload(q.Host.Config(), q.Config()) && q.Customer(&m.Delivery) == ""
 		if !unsure && !meant(&m.Delivery) {
+			return true
+		}
+		if !unsure && s.dryRun {
+			s.Waiting++
 			return true
 		}
 		finder := lister.At(m.Entry, meant)

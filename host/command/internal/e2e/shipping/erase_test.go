@@ -3,6 +3,7 @@ package shipping_test
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -312,7 +313,7 @@ func TestEraseWithAHostAway(t *testing.T) {
 }
 
 // A host that hangs finishes its run when it wakes, before it has read of the erasure.
-func TestEraseWhileAHostHangs(t *testing.T) {
+func TestEraseAgainAfterACrashWhileAHostHangs(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t, "rdbcompression no")
 	broker := fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q", server.URL)
@@ -322,6 +323,14 @@ func TestEraseWhileAHostHangs(t *testing.T) {
 	id := hanging.Posted("eve-sync", nil, "slow "+eveMarker)
 	hanging.await("/v1/logs?id="+id, eveMarker)
 	hanging.process.Signal(syscall.SIGSTOP)
+	here.start()
+	first := here.Command("customers", "erase", "eve", "--yes")
+	if err := first.Start(); err != nil {
+		t.Fatal(err)
+	}
+	here.process.WaitFor("plugin removed") // the erasure now waits for the hanging host
+	here.process.Kill()
+	t.Logf("the first erasure has ended with: %v", errors.Join(first.Process.Kill(), first.Wait()))
 	here.start()
 	here.Says("customers erase eve --yes", 0, "eve is erased")
 	hanging.process.Signal(syscall.SIGCONT)
@@ -374,6 +383,34 @@ func TestEraseOnOtherBrokers(t *testing.T) {
 			lacks(t, "the disk", s.disk(), eveMarker)
 		})
 	}
+}
+
+// The customer is named in a payload that is larger than a list of the broker shows, and the host has no ledger to note the erasure in.
+func TestEraseInOwnJobsWithoutALedger(t *testing.T) {
+	t.Parallel()
+	s := &shop{Site: sitetest.New(t, "customer = 'json:tenant'\n"+sitetest.Embedded+
+		"[queues.q]\nbroker = 'b'\n[ledger]\ndriver = 'none'\n[admin]\nlisten = 'none'")}
+	s.Write("echo.js", "export default (m) => m.json().text")
+	s.BuildFor("echo.js", "echo")
+	s.start()
+	send := func(header http.Header, tenant, text string) string {
+		return s.Posted("echo", header, fmt.Sprintf(`{"padding": %q, "tenant": %q, "text": %q}`, strings.Repeat("x", 100<<10), tenant, text))
+	}
+	later := http.Header{"Guesthand-Not-Before": {"2100-01-01T00:00:00Z"}}
+	eves := []string{send(nil, "eve", eveMarker), send(later, "eve", eveMarker)}
+	send(later, "acme", acmeMarker)
+	s.await("/v1/messages/"+eves[0]+"?wait=1s", `"succeeded"`)
+	s.Says("customers erase eve --yes", 0, "eve is erased")
+	lacks(t, "the disk", s.disk(), eveMarker)
+	if h, left := s.holdings("eve"), s.holdings("acme"); h.Counts != (feature.Counts{}) || left.Waiting != 1 {
+		t.Errorf("eve has %+v and acme %+v, want nothing and one waiting message", h, left)
+	}
+	again := send(nil, "eve", "second-life")
+	s.await("/v1/messages/"+again+"?wait=1s", `"succeeded"`)
+	s.process.Stop()
+	s.start()
+	s.Must("customers", "erase", "nobody", "--yes") // which waits for the earlier erasure too
+	s.await("/v1/messages/"+again+"?wait=1s", `"result":"second-life"`)
 }
 
 func TestPauseAndReplayOfACustomer(t *testing.T) {
