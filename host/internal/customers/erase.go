@@ -84,14 +84,14 @@ func (c *Customers) holdings(ctx context.Context, customer string, by api.Caller
 	}
 	stored := c.inHistory(e, e.time(), nil)
 	stored.DryRun = true
-	if s.History, err = c.history.Erase(ctx, stored); err != nil { // that must not keep a user from erasing the rest
+	if s.History, err = c.history.Erase(ctx, stored); err != nil { // that must not block the erasure of the rest
 		s.note("the history cannot be read now, so its runs are not counted")
 	}
 	h.Counts, h.Notes, h.Silent = s.Counts, s.notes, others.Silent
 	return h, errors.Join(othersErr, ownErr, sharedErr)
 }
 
-// erase deletes all that a customer has within the caller's limit. Each step finds its work anew, so a second call finishes the
+// erase deletes all that a customer has within the caller's limit. Each step finds its work from scratch, so a second call finishes the
 // work of a first one.
 func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (Erased, error) {
 	h, s, err := c.survey(ctx, customer, limitOf(by))
@@ -103,7 +103,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	}
 	var removalErr error
 	if len(h.Handlers) > 0 {
-		// This first mark stops the runs, and keeps waiting messages from becoming dead letters for lack of a handler.
+		// This first mark stops the runs, so that no waiting message becomes a dead letter for lack of a handler.
 		if _, err := c.markErased(ctx, customer, by); err != nil {
 			return h.Erased, err
 		}

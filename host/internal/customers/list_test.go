@@ -47,11 +47,11 @@ func TestFullListForgetsOnlyOldErasures(t *testing.T) {
 			t.Errorf("a token with the limit %+v fills more than half of the list: error %v, want ErrQuota", by, err)
 		}
 	}
-	if _, err := filled(leastLife/2, 4500).encode(limit{}); !errors.Is(err, drivers.ErrQuota) {
+	if _, err := filled(leastLife/2, 5000).encode(limit{}); !errors.Is(err, drivers.ErrQuota) {
 		t.Errorf("a list with too many young erasures gives the error %v, want ErrQuota", err)
 	}
-	text, err := filled(2*leastLife, 4500).encode(limit{})
-	hasFirst, hasLast := strings.Contains(string(text), fmt.Sprintf("%031d", 0)), strings.Contains(string(text), "04499")
+	text, err := filled(2*leastLife, 5000).encode(limit{})
+	hasFirst, hasLast := strings.Contains(string(text), fmt.Sprintf("%031d", 0)), strings.Contains(string(text), "04999")
 	if err != nil || len(text) > maxList || hasFirst || !hasLast {
 		t.Errorf("a list with too many old erasures has %d bytes, the first: %v, the last: %v, error %v; want only the latest ones",
 			len(text), hasFirst, hasLast, err)

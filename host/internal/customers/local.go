@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// settleTime is how long a host waits for the erased messages that it holds. Those that take longer leave nothing either.
+	// settleTime is how long a host waits for the erased messages that it holds. Slower messages leave nothing either.
 	settleTime = 10 * time.Second
 	pollEvery  = 50 * time.Millisecond
 	// problemKind is the kind of the feature's problems.
@@ -86,7 +86,7 @@ func (c *Customers) coversEverywhere(l limit, job string) bool {
 type local struct {
 	wake chan struct{}
 	// clean is closed when the host's disk has had the erasures of the first list that it could read.
-	clean  chan struct{}
+	clean chan struct{}
 	// Only followErasures uses these. onDisk is the time of the last erasure that this process has carried out on its disk.
 	opened bool
 	onDisk int64
@@ -228,7 +228,7 @@ func (c *Customers) inHistory(e *erasure, until time.Time, workers []string) pgh
 		Covers: func(queue, job string) bool { return c.covers(e.limit, queue, job) }}
 }
 
-// awaitHeld waits for the settlements of erased messages, because those that were decided before the mark can still leave something.
+// awaitHeld waits for the settlements of erased messages, because a decision from before the mark can still leave something.
 func (c *Customers) awaitHeld(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()

@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/history/pghistory"
 )
 
-// HoldUntil keeps the host from handing over runs until erased is closed. Call it before the host runs.
+// HoldUntil makes the host hand over no runs until erased is closed. Call it before the host runs.
 func (h *History) HoldUntil(erased <-chan struct{}) { h.erased = erased }
 
 // awaitErasures reports whether the host may hand over runs. It waits for that until ctx ends.

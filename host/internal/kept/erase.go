@@ -96,7 +96,7 @@ func (f *File) each(ctx context.Context, visit func(key, []byte)) error {
 	return rows.Err()
 }
 
-// maxRebuilt is the size up to which an erasure writes the whole file anew, in bytes. Writers wait for that.
+// maxRebuilt is the size up to which an erasure writes the whole file again, in bytes. Writers wait for that.
 const maxRebuilt = 64 << 20
 
 // erase also overwrites the entries' bytes in the file, and empties its write-ahead log.
@@ -168,7 +168,7 @@ func (b *shared) erase(ctx context.Context, keys []key) error {
 	return nil
 }
 
-// HoldUntil keeps the host from copying the entries of its file to the store until erased is closed. Call it before Run.
+// HoldUntil makes the host copy no entry of its file to the store until erased is closed. Call it before Run.
 func (s *Store) HoldUntil(erased <-chan struct{}) { s.erased = erased }
 
 func (s *Store) awaitErasures(ctx context.Context) {

@@ -50,7 +50,7 @@ func Erase(ctx context.Context, l *Ledger, e Erasure) (n int, err error) {
 	return plain + packed, nil
 }
 
-// maxRebuilt is the size up to which scrub writes the whole file anew, in bytes. The writer waits for that.
+// maxRebuilt is the size up to which scrub writes the whole file again, in bytes. The writer waits for that.
 const maxRebuilt = 64 << 20
 
 // scrub removes earlier states of rows. They are in the write-ahead log, and in the gaps of pages from which SQLite has moved rows.

@@ -388,7 +388,7 @@ func TestEraseOnOtherBrokers(t *testing.T) {
 // The customer is named in a payload that is larger than a list of the broker shows, and the host has no ledger to note the erasure in.
 func TestEraseInOwnJobsWithoutALedger(t *testing.T) {
 	t.Parallel()
-	s := &shop{Site: sitetest.New(t, "customer = 'json:tenant'\n"+sitetest.Embedded+
+	s := &shop{Site: sitetest.New(t, "customer = 'json:/tenant'\n"+sitetest.Embedded+
 		"[queues.q]\nbroker = 'b'\n[ledger]\ndriver = 'none'\n[admin]\nlisten = 'none'")}
 	s.Write("echo.js", "export default (m) => m.json().text")
 	s.BuildFor("echo.js", "echo")
