@@ -31,6 +31,8 @@ type Customers struct {
 	list    *sharedList
 	local   local
 	ended   endedJobs
+	// narrowTurn holds a token during a request of a narrow token about one customer, because such requests read whole stores.
+	narrowTurn chan struct{}
 }
 
 // entry is what a host announces.
@@ -44,7 +46,8 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		return feature.Part{}, nil
 	}
 	c := &Customers{site: s, history: feature.Of[history.History](s.Parts), results: feature.Of[results.Results](s.Parts),
-		local: local{wake: make(chan struct{}, 1), clean: make(chan struct{})}, ended: endedJobs{wake: make(chan struct{}, 1)}}
+		local: local{wake: make(chan struct{}, 1), clean: make(chan struct{})}, ended: endedJobs{wake: make(chan struct{}, 1)},
+		narrowTurn: make(chan struct{}, 1)}
 	c.list = newSharedList(s, c.listChanged)
 	c.history.HoldUntil(c.local.clean)
 	c.results.HoldUntil(c.local.clean)

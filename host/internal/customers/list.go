@@ -56,6 +56,9 @@ func (l limit) includes(other limit) bool {
 	return within(l.Places, other.Places) && within(l.Plans, other.Plans) && (!l.Own || other.Own)
 }
 
+// narrow is true for a token of one customer or team. It is false for the operator's token, and for that of a backend.
+func (l limit) narrow() bool { return l.Own || (len(l.Places) > 0 && len(l.Plans) == 0) }
+
 func (l limit) equals(other limit) bool { return l.includes(other) && other.includes(l) }
 
 // mark is a pause or an erasure.
@@ -78,11 +81,10 @@ type list struct {
 	Erased []mark `json:"erased,omitempty"`
 }
 
-// encode returns the value of the list. A token that is limited to more than plans can name any customer, or belongs to one. So
-// it may fill only half of the list.
+// encode returns the value of the list. A narrow token may fill only half of it.
 func (l list) encode(by limit) ([]byte, error) {
 	room := maxList
-	if by.Own || (len(by.Places) > 0 && len(by.Plans) == 0) {
+	if by.narrow() {
 		room /= 2
 	}
 	for {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -54,7 +55,7 @@ func strictQuery(r *api.Request, known ...string) (url.Values, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the query cannot be read (%v): %w", err, drivers.ErrInvalid)
 	}
-	for name := range q {
+	for _, name := range slices.Sorted(maps.Keys(q)) {
 		if !slices.Contains(known, name) {
 			return nil, fmt.Errorf("the query has %.100q, but this route takes %s: %w", name,
 				cmp.Or(strings.Join(known, ", "), "no query"), drivers.ErrInvalid)
@@ -120,6 +121,14 @@ func about(handle customerHandler) func(*api.Request) (any, error) {
 		}
 		// This fails only if the connection is closed or has no deadlines.
 		_ = http.NewResponseController(r.Writer).SetWriteDeadline(time.Now().Add(changeTime))
+		if limitOf(by).narrow() {
+			select {
+			case c.narrowTurn <- struct{}{}:
+				defer func() { <-c.narrowTurn }()
+			case <-r.Context().Done():
+				return nil, r.Context().Err()
+			}
+		}
 		return handle(c, r, customer)
 	})
 }

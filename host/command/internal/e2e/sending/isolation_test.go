@@ -179,6 +179,9 @@ var isolationRequests = []string{
 	"POST /v1/handlers/OTHER/canary/accept", "POST /v1/handlers/OTHER/canary/reject", "DELETE /v1/handlers/OTHER",
 	"POST /v1/handlers/OTHER/secrets", "GET /v1/handlers/OTHER/versions/1/module", "GET /v1/handlers/OTHER/versions/1/sidecar",
 	"POST /v1/rekey",
+	"GET /v1/customers", "GET /v1/customers?job=OTHER", "GET /v1/customers/OTHER", "POST /v1/customers/OTHER/pause",
+	"POST /v1/customers/OTHER/resume", "POST /v1/customers/OTHER/replay",
+	"GET /v1/handlers/OTHER/values", "GET /v1/handlers/OTHER/value?key=k", "DELETE /v1/handlers/OTHER/value?key=k",
 }
 
 // A limited token gets no byte of the names and data of others, cannot tell which names they have, and changes nothing of theirs.
