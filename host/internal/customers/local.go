@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -87,6 +88,8 @@ type local struct {
 	wake chan struct{}
 	// clean is closed when the host's disk has had the erasures of the first list that it could read.
 	clean chan struct{}
+	// overtaken is true if a mark has come during an attempt. The ledger lacks that attempt, but it may have left a result or values.
+	overtaken atomic.Bool
 	// Only followErasures uses these. onDisk is the time of the last erasure that this process has carried out on its disk.
 	opened bool
 	onDisk int64
@@ -212,6 +215,11 @@ func (c *Customers) eraseDiskOnce(ctx context.Context, pending []*erasure) error
 		}
 	}
 	c.awaitHeld(ctx)
+	if c.local.overtaken.Swap(false) {
+		for _, e := range pending {
+			e.late, e.workers[c.site.Name] = true, true
+		}
+	}
 	if err := c.eraseDisk(ctx, pending); err != nil {
 		return err
 	}

@@ -61,6 +61,11 @@ func (c *Customers) stage() stage.Stage {
 				return nil
 			}
 			return new(stage.Cancelled(""))
+		},
+		Settled: func(a *stage.Attempt) {
+			if c.Erased(a.Queue, a.Delivery) && (!a.Result.Started.IsZero() || a.End().Cause != abi.Cancelled) {
+				c.local.overtaken.Store(true)
+			}
 		}}
 }
 

@@ -154,7 +154,7 @@ var rights = []struct{ request, allowed string }{
 	{"GET /v1/history?by=queue,job", readers},
 	{"GET /v1/usage?by=queue,job,customer", readers},
 	{"GET /v1/customers", readers},
-	{"GET /v1/customers/nobody", operators},
+	{"GET /v1/customers/acme", operators},
 	{"GET /v1/logs", operators},
 	{"GET /v1/logs?queue=foreign", "operate"},
 	{"GET /v1/logs?job=theirs", "operate queue"},

@@ -334,9 +334,12 @@ func TestEraseAgainAfterACrashWhileAHostHangs(t *testing.T) {
 	here.start()
 	here.Says("customers erase eve --yes", 0, "eve is erased")
 	hanging.process.Signal(syscall.SIGCONT)
+	var left string
+	defer func() { lacks(t, "Redis or an answer", left, eveMarker) }() // says where the marker is
 	hosttest.Eventually(t, sitetest.Patience, "the marker to be gone", func() bool {
 		q := hanging.Queue("q")
-		return q.Here+q.InFlight+q.Depth == 0 && !strings.Contains(redisData(t, server)+hanging.shown("", "eve-sync", []string{id}), eveMarker)
+		left = redisData(t, server) + "\n" + hanging.shown("", "eve-sync", []string{id})
+		return q.Here+q.InFlight+q.Depth == 0 && !strings.Contains(left, eveMarker)
 	})
 }
 
