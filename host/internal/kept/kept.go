@@ -67,6 +67,7 @@ type Store struct {
 	outage   atomic.Pointer[Outage] // set while the store fails to take entries
 	warnings rate.Sometimes
 	waiters  waiters
+	erased   <-chan struct{} // see HoldUntil
 
 	writing chan struct{} // holds a token during a write
 	mu      sync.Mutex
@@ -236,6 +237,7 @@ func (s *Store) Run(ctx context.Context) {
 	if s.o.HasPlans != nil {
 		running.Go(func() { s.shared.countAhead(ctx) })
 	}
+	s.awaitErasures(ctx)
 	s.copyToStore(ctx)
 	running.Wait()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/followup/tree"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/limit"
 )
@@ -31,10 +32,15 @@ func (owners Owners) Of(job string, sent time.Time) string {
 
 // Message returns the customer of a message in a queue, or "".
 func (owners Owners) Message(c *config.Config, q *config.Queue, d *drivers.Delivery) string {
-	if owner := owners.Of(q.Route(d.Job), d.EnqueuedAt); owner != "" {
+	job := q.Route(d.Job)
+	if owner := owners.Of(job, tree.FirstSent(d)); owner != "" {
 		return owner
 	}
-	return Named(c, q, d)
+	named := Named(c, q, d)
+	if named == "" && owners != nil { // the message may be one of the job's earlier owner
+		return owners(job).Earlier
+	}
+	return named
 }
 
 // Letter is Message for a dead letter.

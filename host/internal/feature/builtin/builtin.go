@@ -3,6 +3,7 @@ package builtin
 
 import (
 	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
+	"github.com/guesthand/guesthand/host/internal/customers"
 	"github.com/guesthand/guesthand/host/internal/deadroom"
 	"github.com/guesthand/guesthand/host/internal/diagnose/brokerwatch"
 	"github.com/guesthand/guesthand/host/internal/durable/signals"
@@ -31,5 +32,6 @@ var All = feature.List{
 	schedules.Feature,
 	keys.Feature,
 	quota.Feature,
+	customers.Feature,
 	deploys.Feature,
 }
