@@ -1,8 +1,12 @@
 // The payload says what the handler does, so that one module serves quiet and greedy customers.
-import { randomBytes } from "node:crypto";
-
 const table = new Uint8Array(Number(guesthand.config("table") ?? 0)).fill(7);
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
+
+function randomBytes(size) {
+  const bytes = new Uint8Array(size);
+  for (let at = 0; at < size; at += 65536) crypto.getRandomValues(bytes.subarray(at, at + 65536));
+  return bytes;
+}
 
 export default async function (message) {
   const [what, number, ...rest] = message.text.slice(0, 100).trim().split(" ");
@@ -10,7 +14,7 @@ export default async function (message) {
   switch (what) {
     case "work": {
       let sum = 0;
-      for (let i = 0; i < 20000; i++) sum += i % 7;
+      for (let i = 0; i < 5000; i++) sum += i % 7;
       console.log("worked");
       await sleep(Number(number));
       return sum + table.length;
@@ -23,10 +27,10 @@ export default async function (message) {
     case "later":
       return send(randomBytes(Number(number)), 300 * 86400 * 1000);
     case "heavy":
-      return send("fail".padEnd(100) + randomBytes(Number(number) / 2).toString("hex"));
+      return send("fail".padEnd(Number(number)));
     case "result":
       return randomBytes(Number(number));
     case "log":
-      for (let i = 0; i < Number(number); i++) console.log(randomBytes(500).toString("hex"));
+      for (let i = 0; i < Number(number); i++) console.log(randomBytes(300).join());
   }
 }

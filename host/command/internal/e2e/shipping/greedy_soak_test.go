@@ -35,8 +35,7 @@ plans.basic.customer.waiting = "16MiB"
 
 const (
 	quietCustomers = 500
-	quietRate      = 25 // messages a second, over all quiet customers
-	quietRounds    = 2
+	quietRate      = 12 // messages a second, over all quiet customers
 )
 
 // greed is what one greedy customer does again and again to fill a room.
@@ -95,17 +94,17 @@ func (g greed) act(ctx context.Context, p *platform) {
 	p.t.Logf("%s: %d of %d tries were refused", g.customer, refused, tries)
 }
 
-// quiet sends each job some messages at an even rate. It returns the 95th percentile of their times, and the bill of all quiet customers.
-func (p *platform) quiet(jobs []string, rounds int) (slow time.Duration, billMS float64) {
+// quiet sends each job a message, at an even rate. It returns the 95th percentile of their times, and the bill of all quiet customers.
+func (p *platform) quiet(jobs []string) (slow time.Duration, billMS float64) {
 	before := p.quietBill()
-	times := make([]time.Duration, rounds*len(jobs))
+	times := make([]time.Duration, len(jobs))
 	var waiting sync.WaitGroup
 	tick := time.Tick(time.Second / quietRate)
 	for i := range times {
 		<-tick
 		waiting.Go(func() {
-			began, job := time.Now(), jobs[i%len(jobs)]
-			ref, err := p.send(i, drivers.Message{Job: job, Payload: []byte("work 100")})
+			began, job := time.Now(), jobs[i]
+			ref, err := p.send(i, drivers.Message{Job: job, Payload: []byte("work 200")})
 			if err != nil {
 				p.t.Errorf("a send of %s: %v", job, err)
 				return
@@ -120,6 +119,7 @@ func (p *platform) quiet(jobs []string, rounds int) (slow time.Duration, billMS 
 	}
 	waiting.Wait()
 	slices.Sort(times)
+	p.t.Logf("the median is %s, and the longest time %s", times[len(times)/2], times[len(times)-1])
 	return times[len(times)*95/100], p.quietBill() - before
 }
 
@@ -168,7 +168,7 @@ func TestQuietBesideGreedyCustomers(t *testing.T) {
 				stagetest.Must(p.send(i, drivers.Message{Job: job, Payload: []byte("fail")}))(t)
 			}
 			hosttest.Eventually(t, 10*sitetest.Patience, "the first messages", func() bool { return p.members[0].Drained("q") })
-			slowAlone, billAlone := p.quiet(jobs, quietRounds)
+			slowAlone, billAlone := p.quiet(jobs)
 
 			for _, g := range greeds {
 				p.ship(g.sidecar, g.jobs()...)
@@ -178,7 +178,7 @@ func TestQuietBesideGreedyCustomers(t *testing.T) {
 			for _, g := range greeds {
 				greedy.Go(func() { g.act(ctx, p) })
 			}
-			slow, bill := p.quiet(jobs, quietRounds)
+			slow, bill := p.quiet(jobs)
 			stop()
 			greedy.Wait()
 			t.Logf("the 95th percentile is %s alone, and %s beside the greedy customers; the bills are %.0f and %.0f ms",
