@@ -39,7 +39,7 @@ const (
 // Stage returns the stage that completes the ledger's rows.
 func Stage() stage.Stage {
 	k := new(keeper)
-	return stage.Stage{MaskLog: maskLog, AfterRun: k.maskEarly, Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
+	return stage.Stage{MaskLog: maskLog, Persist: k.maskEarly, Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
 		k.describe(a, &row)
 		return row
 	}}
@@ -85,28 +85,40 @@ type masked struct {
 	message *ledger.Message
 }
 
-// maskEarly masks a customer's message in its own slot. One goroutine describes the runs of all customers, and must not wait for
-// a long search.
-func (k *keeper) maskEarly(a *stage.Attempt) {
-	if h := a.Handler; h.Plan != "" && len(h.Redact) > 0 {
+// maskEarly masks a customer's message in its own slot, also if it ends without a run. One goroutine describes the attempts of all
+// customers, and must not wait for a long search.
+func (k *keeper) maskEarly(a *stage.Attempt) *stage.End {
+	if a.Queue.Host.Config().Ledger.Payloads == 0 {
+		return nil
+	}
+	if h := settingsOf(a); h != nil && h.Plan != "" && len(h.Redact) > 0 && stage.Find[masked](a.Notes) == nil {
 		message, used := k.mask(a, h)
 		*stage.Note[masked](&a.Notes) = masked{h, message}
 		a.Result.CPU += used
 	}
+	return nil
+}
+
+// settingsOf returns the settings of a message's handler, or nil if the handler is absent.
+func settingsOf(a *stage.Attempt) *config.Handler {
+	if a.Handler != nil { // it is nil after a cancellation, for example
+		return a.Handler
+	}
+	p, _ := a.Queue.Host.Plugins.Acquire(a.Job)
+	if p == nil {
+		return nil
+	}
+	defer p.Release()
+	return p.Handler()
 }
 
 func (k *keeper) describe(a *stage.Attempt, row *ledger.Row) {
 	if a.Queue.Host.Config().Ledger.Payloads == 0 {
 		return
 	}
-	h := a.Handler
-	if h == nil { // as after a cancellation
-		p, _ := a.Queue.Host.Plugins.Acquire(a.Job)
-		if p == nil { // the sidecar of an absent handler may want to hide the payload
-			return
-		}
-		defer p.Release()
-		h = p.Handler()
+	h := settingsOf(a)
+	if h == nil { // the sidecar of an absent handler may want to hide the payload
+		return
 	}
 	if early := stage.Find[masked](a.Notes); early != nil && early.handler == h {
 		row.Message = early.message

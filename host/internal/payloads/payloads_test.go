@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -140,13 +141,34 @@ func TestMaskingCountsForACustomer(t *testing.T) {
 			a, masks := attempt(s, "shop", `{"card":"4111"}`, nil), payloads.Stage()
 			a.Handler.Plan = plan
 			if ran {
-				masks.AfterRun(a)
+				masks.Persist(a)
 			}
 			row := masks.Describe(a, ledger.Row{CPU: a.Result.CPU})
 			stagetest.Equal(t, "the payload", string(row.Message.Payload), `{"card":"redacted"}`)
 			if (row.CPU > 0) != counts || row.CPU != a.Result.CPU {
 				t.Errorf("plan %q: the row has %s and the result %s; want the same, and over 0: %v", plan, row.CPU, a.Result.CPU, counts)
 			}
+		}
+	}
+}
+
+// One goroutine describes the attempts of all customers, so no search may be left for it.
+func TestACustomersMessageIsMaskedInItsSlot(t *testing.T) {
+	for _, history := range []string{"no run", "a canary's run"} {
+		a := attempt(site(t), "shop", `{"card":"4111"}`, nil)
+		a.Handler.Plan = "basic"
+		masks := stage.List{payloads.Stage()}
+		if serving := a.Handler; history == "a canary's run" {
+			a.Handler = new(*serving)
+			a.Result.Started = time.Now()
+			masks.AfterRun(a)
+			a.Handler = serving
+		}
+		masks.Persist(a)
+		inSlot := a.Result.CPU
+		row := masks.Describe(a, ledger.Row{})
+		if row.Message == nil || strings.Contains(string(row.Message.Payload), "4111") || inSlot == 0 || a.Result.CPU != inSlot {
+			t.Errorf("after %s, the row has %+v; the slot has used %s of %s", history, row.Message, inSlot, a.Result.CPU)
 		}
 	}
 }
