@@ -38,17 +38,21 @@ func (q *Quota) holderOf(job string, h drivers.Header) string {
 // overhead stands for the host's own headers, and for the broker's bookkeeping.
 const overhead = 1 << 10
 
-// sizeOf returns what a message counts. It is the same when the message is sent, listed and delivered.
+// sizeOf returns what a message counts. It is the same when the message is sent, listed and delivered, although drivers add headers.
+// Senders can use the prefix of those headers too, so they count with their real size if that is over overhead.
 func sizeOf(h drivers.Header, payload int) int64 {
-	const own = "Guesthand-"
-	n := overhead + payload
+	const prefix = abi.HeaderPrefix
+	own, others := 0, 0
 	for name, values := range h {
-		if len(name) >= len(own) && strings.EqualFold(name[:len(own)], own) {
-			continue
-		}
+		n := 0
 		for _, value := range values {
 			n += len(name) + len(value)
 		}
+		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
+			own += n
+		} else {
+			others += n
+		}
 	}
-	return int64(n)
+	return int64(payload + others + max(own, overhead))
 }

@@ -164,6 +164,10 @@ func TestRunsThatSendWait(t *testing.T) {
 		t.Errorf("a run without room ends with %+v", held.Decision())
 	}
 	stagetest.Equal(t, "the next message of that job waits", waits(drivers.Delivery{}), true)
+	besideCanary := f.ran(drivers.Delivery{})
+	besideCanary.Handler.Send = nil
+	_, w := q.rule(t.Context(), besideCanary)
+	stagetest.Equal(t, "it waits although only a canary may send", w != nil, true)
 	clear(q.senders)
 	again := stagetest.Again(held.Decision().Tally)
 	stagetest.Equal(t, "the interrupted message waits", waits(again), true)
@@ -196,6 +200,17 @@ func TestMessagesAtOnceAreRefused(t *testing.T) {
 	a.FollowUps = nil
 	q.afterRun(stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent)}))
 	stagetest.Equal(t, "the cause of the run that has failed for it", a.End().Cause, abi.Interrupted)
+}
+
+func TestHeadersWithTheHostsPrefixCount(t *testing.T) {
+	padding := strings.Repeat("0", 5*unit)
+	for _, name := range []string{"Guesthand-Padding", abi.HeaderMaxAttempts} {
+		f := newFleet(t)
+		accepted, _ := f.send(f.host("a"), 10, drivers.Message{Job: "job", Headers: drivers.Header{name: {padding}}})
+		stagetest.Equal(t, "the accepted messages with a large "+name, accepted, 2)
+	}
+	usual := drivers.Header{abi.HeaderID: {strings.Repeat("i", drivers.MaxName)}, abi.HeaderJob: {"job"}}
+	stagetest.Equal(t, "the size with the headers of a driver", sizeOf(usual, len(payload)), unit)
 }
 
 func TestEntryKeepsTheLargestCustomers(t *testing.T) {

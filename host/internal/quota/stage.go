@@ -37,14 +37,15 @@ func room(bound int64, generation int) int64 {
 // rule makes a message wait that probably sends, while its customer has no room.
 func (q *Quota) rule(_ context.Context, a *stage.Attempt) (admit.Place, *admit.Wait) {
 	h := a.Handler
-	if h.Plan == "" || len(h.Send) == 0 {
+	if h.Plan == "" {
 		return nil, nil
 	}
 	s, bound := stepOf(a), q.bound(h.Plan)
 	margin := bound / 32 // without it, most runs that start at the first free byte would be in vain
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if (a.Carry.Interruptions == 0 && !q.senders[s]) || q.waiting(h.Customer) < room(bound, s.generation)-margin {
+	sends := q.senders[s] || (a.Carry.Interruptions > 0 && len(h.Send) > 0) // a canary may send although the serving version cannot
+	if !sends || q.waiting(h.Customer) < room(bound, s.generation)-margin {
 		return nil, nil
 	}
 	q.noteStop(h.Customer, h.Plan)
