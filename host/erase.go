@@ -16,6 +16,10 @@ func (h *Host) past() stage.Past {
 	return stage.Past{Erased: feature.Of[customers.Customers](h.Features()).Erased, Owners: h.shipping.Owners.Of}
 }
 
+func (h *Host) customerOf(queue string, d *drivers.Delivery) string {
+	return h.worker.StageQueues()[queue].Customer(d)
+}
+
 func (h *Host) leftovers() feature.Leftovers {
 	return feature.Leftovers{Dead: h.Dead, Resume: h.Resume, EraseJournal: h.eraseJournal, ForgetCauses: h.forgetCauses}
 }

@@ -135,7 +135,8 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.journals = newJournals(brokers, o.Config, o.Logger, h.stores)
 	h.openMetrics()
 	h.openLimits(o.Config)
-	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log})
+	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log,
+		Customer: h.customerOf})
 	if err := h.open(ctx, o); err != nil {
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
 	}

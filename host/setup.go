@@ -99,7 +99,7 @@ func handlerSetup(c config.Handler) HandlerSetup {
 		if l.Key != "" {
 			text += fmt.Sprintf(", key = %q", l.Key)
 		}
-		if l.Pool != "" {
+		if strings.HasPrefix(l.Pool, c.Plan+"/") {
 			text += " for the whole customer"
 		}
 		v.Limits = append(v.Limits, text)

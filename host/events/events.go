@@ -5,6 +5,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/google/uuid"
 
@@ -56,6 +58,8 @@ type Options struct {
 	Config func() *config.Config
 	// Queue returns an open queue by its configured name.
 	Queue func(ctx context.Context, name string) (drivers.Queue, error)
+	// Customer returns the customer of a message in a queue, or "". It may be nil.
+	Customer func(queue string, d *drivers.Delivery) string
 	// Count counts an event of this kind.
 	Count  func(kind string)
 	Logger *slog.Logger
@@ -97,7 +101,7 @@ func (e *Events) Emit(ev Event) {
 		return
 	}
 	ev.Time, ev.Worker = time.Now().UTC(), e.Worker
-	e.send(e.events, queue, ev.Kind, ev.ID, ev.About, ev)
+	e.send(e.events, queue, ev.Kind, ev.ID, ev.About, drivers.Header{}, ev)
 }
 
 // OnDead hands a dead letter to the job that on_dead names: JOB on the message's own queue, or QUEUE/JOB. Dead
@@ -114,20 +118,36 @@ func (e *Events) OnDead(d *drivers.Delivery, queue, job string, carry drivers.Ca
 	if job == toJob || d.Job == toJob { // d.Job differs if the queue sends everything to one handler
 		return
 	}
-	e.send(e.letters, to, toJob, d.ID, d, drivers.DeadLetter{ID: d.ID, Job: job, Queue: queue, Reason: death.Reason,
+	headers := e.customerHeader(c, queue, to, d)
+	e.send(e.letters, to, toJob, d.ID, d, headers, drivers.DeadLetter{ID: d.ID, Job: job, Queue: queue, Reason: death.Reason,
 		Outcome: death.Outcome, Cause: death.Cause, Tally: carry.Tally, Enqueued: d.EnqueuedAt, Died: death.Time,
 		Digest: death.Digest, Worker: death.Worker, Headers: d.Headers, Payload: d.Payload, Errors: carry.Errors})
 }
 
-// send sends a value as JSON. The message that it is about, if any, passes on how many messages may still follow: a
-// handler that sends dead messages again could otherwise fill the broker.
-func (e *Events) send(s *sender, queue, job, parent string, about *drivers.Delivery, v any) {
+// customerHeader names the customer of a dead letter in a message for the queue to. That message has the letter's payload, so
+// an erasure of the customer must find it. A host without plans adds nothing.
+func (e *Events) customerHeader(c *config.Config, from, to string, d *drivers.Delivery) drivers.Header {
+	headers := drivers.Header{}
+	name, isHeader := strings.CutPrefix(string(cmp.Or(c.Customer, c.Queues[to].Fair)), "header:")
+	if len(c.Plans) == 0 || !isHeader || e.Customer == nil {
+		return headers
+	}
+	// A name from a payload can have characters for which the broker would refuse the message.
+	if customer := e.Customer(from, d); customer != "" && !strings.ContainsFunc(customer, unicode.IsControl) {
+		headers.Set(name, customer)
+	}
+	return headers
+}
+
+// send sends a value as JSON, and adds to headers. The message that it is about, if any, passes on how many messages may
+// still follow: a handler that sends dead messages again could otherwise fill the broker.
+func (e *Events) send(s *sender, queue, job, parent string, about *drivers.Delivery, headers drivers.Header, v any) {
 	payload, err := json.Marshal(v)
 	if err != nil {
 		e.Logger.Error("an event could not be encoded and is dropped", logkey.Job, job, logkey.Error, err)
 		return
 	}
-	headers := drivers.Header{"Content-Type": {"application/json"}}
+	headers["Content-Type"] = []string{"application/json"}
 	if parent != "" {
 		headers[abi.HeaderParent] = []string{parent}
 	}

@@ -40,7 +40,7 @@ type Limit struct {
 	Per     time.Duration // of a rate or a budget
 	Key     Key
 	CPU     time.Duration // processor time that may be used in Per; if it is not 0, the limit is a budget
-	// Pool, unless it is "", names a group that several jobs share. It has no spaces.
+	// Pool, unless it is "", takes the place of the job in the names of groups, so several jobs can share them. It has no spaces.
 	Pool string
 }
 

@@ -22,6 +22,8 @@ const (
 	hostsTime = 10 * time.Minute
 	// removalsAtOnce is how many handlers wait for their last runs at the same time.
 	removalsAtOnce = 8
+	// sweepDelay is the least time between a mark and the deletion of what the hosts share.
+	sweepDelay = time.Second
 )
 
 // Erased is the answer to an erasure.
@@ -117,7 +119,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	silent, hostsErr := c.awaitHosts(ctx, e.At)
 	// Messages that were on their way back to a broker arrive there meanwhile. And a message that is sent after the answer must be
 	// younger than the mark, although some brokers have only whole seconds.
-	clock.Sleep(ctx, time.Until(e.time().Add(time.Second)))
+	clock.Sleep(ctx, time.Until(e.time().Add(sweepDelay)))
 	sharedErr := c.eraseShared(ctx, e, s)
 	_, fileErr := c.results.EraseHere(ctx, c.resultsOf(false, e)) // it may have the labels of the messages that were just dropped
 	_, historyErr := c.history.Erase(ctx, c.inHistory(e, e.time(), nil))

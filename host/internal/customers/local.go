@@ -35,6 +35,8 @@ type erasure struct {
 	// workers has the processes of this host whose runs were erased, and late is true if one of these runs ended after the mark.
 	workers map[string]bool
 	late    bool
+	// missed is true if the host was running, but read the mark late. It may have copied results from its file to the store meanwhile.
+	missed bool
 	// messages has the jobs and ids of erased messages that have no result.
 	messages map[[2]string]bool
 }
@@ -98,6 +100,7 @@ type local struct {
 	pending []*erasure
 	// seen and done are the times of the last erasure that the host has read, and of the last one that it has carried out.
 	seen, done int64
+	hasRead    bool // a list
 	failure    error
 	since      time.Time // of failure
 }
@@ -123,11 +126,14 @@ func (l *local) learn(erased []mark) {
 	defer l.mu.Unlock()
 	for _, m := range erased {
 		if m.At > l.seen {
-			l.pending = append(l.pending, erasureOf(m))
+			e := erasureOf(m)
+			e.missed = l.hasRead && e.learnt.Sub(m.time()) >= sweepDelay
+			l.pending = append(l.pending, e)
 			l.seen = m.At
 			l.failure = nil // the leader of this erasure waits for the next try
 		}
 	}
+	l.hasRead = true
 	signal(l.wake)
 }
 
@@ -180,6 +186,11 @@ func (c *Customers) eraseHere(ctx context.Context, pending []*erasure) error {
 	if !c.local.opened {
 		c.local.opened = true
 		close(c.local.clean)
+	}
+	if missed := slices.DeleteFunc(slices.Clone(pending), func(e *erasure) bool { return !e.missed }); len(missed) > 0 {
+		if _, err := c.results.EraseShared(ctx, c.resultsOf(false, missed...)); err != nil {
+			return err
+		}
 	}
 	for _, e := range pending {
 		if len(e.workers) > 0 {

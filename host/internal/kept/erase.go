@@ -29,8 +29,20 @@ type place interface {
 	erase(ctx context.Context, keys []key) error
 }
 
-// Erase deletes the selected entries of the file, and returns the number of ends.
-func (f *File) Erase(ctx context.Context, e Erasure) (int, error) { return e.in(ctx, f) }
+// Erase deletes the selected entries of the file, and returns the number of ends. It deletes a damaged file, as a write would. With
+// a store, no write may come for months, and the host hands nothing to the history until the erasure has worked.
+func (f *File) Erase(ctx context.Context, e Erasure) (int, error) {
+	n, err := e.in(ctx, f)
+	if !damaged(err) {
+		return n, err
+	}
+	if e.DryRun {
+		return n, nil
+	}
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	return n, f.discard()
+}
 
 // EraseShared is File.Erase for the bucket, if the store has one.
 func (s *Store) EraseShared(ctx context.Context, e Erasure) (int, error) {

@@ -378,6 +378,20 @@ func TestDamagedFileIsReplaced(t *testing.T) {
 	}
 }
 
+func TestErasureDeletesADamagedFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "results.db")
+	check(t, os.WriteFile(path, bytes.Repeat([]byte("?"), 8192), 0o600))
+	f := kept.NewFile(path, most, true)
+	for _, dryRun := range []bool{true, false} {
+		_, err := f.Erase(t.Context(), kept.Erasure{DryRun: dryRun})
+		check(t, err)
+		if _, err := os.Stat(path); (err == nil) != dryRun {
+			t.Errorf("with DryRun %v, a look at the file has the error %v; want the file only after a dry run", dryRun, err)
+		}
+	}
+	check(t, f.Close())
+}
+
 func TestLabelsLeadToTheLatestSend(t *testing.T) {
 	inBothPlaces(t, func(t *testing.T, shared *store) {
 		h := start(t, t.TempDir(), shared)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -233,6 +234,14 @@ func resolverOf(job string, o record.Owner) resolver {
 		}
 		h := &r.Handler
 		h.Customer = o.Customer
+		// The groups of limits are named by the job, and the earlier customer may have spent their budgets. The owner's ID cannot
+		// tell them apart, because a customer gets a new one by removing its handler.
+		if o.Earlier != "" {
+			h.Limits = slices.Clone(h.Limits)
+			for i := range h.Limits {
+				h.Limits[i].Pool = fmt.Sprintf("%d:%s", o.Since.UnixMilli(), job)
+			}
+		}
 		if shared := c.Plans[o.Plan].LimitsOf(o.Customer); len(shared) > 0 {
 			h.Limits = slices.Concat(h.Limits, shared)
 		}

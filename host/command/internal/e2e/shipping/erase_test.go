@@ -207,20 +207,25 @@ func (s *shop) disk() string {
 // redisData returns all keys of a server with their values.
 func redisData(t *testing.T, server *redistest.Server) string {
 	t.Helper()
+	return redisEval(t, server, "local all = {} for _, k in ipairs(redis.call('KEYS', '*')) do "+
+		"all[#all+1] = k .. (redis.call('DUMP', k) or '') end return table.concat(all)")
+}
+
+// redisEval runs a script that returns a string.
+func redisEval(t *testing.T, server *redistest.Server, script string) string {
+	t.Helper()
 	c, err := net.Dial("tcp", server.Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	const script = "local all = {} for _, k in ipairs(redis.call('KEYS', '*')) do all[#all+1] = k .. (redis.call('DUMP', k) or '') end " +
-		"return table.concat(all)"
 	size, answer := 0, bufio.NewReader(c)
 	if _, err = fmt.Fprintf(c, "EVAL \"%s\" 0\r\n", script); err == nil {
 		_, err = fmt.Fscanf(answer, "$%d\r\n", &size)
 	}
 	data, readErr := io.ReadAll(io.LimitReader(answer, int64(size)))
 	if err != nil || readErr != nil {
-		t.Fatalf("read the keys of Redis: %v, %v", err, readErr)
+		t.Fatalf("run a script in Redis: %v, %v", err, readErr)
 	}
 	return string(data)
 }
@@ -341,6 +346,47 @@ func TestEraseAgainAfterACrashWhileAHostHangs(t *testing.T) {
 		left = redisData(t, server) + "\n" + hanging.shown("", "eve-sync", []string{id})
 		return q.Here+q.InFlight+q.Depth == 0 && !strings.Contains(left, eveMarker)
 	})
+}
+
+// A host that has lost its connection copies its results to the store when it returns, before it has read of the erasure.
+func TestEraseOfResultsThatArriveLate(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t, "rdbcompression no")
+	broker := fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q", server.URL)
+	here, away := newShop(t, broker, "", fairQueue), newShop(t, broker, "", fairQueue)
+	away.start()
+	away.ship("eve-sync", "eve")
+	away.run("eve-sync", "ok "+eveMarker)
+	away.process.Signal(syscall.SIGSTOP)
+	redisEval(t, server, "for _, k in ipairs(redis.call('KEYS', '*results*')) do "+
+		"redis.call('HSET', 'late', k, redis.call('DUMP', k)) end return ''")
+	here.start()
+	here.Says("customers erase eve --yes", 0, "eve is erased")
+	redisEval(t, server, "for _, k in ipairs(redis.call('HKEYS', 'late')) do "+
+		"redis.call('RESTORE', k, 0, redis.call('HGET', 'late', k), 'REPLACE') end redis.call('DEL', 'late') return ''")
+	has(t, "Redis", redisData(t, server), eveMarker)
+	away.process.Signal(syscall.SIGCONT)
+	hosttest.Eventually(t, sitetest.Patience, "the result to be gone", func() bool { return !strings.Contains(redisData(t, server), eveMarker) })
+}
+
+func TestEraseOfMessagesForOnDead(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, "on_dead = 'notify'\n"+sitetest.Embedded, "", "")
+	s.start()
+	s.Must("pause", "q/notify")
+	for _, customer := range []string{"eve", "acme"} {
+		s.ship(customer+"-sync", customer)
+		s.run(customer+"-sync", "die marker-of-"+customer)
+		hosttest.Eventually(t, sitetest.Patience, "a message for on_dead", func() bool {
+			listed, err := s.Get("/v1/waiting?job=notify&customer=" + customer)
+			atBroker, brokerErr := s.Get("/v1/queues/q/messages?job=notify&customer=" + customer)
+			return err == nil && brokerErr == nil && strings.Contains(listed+atBroker, `"job":"notify"`)
+		})
+	}
+	s.Says("customers erase eve --yes", 0, "eve is erased")
+	s.Must("resume", "q/notify")
+	s.await("/v1/runs?job=notify", `"customer":"acme"`)
+	lacks(t, "an answer", s.shown("", "eve-sync", []string{"none"}), eveMarker)
 }
 
 func TestEraseOnOtherBrokers(t *testing.T) {
@@ -483,6 +529,22 @@ func TestNothingReachesTheNextOwnerOfAName(t *testing.T) {
 	s.run("sync", "ok again")
 	s.call("backend", "DELETE", "/v1/customers/eve", "", http.StatusOK)
 	lacks(t, "an answer after the erasure", s.shown("", "sync", eves), eveMarker)
+}
+
+// Only an empty page ends a list, so the letters that a token does not see must not fill one.
+func TestLettersOfAnEarlierOwnerFillNoPage(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, sitetest.EveryBroker["cloudflare"].Start(t), cloudflareStore, cloudflareQueue)
+	s.start()
+	s.ship("sync", "eve")
+	s.Must("pause", "q")
+	eves := s.Posted("sync", http.Header{"Customer": {"acme"}}, "ok "+eveMarker)
+	s.Must("remove", "sync")
+	s.ship("sync", "acme")
+	s.Must("resume", "q")
+	s.await("/v1/queues/q/dead", eves)
+	s.await("/v1/queues/q/dead", s.run("sync", "die "+acmeMarker))
+	has(t, "the first page", s.call("acme", "GET", "/v1/queues/q/dead?limit=1", "", http.StatusOK), acmeMarker)
 }
 
 func TestStoredValues(t *testing.T) {
