@@ -95,14 +95,25 @@ func (d *Directory) launchWakesLocked(ctx context.Context, now time.Time) (next 
 			quick++
 		}
 	}
+	var hoarders map[string]uint64
+	if slices.ContainsFunc(idle, func(j *job) bool { return j.customer() != "" }) && d.memoryShare() > scarceShare {
+		hoarders = d.hoardersLocked()
+	}
 	for _, j := range idle {
 		customer := j.customer()
+		if hoarders[customer] > 0 && now.Sub(d.hoarderWoke) < dropEvery {
+			next = min(next, quickWake/4)
+			continue
+		}
 		if customer != "" && ofCustomer[customer] >= most/2 { // the other half is left to others
 			continue
 		}
 		ofCustomer[customer]++
 		if quick >= most || len(d.wakes) >= slowWakes*most {
 			return min(next, quickWake/4)
+		}
+		if hoarders[customer] > 0 {
+			d.hoarderWoke = now
 		}
 		quick++
 		d.wakes[j] = now

@@ -38,7 +38,7 @@ func (d *Directory) Crowded() bool {
 }
 
 func (d *Directory) crowdedLocked() bool {
-	return d.o.OnDemand && len(d.jobs) > cmp.Or(d.o.Config().Loaded, few)
+	return d.o.OnDemand && (d.squeezed || len(d.jobs) > cmp.Or(d.o.Config().Loaded, few))
 }
 
 // tend drops modules and saves the checks, until ctx ends.
@@ -64,11 +64,9 @@ func (d *Directory) tend(ctx context.Context) {
 
 // dropUnused drops the modules that have had no message for long. If too many are loaded or memory is scarce, it drops more.
 func (d *Directory) dropUnused(now time.Time) {
-	var memory float64
-	if d.o.Engine != nil {
-		memory = d.o.Engine.MemoryShare()
-	}
+	memory := d.memoryShare()
 	d.mu.Lock()
+	d.squeezed = d.squeezed || (memory > scarceShare && len(d.hoardersLocked()) > 0)
 	if !d.crowdedLocked() {
 		d.wakeAllLocked()
 		d.mu.Unlock()

@@ -2,6 +2,7 @@ package plugindir
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/guesthand/guesthand/host/engine"
@@ -15,6 +16,9 @@ const (
 	scarceShare = 0.75
 	// criticalShare is the part from which the host no longer waits for the runs of the largest holder.
 	criticalShare = 0.95
+	// While memory is scarce, the customers with over one part in hoardShare get one wake for each round of drops. Otherwise their
+	// wakes would outrun the drops.
+	hoardShare = 8
 )
 
 // candidate is a loaded job.
@@ -85,4 +89,25 @@ func largestFirst(all []candidate, size func(candidate) uint64) (total uint64) {
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(b.holds, a.holds) })
 	return total
+}
+
+// memoryShare returns the part of the host's memory that is in use.
+func (d *Directory) memoryShare() float64 {
+	if d.o.Engine == nil {
+		return 0
+	}
+	return d.o.Engine.MemoryShare()
+}
+
+// hoardersLocked returns the customers that hold more than one part in hoardShare of the loaded modules' memory.
+func (d *Directory) hoardersLocked() map[string]uint64 {
+	held := map[string]uint64{}
+	var total uint64
+	for _, j := range d.loaded {
+		size := j.serving.version.memory()
+		held[j.serving.handler.Customer] += size
+		total += size
+	}
+	maps.DeleteFunc(held, func(customer string, size uint64) bool { return customer == "" || size <= total/hoardShare })
+	return held
 }

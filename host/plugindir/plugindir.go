@@ -157,6 +157,10 @@ type Directory struct {
 	checks  map[string]check   // from Options.Checks, until the job has been tried
 	unsaved bool               // Options.Checks is outdated
 
+	// squeezed is true once memory has been scarce while a customer held much of it. Even a few handlers are then dropped.
+	squeezed    bool
+	hoarderWoke time.Time // when such a customer last got a wake
+
 	earlier earlier
 	open    struct {
 		sync.Mutex

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/time/rate"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/config"
@@ -42,9 +44,10 @@ type Quota struct {
 	byDefault atomic.Int64
 	urgent    chan struct{} // has an entry if the other hosts should learn of a change now
 
-	mu      sync.Mutex // guards what follows, and the counts
-	senders map[step]bool
-	stopped map[string]*stop // by customer
+	mu      sync.Mutex               // guards what follows, and the counts
+	senders map[step]bool            // whose runs have had to wait lately
+	keys    map[string]*rate.Limiter // by customer
+	stopped map[string]*stop         // by customer
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
@@ -64,7 +67,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 
 func newQuota(s *feature.Site) *Quota {
 	q := &Quota{site: s, counts: map[string]*count{}, urgent: make(chan struct{}, 1), senders: map[step]bool{},
-		gauges: map[string]drivers.Sizer{}, stopped: map[string]*stop{}}
+		gauges: map[string]drivers.Sizer{}, stopped: map[string]*stop{}, keys: map[string]*rate.Limiter{}}
 	q.byDefault.Store(mostByDefault)
 	return q
 }

@@ -227,3 +227,19 @@ func TestCountOfAQueueThatCannotBeListed(t *testing.T) {
 	stagetest.Equal(t, "the count", fmt.Sprint(withinDepth(bytesOf{"leaked": 1 << 30, "small": 5, "negative": -5}, 2, 1<<10)),
 		"map[leaked:4096 small:5]")
 }
+
+func TestKeysOfFollowUpsAreBounded(t *testing.T) {
+	f := newFleet(t)
+	q := f.host("a")
+	passed := 0
+	for range 10*unit/keySize + 5 {
+		a := f.ran(drivers.Delivery{}, "job")
+		a.FollowUps[0].Key = "once"
+		if q.afterRun(a); stage.Succeeded(a.End().End) {
+			passed++
+		} else if !strings.Contains(a.End().Text, "200 idempotency keys") {
+			t.Errorf("the run ends with %q", a.End().Text)
+		}
+	}
+	stagetest.Equal(t, "the runs that have passed", passed, 10*unit/keySize)
+}

@@ -41,7 +41,8 @@ func (q *Quota) rule(_ context.Context, a *stage.Attempt) (admit.Place, *admit.W
 		return nil, nil
 	}
 	s, bound := stepOf(a), q.bound(h.Plan)
-	margin := bound / 32 // without it, most runs that start at the first free byte would be in vain
+	// Without a margin, most runs that start at the first free byte would be in vain.
+	margin := (room(bound, s.generation+1) - room(bound, s.generation)) / 4
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	sends := q.senders[s] || (a.Carry.Interruptions > 0 && len(h.Send) > 0) // a canary may send although the serving version cannot
@@ -71,6 +72,9 @@ func (q *Quota) flush(_ context.Context, a *stage.Attempt) error {
 		return stage.Refusal{Err: f.refusal}
 	}
 	f.counted = a.Batch
+	if err := q.admitKeys(a); err != nil {
+		return stage.Refusal{Err: err}
+	}
 	return nil
 }
 
@@ -90,6 +94,8 @@ func (q *Quota) afterRun(a *stage.Attempt) {
 	}
 	if refusal != nil {
 		a.Fail(stage.SendFailed(abi.Interrupted, refusal.Error()))
+	} else if err := q.admitKeys(a); err != nil {
+		a.Fail(stage.SendFailed(abi.Limit, err.Error()))
 	}
 }
 

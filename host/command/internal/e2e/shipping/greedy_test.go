@@ -150,3 +150,21 @@ func TestOneCustomerCannotFillTheRoomForModules(t *testing.T) {
 	}
 	stagetest.OK(t, "deploying for another customer", p.try("acme-a", padded(), ""))
 }
+
+func TestLargeHandlersOfOneCustomerAreUnloaded(t *testing.T) {
+	t.Parallel()
+	p := startPlatform(t, everyStore["redis"](t), `memory = "400MiB"`)
+	var jobs []string
+	for i := range 9 {
+		jobs = append(jobs, fmt.Sprint("eve-", i))
+	}
+	p.ship("config.table = '45000000'", jobs...)
+	for _, job := range jobs {
+		p.members[0].Must("send", "q", job, "--payload", "work 0", "--wait")
+	}
+	for _, m := range p.members {
+		hosttest.Eventually(t, sitetest.Patience, "an idle handler", func() bool {
+			return slices.ContainsFunc(jobs, func(job string) bool { return m.Handler(job).Idle })
+		})
+	}
+}
