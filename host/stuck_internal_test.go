@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/customers"
 	"github.com/guesthand/guesthand/host/internal/followup/trees"
 	"github.com/guesthand/guesthand/host/internal/worker"
 )
@@ -204,7 +205,8 @@ func newWard(t *testing.T, more string, f fault) *ward {
 	var running sync.WaitGroup
 	running.Go(func() { h.worker.Run(t.Context()) })
 	for _, p := range h.Features() {
-		if _, awaited := p.Value.(*trees.Trees); awaited { // messages wait until it has read which trees are cancelled
+		switch p.Value.(type) {
+		case *trees.Trees, *customers.Customers: // messages wait until these have read what is cancelled or erased
 			running.Go(func() {
 				if err := p.Run(t.Context()); err != nil {
 					t.Error(err)

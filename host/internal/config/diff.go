@@ -144,8 +144,13 @@ func (c *Config) settings() map[string]setting {
 	for name, p := range c.Plans {
 		live(true, "plans", name)
 		live(p.MaxHandlers, "plans", name, "max_handlers")
-		live(p.Customer.Limits, "plans", name, "customer", "limits")
-		live(p.Customer.Waiting, "plans", name, "customer", "waiting")
+		// Older hosts must have the same hash for a plan without these keys.
+		if len(p.Customer.Limits) > 0 {
+			live(p.Customer.Limits, "plans", name, "customer", "limits")
+		}
+		if p.Customer.Waiting > 0 {
+			live(p.Customer.Waiting, "plans", name, "customer", "waiting")
+		}
 		for key := range p.Handler.given {
 			live(p.Handler.field(key).Interface(), "plans", name, key)
 		}

@@ -75,8 +75,8 @@ func settingText(v any) string {
 	if p, ok := v.(*policy.Policy); ok && p != nil {
 		v = plain(*p)
 	}
-	if limits, ok := v.([]limit.Limit); ok { // older hosts do not have the field of budgets
-		return strings.ReplaceAll(fmt.Sprintf("%+v", limits), " CPU:0s}", "}")
+	if limits, ok := v.([]limit.Limit); ok { // older hosts do not have the fields of budgets and pools
+		return strings.NewReplacer(" CPU:0s Pool:}", "}", " Pool:}", "}").Replace(fmt.Sprintf("%+v", limits))
 	}
 	return fmt.Sprintf("%+v", v)
 }

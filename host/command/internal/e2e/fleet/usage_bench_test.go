@@ -84,24 +84,36 @@ func medianWait(s *sitetest.Site, each int) time.Duration {
 	return waits[len(waits)/2]
 }
 
-// BenchmarkMeteredDrain compares the processor time for a drained message with that of the last release, which has no meter.
-// So the ratio x-released also has all other changes since. One op is a drain by each host, and the cheapest drains count.
+// BenchmarkMeteredDrain compares the processor time for a drained message with that of the last release, for a handler of the
+// operator and for one of a plan. One op is a drain by each host, and the cheapest drains count.
 func BenchmarkMeteredDrain(b *testing.B) {
+	b.Run("own", func(b *testing.B) { compareDrains(b, "") })
+	b.Run("plan", func(b *testing.B) { compareDrains(b, "[store]\nhandlers = true\nkey = 'file:key'\n[plans.basic]\n") })
+}
+
+func compareDrains(b *testing.B, plan string) {
 	released, current := os.Getenv("GUESTHAND_BENCH_RELEASED"), os.Getenv("GUESTHAND_BENCH_CURRENT")
 	if released == "" || current == "" {
 		b.Skip("GUESTHAND_BENCH_RELEASED and GUESTHAND_BENCH_CURRENT must name two programs that were built alike; use .make/bench meter")
 	}
 	const n = 50_000
 	unwaited := drivers.Header{abi.HeaderResult: {"none"}} // the last release keeps no results
-	config := sitetest.EveryBroker["redis"].Start(b) + "[admin]\nlisten = 'none'\n[queues.q]\nbroker = 'b'\n"
+	config := sitetest.EveryBroker["redis"].Start(b) + "[admin]\nlisten = 'none'\n[queues.q]\nbroker = 'b'\n" + plan
 	drain := func(program string) float64 {
 		s := sitetest.New(b, config)
-		s.Put("noop.wasm", hosttest.Noop(b))
+		s.Write("key", "the key of all hosts in this benchmark")
+		s.Write("noop.wasm", string(hosttest.Noop(b)))
+		if plan == "" {
+			s.Put("noop.wasm", hosttest.Noop(b))
+		}
 		c := s.Command("run")
 		c.Path = program
 		p := s.StartWith(c)
 		defer p.Stop()
 		p.WaitFor("ready")
+		if plan != "" {
+			s.Must("deploy", "noop.wasm", "--plan", "basic")
+		}
 		s.Must("pause", "q")
 		for range n / 1000 {
 			s.SendAll("q", slices.Repeat([]drivers.Message{{Job: "noop", Payload: make([]byte, 1024), Headers: unwaited}}, 1000))
