@@ -34,6 +34,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/outbound/resources"
 	"github.com/guesthand/guesthand/host/internal/peers"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/selfcompile"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/stage/builtin"
@@ -135,8 +136,9 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.journals = newJournals(brokers, o.Config, o.Logger, h.stores)
 	h.openMetrics()
 	h.openLimits(o.Config)
-	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log,
-		Customer: h.customerOf})
+	reporting := events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log}
+	runtag.Of(&reporting).Customer = h.customerOf
+	h.events = events.New(reporting)
 	if err := h.open(ctx, o); err != nil {
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
 	}

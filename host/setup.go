@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -99,7 +100,7 @@ func handlerSetup(c config.Handler) HandlerSetup {
 		if l.Key != "" {
 			text += fmt.Sprintf(", key = %q", l.Key)
 		}
-		if strings.HasPrefix(l.Pool, c.Plan+"/") {
+		if strings.HasPrefix(runtag.Of(&l).Pool, c.Plan+"/") {
 			text += " for the whole customer"
 		}
 		v.Limits = append(v.Limits, text)

@@ -65,7 +65,7 @@ type Config struct {
 }
 
 // customer returns the customer of a handler that belongs to a plan, or "".
-func (c *Config) customer() string { return runtag.Of(c).Customer }
+func (c *Config) customer() string { return runtag.Of(&c.ownerTag).Customer }
 
 // withDefaults sets the defaults that Config documents, except for Instances, which depends on the module.
 func (c Config) withDefaults() Config {

@@ -21,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -58,12 +59,14 @@ type Options struct {
 	Config func() *config.Config
 	// Queue returns an open queue by its configured name.
 	Queue func(ctx context.Context, name string) (drivers.Queue, error)
-	// Customer returns the customer of a message in a queue, or "". It may be nil.
-	Customer func(queue string, d *drivers.Delivery) string
 	// Count counts an event of this kind.
 	Count  func(kind string)
 	Logger *slog.Logger
+
+	hostTag
 }
+
+type hostTag = runtag.Tag[runtag.Events]
 
 // Events sends events. Its methods may be called concurrently, and never wait for a broker.
 type Events struct {
@@ -129,11 +132,12 @@ func (e *Events) OnDead(d *drivers.Delivery, queue, job string, carry drivers.Ca
 func (e *Events) customerHeader(c *config.Config, from, to string, d *drivers.Delivery) drivers.Header {
 	headers := drivers.Header{}
 	name, isHeader := strings.CutPrefix(string(cmp.Or(c.Customer, c.Queues[to].Fair)), "header:")
-	if len(c.Plans) == 0 || !isHeader || e.Customer == nil {
+	customerOf := runtag.Of(&e.hostTag).Customer
+	if len(c.Plans) == 0 || !isHeader || customerOf == nil {
 		return headers
 	}
 	// A name from a payload can have characters for which the broker would refuse the message.
-	if customer := e.Customer(from, d); customer != "" && !strings.ContainsFunc(customer, unicode.IsControl) {
+	if customer := customerOf(from, d); customer != "" && !strings.ContainsFunc(customer, unicode.IsControl) {
 		headers.Set(name, customer)
 	}
 	return headers

@@ -30,6 +30,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/saved"
 )
 
@@ -40,14 +41,16 @@ type Limit struct {
 	Per     time.Duration // of a rate or a budget
 	Key     Key
 	CPU     time.Duration // processor time that may be used in Per; if it is not 0, the limit is a budget
-	// Pool, unless it is "", takes the place of the job in the names of groups, so several jobs can share them. It has no spaces.
-	Pool string
+
+	poolTag
 }
+
+type poolTag = runtag.Tag[runtag.Limit]
 
 // holder returns what begins the names of the limit's groups. No job's name begins with "@".
 func (l Limit) holder(job string) string {
-	if l.Pool != "" {
-		return "@" + l.Pool
+	if pool := runtag.Of(&l.poolTag).Pool; pool != "" {
+		return "@" + pool
 	}
 	return job
 }

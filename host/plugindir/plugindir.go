@@ -207,7 +207,7 @@ func (j *job) customer() string {
 	if j.seen.assigned == nil {
 		return ""
 	}
-	return runtag.Of(j.seen.assigned).Customer
+	return runtag.Of(&j.seen.assigned.ownerTag).Customer
 }
 
 func (j *job) isIdle() bool   { return j.serving != nil && j.serving.Idle() }

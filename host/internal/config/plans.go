@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -31,7 +32,7 @@ type CustomerLimits struct {
 func (p Plan) LimitsOf(customer string) []limit.Limit {
 	all := slices.Clone(p.Customer.Limits)
 	for i := range all {
-		all[i].Pool = p.Handler.Plan + "/" + customer
+		runtag.Of(&all[i]).Pool = p.Handler.Plan + "/" + customer
 	}
 	return all
 }

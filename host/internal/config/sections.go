@@ -76,7 +76,8 @@ func settingText(v any) string {
 		v = plain(*p)
 	}
 	if limits, ok := v.([]limit.Limit); ok { // older hosts do not have the fields of budgets and pools
-		return strings.NewReplacer(" CPU:0s Pool:}", "}", " Pool:}", "}").Replace(fmt.Sprintf("%+v", limits))
+		const noPool = " poolTag:{fields:{Pool:}}}"
+		return strings.NewReplacer(" CPU:0s"+noPool, "}", noPool, "}").Replace(fmt.Sprintf("%+v", limits))
 	}
 	return fmt.Sprintf("%+v", v)
 }

@@ -1,6 +1,8 @@
-// Package runtag has the fields of some types in engine and plugindir that only the host uses. Those packages are public, and may
+// Package runtag has the fields of some types in public packages, such as engine, that only the host uses. Those packages may
 // get no new exported name.
 package runtag
+
+import "github.com/guesthand/guesthand/drivers"
 
 // Input is the host's part of an engine.Input.
 type Input struct {
@@ -18,6 +20,18 @@ type Result struct {
 type Owner struct {
 	// Customer is "" unless the handler belongs to a plan.
 	Customer string
+}
+
+// Limit is the host's part of a limit.Limit.
+type Limit struct {
+	// Pool, unless it is "", takes the place of the job in the names of groups, so several jobs can share them. It has no spaces.
+	Pool string
+}
+
+// Events is the host's part of an events.Options.
+type Events struct {
+	// Customer returns the customer of a message in a queue, or "". It may be nil.
+	Customer func(queue string, d *drivers.Delivery) string
 }
 
 // Tag gives the fields of T to the struct that embeds it. Tag has no exported field or method, so embedding it under an

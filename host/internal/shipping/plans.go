@@ -239,7 +239,7 @@ func resolverOf(job string, o record.Owner) resolver {
 		if o.Earlier != "" {
 			h.Limits = slices.Clone(h.Limits)
 			for i := range h.Limits {
-				h.Limits[i].Pool = fmt.Sprintf("%d:%s", o.Since.UnixMilli(), job)
+				runtag.Of(&h.Limits[i]).Pool = fmt.Sprintf("%d:%s", o.Since.UnixMilli(), job)
 			}
 		}
 		if shared := c.Plans[o.Plan].LimitsOf(o.Customer); len(shared) > 0 {

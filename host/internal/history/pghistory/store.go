@@ -114,7 +114,7 @@ func (c *connections) close() {
 	}
 }
 
-// ErrUnreachable means that there is no connection to the database.
+// ErrUnreachable means that the host cannot connect to the database.
 var ErrUnreachable = errors.New("the database does not answer")
 
 type unreachable struct{ err error }
