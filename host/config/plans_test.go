@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
+	internalconfig "github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -218,7 +219,7 @@ func TestBoundsRefuseOnlyNewSidecars(t *testing.T) {
 		`limits = [{ running = 1 }]`:                     "",
 		`limits = [{ rate = "1/d", key = "json:/k" }]`:   "limits: cannot have a key",
 	} {
-		err := c.CheckNewInPlan("basic", "job", []byte(sidecar))
+		err := internalconfig.CheckNewInPlan(c, "basic", "job", []byte(sidecar))
 		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("CheckNewInPlan(%.50s) = %v, want %q", sidecar, err, want)
 		}

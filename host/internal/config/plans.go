@@ -28,8 +28,8 @@ type CustomerLimits struct {
 	Waiting int64
 }
 
-// LimitsOf returns the limits that a customer's handlers in this plan share.
-func (p Plan) LimitsOf(customer string) []limit.Limit {
+// LimitsOfCustomer returns the limits that a customer's handlers in a plan share.
+func LimitsOfCustomer(p Plan, customer string) []limit.Limit {
 	all := slices.Clone(p.Customer.Limits)
 	for i := range all {
 		runtag.Of(&all[i]).Pool = p.Handler.Plan + "/" + customer

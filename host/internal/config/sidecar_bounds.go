@@ -20,7 +20,7 @@ var listBounds = map[string]struct{ entries, bytes int }{
 }
 
 // CheckNewInPlan returns an *Error if the sidecar of a new version is wrong, exceeds a bound, or asks for more than its plan allows.
-func (c *Config) CheckNewInPlan(plan, job string, sidecar []byte) error {
+func CheckNewInPlan(c *Config, plan, job string, sidecar []byte) error {
 	file := &reader{file: job + ".toml", noEnv: true}
 	if root, ok := file.decode(sidecar); ok {
 		for _, n := range root.children() {

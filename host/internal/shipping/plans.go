@@ -202,7 +202,7 @@ func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Recor
 			return nil, err
 		}
 	}
-	if err := ow.config().CheckNewInPlan(o.Plan, u.Job, sidecar); err != nil {
+	if err := config.CheckNewInPlan(ow.config(), o.Plan, u.Job, sidecar); err != nil {
 		return nil, &refusal{job: u.Job, cause: err}
 	}
 	return sidecar, nil
@@ -242,7 +242,7 @@ func resolverOf(job string, o record.Owner) resolver {
 				runtag.Of(&h.Limits[i]).Pool = fmt.Sprintf("%d:%s", o.Since.UnixMilli(), job)
 			}
 		}
-		if shared := c.Plans[o.Plan].LimitsOf(o.Customer); len(shared) > 0 {
+		if shared := config.LimitsOfCustomer(c.Plans[o.Plan], o.Customer); len(shared) > 0 {
 			h.Limits = slices.Concat(h.Limits, shared)
 		}
 		if h.KV != nil {
