@@ -131,7 +131,8 @@ func (b *shared) size(ctx context.Context) (size drivers.BucketSize, err error) 
 	return size, err
 }
 
-// countAhead keeps the census of a filling bucket nearly complete, so that no write waits for all pages. It returns when ctx ends.
+// countAhead keeps the census of a filling bucket nearly complete, so that no write waits for all pages, and keeps its
+// spare part free. It returns when ctx ends.
 func (b *shared) countAhead(ctx context.Context) {
 	for clock.Sleep(ctx, countEvery) {
 		for more := b.hasPlans(); more; {
@@ -140,6 +141,9 @@ func (b *shared) countAhead(ctx context.Context) {
 				b.log.Debug("could not add up the results of customers", logkey.Error, err)
 				break
 			}
+		}
+		if b.hasPlans() {
+			b.keepSpare()
 		}
 	}
 }

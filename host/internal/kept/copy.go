@@ -35,7 +35,7 @@ func (s *Store) copyToStore(ctx context.Context) {
 	}
 }
 
-// copySome moves the oldest entries. Sends and settlements wait for the token of writes, so copySome holds it while the store
+// copySome moves the oldest entries. Sends and settlements wait while writes are stopped, so copySome stops them while the store
 // works only for the last few entries, after a step that has worked. Otherwise a busy host would never empty its file.
 func (s *Store) copySome(ctx context.Context, most int) (more bool, err error) {
 	entries, err := s.owed(ctx, most)
@@ -45,8 +45,7 @@ func (s *Store) copySome(ctx context.Context, most int) (more bool, err error) {
 	if err := s.move(ctx, entries); err != nil || len(entries) == most {
 		return err == nil, err
 	}
-	s.writing <- struct{}{}
-	defer func() { <-s.writing }()
+	defer s.stopWrites()()
 	if entries, err = s.o.File.owed(ctx, s.o.Broker, most); err == nil && len(entries) > 0 {
 		err = s.move(ctx, entries)
 	}
@@ -58,8 +57,7 @@ func (s *Store) copySome(ctx context.Context, most int) (more bool, err error) {
 
 // owed returns the oldest entries of the file that belong in the store. New entries go to the file as long as there are any.
 func (s *Store) owed(ctx context.Context, most int) ([]entry, error) {
-	s.writing <- struct{}{}
-	defer func() { <-s.writing }()
+	defer s.stopWrites()()
 	return s.owedLocked(ctx, most)
 }
 

@@ -53,17 +53,25 @@ type End struct {
 	Lost bool `json:"lost,omitempty"`
 	// Repeated is true if the last attempt had an earlier run, on a canary.
 	Repeated bool `json:"repeated,omitempty"`
+	// Ahead is what KeepAhead has stored of Row.Result.
+	Ahead Parts `json:"-"`
 }
+
+// Parts says which entries hold a large result. Name keeps them apart from those of another run.
+type Parts struct {
+	Count int    `json:"parts,omitempty"`
+	Name  string `json:"name,omitempty"`
+}
+
+func (p Parts) key(i int) key { return keyOf("part", p.Name, strconv.Itoa(i)) }
 
 // head begins the entry of an end. A line break and a small result follow it.
 type head struct {
 	End
-	// Parts is the number of further entries that hold a larger result. Name keeps them apart from those of another run.
-	Parts int    `json:"parts,omitempty"`
-	Name  string `json:"name,omitempty"`
+	Parts
+	// Early marks a copy that leads an erasure to the parts, also if the end itself never comes.
+	Early bool `json:"early,omitempty"`
 }
-
-func (h *head) partKey(i int) key { return keyOf("part", h.Name, strconv.Itoa(i)) }
 
 // Keep stores ends before the settlements of their messages, so that a crash repeats a message instead of losing its result.
 // This host answers with an end only after Settled, when its ledger and the broker agree with the answer.
@@ -73,32 +81,56 @@ func (s *Store) Keep(ends []End) {
 		s.waiters.hold(e.Ref.key())
 		entries = s.appendEnd(entries, e)
 	}
-	s.put(entries)
+	s.put(&s.usual, entries)
+}
+
+// KeepAhead stores the large result of an end, so that only the caller waits for that. Keep needs the returned value as End.Ahead.
+func (s *Store) KeepAhead(e End) Parts {
+	holder := s.o.holderOf(e.Ref)
+	entries, parts := s.appendParts(nil, e.Row.Result, holder)
+	if parts.Count > 0 {
+		s.put(&s.bulky, s.appendHead(entries, keyOf("ahead", parts.Name), head{End: e, Parts: parts, Early: true}, nil))
+	}
+	return parts
 }
 
 // Settled follows Keep for each end, whatever the broker has answered.
 func (s *Store) Settled(r Ref) { s.waiters.release(r.key()) }
 
 func (s *Store) appendEnd(entries []entry, e End) []entry {
-	h, result, holder := head{End: e}, e.Row.Result, s.o.holderOf(e.Ref)
-	h.Row.Result = nil
-	switch {
-	case int64(len(result)) > s.o.Max/4:
-		h.Lost, result = true, nil
-	case len(result) > smallResult:
-		h.Name = rand.Text()
-		for part := range slices.Chunk(result, partSize) {
-			entries = append(entries, entry{h.partKey(h.Parts), part, s.o.Keep + time.Minute, holder})
-			h.Parts++
-		}
+	h, result := head{End: e, Parts: e.Ahead}, e.Row.Result
+	if h.Count == 0 {
+		entries, h.Parts = s.appendParts(entries, result, s.o.holderOf(e.Ref))
+	}
+	if h.Lost = h.Lost || s.tooLarge(result); h.Lost || h.Count > 0 {
 		result = nil
 	}
+	return s.appendHead(entries, e.Ref.key(), h, result)
+}
+
+func (s *Store) appendHead(entries []entry, k key, h head, result []byte) []entry {
+	h.Row.Result = nil
 	text, err := json.Marshal(h)
 	if err != nil {
 		s.warn("could not keep the result of a message", err)
 		return entries
 	}
-	return append(entries, entry{e.Ref.key(), slices.Concat(text, []byte("\n"), result), s.o.Keep, holder})
+	return append(entries, entry{k, slices.Concat(text, []byte("\n"), result), s.o.Keep, s.o.holderOf(h.Ref)})
+}
+
+func (s *Store) tooLarge(result []byte) bool { return int64(len(result)) > s.o.Max/4 }
+
+// appendParts adds no entry for a result that fits into its end, or that is too large to keep.
+func (s *Store) appendParts(entries []entry, result []byte, of holder) (all []entry, p Parts) {
+	if len(result) <= smallResult || s.tooLarge(result) {
+		return entries, p
+	}
+	p.Name = rand.Text()
+	for part := range slices.Chunk(result, partSize) {
+		entries = append(entries, entry{p.key(p.Count), part, s.o.Keep + time.Minute, of})
+		p.Count++
+	}
+	return entries, p
 }
 
 // End returns how a message ended, or nil if it has not, or if that is no longer kept.
@@ -121,8 +153,8 @@ func (s *Store) stored(ctx context.Context, r Ref) (*End, error) {
 	if err := decode("the result of message "+r.ID, text, &h); err != nil {
 		return nil, err
 	}
-	for i := 0; i < h.Parts && !h.Lost; i++ {
-		part, err := s.get(ctx, h.partKey(i))
+	for i := 0; i < h.Count && !h.Lost; i++ {
+		part, err := s.get(ctx, h.Parts.key(i))
 		if err != nil {
 			return nil, err
 		}

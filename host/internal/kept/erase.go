@@ -65,13 +65,16 @@ func (e Erasure) in(ctx context.Context, p place) (ends int, err error) {
 			return
 		}
 		heads = append(heads, k)
+		if !h.Early {
+			ends++
+		}
 		ended[[2]string{cmp.Or(h.Row.Name, h.Row.Job), h.Row.ID}] = true
-		for i := range min(h.Parts, maxParts) {
-			parts = append(parts, h.partKey(i))
+		for i := range min(h.Count, maxParts) {
+			parts = append(parts, h.Parts.key(i))
 		}
 	})
 	if err != nil || e.DryRun {
-		return len(heads), err
+		return ends, err
 	}
 	err = p.each(ctx, func(k key, value []byte) {
 		var l Label
@@ -83,7 +86,7 @@ func (e Erasure) in(ctx context.Context, p place) (ends int, err error) {
 	if keys := slices.Concat(parts, labels, heads); err == nil && len(keys) > 0 {
 		err = p.erase(ctx, keys)
 	}
-	return len(heads), err
+	return ends, err
 }
 
 func (f *File) each(ctx context.Context, visit func(key, []byte)) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/largest"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // The log has no gaps, so only its first pages can go. With plans, a full bucket takes them apart: it drops the entries of the
@@ -21,9 +22,31 @@ const (
 	cutShare = 16
 	// leastShare is the least part of the bucket that is freed at once.
 	leastShare = 256
+	// spareShare is the part of the bucket that is kept free, so that small writes need not wait for room.
+	spareShare = 8
 	// unlistedWaits is how often a host waits for the next page of other hosts, if they seem to have filled the bucket just now.
 	unlistedWaits = 10
 )
+
+// keepSpare frees the spare part of the bucket. After a failure, a write that does not fit makes its own room.
+func (b *shared) keepSpare() {
+	ctx, cancel := context.WithTimeout(context.Background(), storeTime)
+	defer cancel()
+	for freed := true; freed; {
+		size, err := b.size(ctx)
+		if over := size.Bytes - size.MaxBytes + size.MaxBytes/spareShare; err == nil && over <= 0 {
+			return
+		} else if err == nil {
+			b.changing <- struct{}{}
+			freed, err = b.giveWay(ctx, over)
+			<-b.changing
+		}
+		if err != nil {
+			b.log.Debug("could not make room for results ahead of their writes", logkey.Error, err)
+			return
+		}
+	}
+}
 
 // giveWay frees about bytes, or less if the holders must first be compared again. The caller holds changing.
 func (b *shared) giveWay(ctx context.Context, bytes int64) (freed bool, err error) {
@@ -185,7 +208,7 @@ func (b *shared) dropAll(ctx context.Context, entries []listed) error {
 	return nil
 }
 
-// withoutSurplus leaves out the entries of a write that their own holder's later ones would push out at once. All sends wait for a write.
+// withoutSurplus leaves out the entries of a write that their own holder's later ones would push out at once.
 func (b *shared) withoutSurplus(entries []entry) []entry {
 	if int64(sizeOf(entries)) <= b.max || !b.hasPlans() {
 		return entries

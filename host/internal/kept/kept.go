@@ -69,14 +69,14 @@ type Store struct {
 	waiters  waiters
 	erased   <-chan struct{} // see HoldUntil
 
-	writing chan struct{} // holds a token during a write
-	mu      sync.Mutex
-	next    *group // collects the entries for the next write
+	// The large results of customers have a lane of their own. Otherwise every send and settlement would wait for them.
+	usual, bulky lane
 }
 
 // New returns a store. It does no I/O.
 func New(o Options) *Store {
-	s := &Store{o: o, wentAway: make(chan struct{}, 1), writing: make(chan struct{}, 1), warnings: rate.Sometimes{Interval: time.Minute}}
+	s := &Store{o: o, wentAway: make(chan struct{}, 1), warnings: rate.Sometimes{Interval: time.Minute}}
+	s.usual.writing, s.bulky.writing = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.waiters.init()
 	if o.Bucket != nil {
 		s.shared = newShared(o)
@@ -113,55 +113,6 @@ func (s *Store) get(ctx context.Context, k key) ([]byte, error) {
 		}
 	}
 	return s.shared.get(ctx, k)
-}
-
-// group is the entries of concurrent callers, which are written together.
-type group struct {
-	entries []entry
-	done    chan struct{}
-}
-
-// put stores entries. It logs a failure, because no message may wait or run again for the sake of its result.
-func (s *Store) put(entries []entry) {
-	if len(entries) == 0 {
-		return
-	}
-	s.mu.Lock()
-	first := s.next == nil
-	if first {
-		s.next = &group{done: make(chan struct{})}
-	}
-	g := s.next
-	g.entries = append(g.entries, entries...)
-	s.mu.Unlock()
-	if !first {
-		<-g.done
-		return
-	}
-	defer close(g.done)
-	s.writing <- struct{}{}
-	defer func() { <-s.writing }()
-	s.mu.Lock()
-	s.next = nil
-	s.mu.Unlock()
-	if err := s.write(lastOfEach(g.entries)); err != nil {
-		s.warn("could not keep the results of messages; their senders may wait in vain", err)
-	}
-}
-
-// lastOfEach leaves only the last entry of each key.
-func lastOfEach(entries []entry) []entry {
-	last := make(map[key]int, len(entries))
-	for i, e := range entries {
-		last[e.key] = i
-	}
-	all := entries[:0]
-	for i, e := range entries {
-		if last[e.key] == i {
-			all = append(all, e)
-		}
-	}
-	return all
 }
 
 func (s *Store) write(entries []entry) error {

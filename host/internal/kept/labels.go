@@ -96,7 +96,7 @@ func (s *Store) Sent(ctx context.Context, queue string, ms []drivers.Message, se
 			entries = s.appendLabels(entries, m, Label{Ref: Ref{queue, m.Job, m.ID, ticket}, Sent: began.UTC()})
 		}
 	}
-	s.put(entries)
+	s.put(&s.usual, entries)
 	patience := time.Now().Add(firstSendTime)
 	inParallel(len(duplicates), func(n int) error {
 		i := duplicates[n]

@@ -69,7 +69,7 @@ func (d *Letters) ReplayDead(ctx context.Context, entry string) error {
 }
 
 func (s *Store) noteReplay(death *End) {
-	s.put([]entry{{death.replayKey(), []byte("{}"), s.o.Keep, s.o.holderOf(death.Ref)}})
+	s.put(&s.usual, []entry{{death.replayKey(), []byte("{}"), s.o.Keep, s.o.holderOf(death.Ref)}})
 }
 
 // death returns the kept end that belongs to a dead letter, or nil.

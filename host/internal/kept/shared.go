@@ -94,6 +94,7 @@ func (b *shared) readMany(ctx context.Context, keys [][]byte) ([][]byte, error) 
 // put stores entries, and drops the oldest entries if the bucket is full. writeTime limits each write to the store.
 func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
 	entries = b.withoutSurplus(entries)
+	large := sizeOf(entries) > partSize
 	for {
 		if entries, err = b.putOnce(entries, writeTime); err != nil {
 			return err
@@ -112,6 +113,9 @@ func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
 		if err != nil {
 			return err
 		}
+	}
+	if large && b.hasPlans() {
+		b.keepSpare()
 	}
 	b.mu.Lock()
 	many := len(b.unlisted) >= 4*pageEntries

@@ -19,7 +19,7 @@ func Stage(storeOf func(queue string) *Store) stage.Stage {
 		return stage.Stage{BeforeRun: hideTicket}
 	}
 	k := keeper(storeOf)
-	return stage.Stage{BeforeRun: hideTicket, BeforeSettle: k.keep, Settled: k.release}
+	return stage.Stage{BeforeRun: hideTicket, Persist: k.keepAhead, BeforeSettle: k.keep, Settled: k.release}
 }
 
 // hideTicket keeps the ticket from the handler. Only the sender and the hosts need it.
@@ -27,6 +27,19 @@ func hideTicket(_ context.Context, a *stage.Attempt) *stage.Answer {
 	if _, ok := a.Input.Headers[abi.HeaderTicket]; ok {
 		a.Input.Headers = maps.Clone(a.Input.Headers)
 		delete(a.Input.Headers, abi.HeaderTicket)
+	}
+	return nil
+}
+
+// keepAhead stores the large result of a customer's handler while the message still has its slot. A settlement would make the
+// messages of all customers wait for that write.
+func (k keeper) keepAhead(a *stage.Attempt) *stage.End {
+	if len(a.Result.Output) <= smallResult || a.Handler == nil || a.Handler.Plan == "" || stage.Find[Parts](a.Notes) != nil {
+		return nil
+	}
+	ref, awaited := RefOf(a.Queue.Name, a.Delivery)
+	if store := k(a.Queue.Name); store != nil && awaited && a.End().Word() == abi.Success.String() && !a.Queue.Erased(a.Delivery) {
+		*stage.Note[Parts](&a.Notes) = store.KeepAhead(endOf(a, ref))
 	}
 	return nil
 }
@@ -68,6 +81,8 @@ func endOf(a *stage.Attempt, ref Ref) End {
 	end := End{Ref: ref, Row: a.Row(), Repeated: a.Repeated}
 	if end.Row.Outcome != abi.Success.String() { // a failed run may have written half of a result
 		end.Row.Result = nil
+	} else if ahead := stage.Find[Parts](a.Notes); ahead != nil {
+		end.Ahead = *ahead
 	}
 	if a.End().MergedInto != "" {
 		end.Into = &Ref{Job: ref.Job, ID: a.End().MergedInto, Ticket: a.End().MergedTicket}

@@ -3,6 +3,7 @@ package brokers_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -112,7 +113,7 @@ func TestBrokerGoesAwayWhileReceiving(t *testing.T) {
 	p := s.Start()
 	client := s.Client()
 	sent, quit, ended := map[string]bool{}, make(chan struct{}), make(chan struct{})
-	repeats := 0
+	var repeats atomic.Int64
 	go func() {
 		defer close(ended)
 		for i := 0; ; i++ {
@@ -130,7 +131,7 @@ func TestBrokerGoesAwayWhileReceiving(t *testing.T) {
 				if err == nil && results[0].Err == nil {
 					break
 				}
-				if repeats++; t.Context().Err() != nil {
+				if repeats.Add(1); t.Context().Err() != nil {
 					return
 				}
 				time.Sleep(50 * time.Millisecond)
@@ -152,14 +153,13 @@ func TestBrokerGoesAwayWhileReceiving(t *testing.T) {
 	if text, err := s.Get("/readyz"); err == nil && !strings.Contains(text, "broker b does not answer") {
 		t.Errorf("ready without a broker: %s", text)
 	}
+	// A send waits some seconds for a lost connection, so it could outlast the outage.
+	hosttest.Eventually(t, sitetest.Patience, "a send of the stream to fail", func() bool { return repeats.Load() > 0 })
 	server.Restart()
 	p.WaitFor("connection to NATS is back")
 	before := len(s.Runs("-n", "1000"))
 	hosttest.Eventually(t, sitetest.Patience, "the stream to flow again", func() bool { return len(s.Runs("-n", "1000")) > before })
 	close(quit)
 	<-ended
-	if repeats == 0 {
-		t.Error("no send failed: the broker was not away")
-	}
 	allSucceeded(s, p, sent)
 }
