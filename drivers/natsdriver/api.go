@@ -1,10 +1,13 @@
 package natsdriver
 
 import (
+	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -161,15 +164,23 @@ func (d *Driver) apiSubject(call string) string {
 
 // api calls the JetStream API and decodes the answer.
 func (d *Driver) api(ctx context.Context, subject string, in, out any) error {
-	body, err := json.Marshal(in)
+	answer, err := d.call(ctx, subject, in)
 	if err != nil {
 		return err
+	}
+	return decodeAnswer(answer, out)
+}
+
+func (d *Driver) call(ctx context.Context, subject string, in any) (answer []byte, err error) {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return nil, err
 	}
 	m, err := d.request(ctx, d.apiSubject(subject), body)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return decodeAnswer(m.Data, out)
+	return m.Data, nil
 }
 
 func decodeAnswer(data []byte, out any) error {
@@ -224,17 +235,37 @@ func (d *Driver) readMessage(ctx context.Context, stream string, r getRequest) (
 	var out struct {
 		Message *storedMessage `json:"message"`
 	}
-	if err := d.api(ctx, "STREAM.MSG.GET."+stream, r, &out); err != nil {
+	answer, err := d.call(ctx, "STREAM.MSG.GET."+stream, r)
+	if err != nil {
+		return nil, err
+	}
+	answer, data := cutData(answer)
+	if err := decodeAnswer(answer, &out); err != nil {
 		return nil, err
 	}
 	if out.Message == nil {
 		return nil, errors.New("the server's answer has no message")
+	}
+	if data != nil {
+		out.Message.Data = data
 	}
 	if len(out.Message.Hdrs) > 0 {
 		// A damaged header block is not an error here: the caller sees that Header is nil.
 		out.Message.Header, _ = nats.DecodeHeadersMsg(out.Message.Hdrs)
 	}
 	return out.Message, nil
+}
+
+// cutData takes the payload out of an answer, because encoding/json needs many times as long for it. If the answer does not have the
+// usual form, data is nil and the answer is unchanged.
+func cutData(answer []byte) (rest, data []byte) {
+	before, after, _ := bytes.Cut(answer, []byte(`,"data":"`)) // in a string, the quotes would be escaped
+	encoded, after, found := bytes.Cut(after, []byte(`"`))
+	data, err := base64.StdEncoding.AppendDecode(nil, encoded)
+	if !found || err != nil {
+		return answer, nil
+	}
+	return slices.Concat(before, after), data
 }
 
 // deleteMessage removes one message of a stream. It returns nil if the message is gone already.

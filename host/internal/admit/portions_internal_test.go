@@ -65,3 +65,18 @@ func TestBusyCustomersGetEqualPortions(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeMessagesOfCustomersLeaveRoomToWait(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(hostWith(fullPool().rule), config.Queue{Concurrency: 1})
+		q.handler.Plan, q.handler.Customer = "basic", "eve"
+		q.work(t)
+		q.receive(make([]byte, maxHeldBytes/8), numbered(10)...)
+		q.receive(make([]byte, smallPayload), "small")
+		q.look(func() {
+			if _, back := q.back["small"]; back || len(q.back) != 6 {
+				t.Errorf("%d of 11 messages were put back, and the small one: %t", len(q.back), back)
+			}
+		})
+	})
+}

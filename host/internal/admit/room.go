@@ -75,21 +75,22 @@ type Room struct {
 	loading        schedule                       // return times of the messages whose handler is being loaded
 	unserved       schedule                       // return times of the messages that have no working handler
 
-	mu       sync.Mutex // guards what follows
-	waiting  sync.Cond  // signalled when the backlog has a message, or the queue stops
-	slotFree sync.Cond  // signalled when a slot becomes idle, or the queue stops
-	backlog  []*Message // the messages that wait for a slot
-	taken    int        // how many messages the slots have taken since the last batch arrived
-	idle     int        // how many slots have no run
-	asleep   int        // how many idle slots are blocked in waiting.Wait
-	waking   bool       // true if a blocked slot was signalled, but has not woken up yet
+	mu       sync.Mutex      // guards what follows
+	waiting  sync.Cond       // signalled when the backlog has a message, or the queue stops
+	slotFree sync.Cond       // signalled when a slot becomes idle, or the queue stops
+	backlog  []*Message      // the messages that wait for a slot
+	taken    int             // how many messages the slots have taken since the last batch arrived
+	idle     int             // how many slots have no run
+	asleep   int             // how many idle slots are blocked in waiting.Wait
+	waking   bool            // true if a blocked slot was signalled, but has not woken up yet
+	blocked  map[contest]int // how many slots wait for a turn
 	ahead    readAhead
 	stopped  bool
 }
 
 // NewRoom returns the empty room of a queue.
 func (h *Host) NewRoom(c config.Queue, o Options) *Room {
-	r := &Room{o: o, host: h}
+	r := &Room{o: o, host: h, blocked: map[contest]int{}}
 	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.budget, r.moduleBeforeRate, r.portion, r.turn, r.limits, r.module}, h.Rules)
 	r.heldCounts = make([]atomic.Int64, len(r.rules))
 	r.waiting.L = &r.mu

@@ -166,3 +166,23 @@ func TestLongestPauseWins(t *testing.T) {
 		t.Errorf("after a resume of a: a for %s, b for %s", a, b)
 	}
 }
+
+// The messages on standby must not keep the handler's places while all slots wait for those.
+func TestFastHandlerWithConcurrencyWorksOffABacklog(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const backlog = 4 * maxHeld
+		q := newQueue(NewHost(), config.Queue{Concurrency: 16})
+		q.handler.Concurrency, q.length = 4, 100*time.Microsecond
+		q.work(t)
+		q.receive(nil, numbered(2*firstRuns)...)
+		pass(time.Second)
+		q.receive(nil, numbered(backlog)...)
+		pass(backlog * q.length / 2)
+		q.look(func() {
+			// Slots that race for the last places on standby may each put a message back.
+			if ran := len(q.ran) - 2*firstRuns; ran+len(q.back) != backlog {
+				t.Errorf("in twice the time that they need, %d of %d messages have run, and %d were put back", ran, backlog, len(q.back))
+			}
+		})
+	})
+}

@@ -27,13 +27,15 @@ const (
 	// maxHeldBytes roughly bounds the total payload of all messages that rules hold on this host. It also bounds the
 	// payload that one fair queue prefetches.
 	maxHeldBytes = 64 << 20
+	// The messages of plans' handlers that are larger than smallPayload leave half of maxHeldBytes to others.
+	smallPayload = 32 << 10
 )
 
 // reservation is a Place that a message acquired while it was held, and keeps until a slot takes the message.
 type reservation struct {
 	rule  int
 	place Place
-	taken chan struct{} // closed once a slot has the message, or the queue has stopped
+	taken chan struct{} // closed once a slot has the message, or the message has lost the place
 }
 
 // wait holds the message or puts it back, as the answer w of a rule says.
@@ -55,6 +57,9 @@ func (s *Slot) wait(ctx context.Context, m *Message, rule int, w *Wait) Progress
 	case w.inSlot:
 		waiting, cancel := context.WithTimeout(ctx, slotWait)
 		defer cancel()
+		if w.Why == Turn {
+			defer r.block(contest{m.gate, rule})()
+		}
 		if place, ok := w.Hold(waiting); ok {
 			s.places[rule] = place
 			return Again
@@ -66,6 +71,34 @@ func (s *Slot) wait(ctx context.Context, m *Message, rule int, w *Wait) Progress
 	return Gone
 }
 
+// contest is the places of one rule for one job.
+type contest struct {
+	gate *gate
+	rule int
+}
+
+// block notes that a slot waits for a place, until the returned function is called. Meanwhile, woken messages keep such places only if
+// slots are free for them. Otherwise they would wait for the slots, and the slots for their places.
+func (r *Room) block(c contest) (unblock func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.blocked[c]++
+	for at := r.idle; at < len(r.backlog) && r.backlog[at].woken; at++ {
+		if m := r.backlog[at]; m.reserved != nil && c == (contest{m.gate, m.reserved.rule}) {
+			m.reserved.place(false)
+			close(m.reserved.taken)
+			m.reserved = nil
+		}
+	}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.blocked[c]--; r.blocked[c] == 0 {
+			delete(r.blocked, c)
+		}
+	}
+}
+
 // fits reports whether one more message may be held, given the counter of the messages that are held for the same
 // reason. The first message always fits, whatever its size.
 func (r *Room) fits(heldCount *atomic.Int64, m *Message, inFair bool) bool {
@@ -74,7 +107,11 @@ func (r *Room) fits(heldCount *atomic.Int64, m *Message, inFair bool) bool {
 	if inFair { // A fair queue must be able to hold one message of each customer, or some customers would never get their turn.
 		most += maxSubqueues
 	}
-	return n == 0 || n < most && r.host.bytes.Load()+int64(len(m.Payload)) <= maxHeldBytes
+	bytes := int64(maxHeldBytes)
+	if len(m.Payload) > smallPayload && m.Handler.Plan != "" {
+		bytes /= 2
+	}
+	return n == 0 || n < most && r.host.bytes.Load()+int64(len(m.Payload)) <= bytes
 }
 
 // hold lets a message wait in this host without a slot. It returns false if the room is full, or if the message is a
@@ -154,7 +191,7 @@ func (r *Room) toFront(m *Message, k *reservation, runsNeedIt bool) (keeps, ok b
 	for at < len(r.backlog) && r.backlog[at].reserved != nil {
 		at++
 	}
-	if k != nil && runsNeedIt && at >= r.idle {
+	if k != nil && at >= r.idle && (runsNeedIt || r.blocked[contest{m.gate, k.rule}] > 0) {
 		k.place(false) // release the place under the lock, because a slot may take the message right afterwards
 		k = nil
 	}

@@ -131,3 +131,60 @@ func TestLowHeadIsNotTakenForARestore(t *testing.T) {
 		h.wantResult(refOf("acme", 0), []byte("kept"))
 	})
 }
+
+// ListKeys implements drivers.KeyLister.
+func (s *store) ListKeys(ctx context.Context, prefix []byte, after string, most int) ([][]byte, string, error) {
+	return s.Bucket.(drivers.KeyLister).ListKeys(ctx, prefix, after, most)
+}
+
+func TestLargeResultHoldsUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := newStore(t)
+		shared.large = make(chan struct{})
+		h := start(t, t.TempDir(), shared, withPlans)
+		end := kept.End{Ref: refOf("eve", 1), Row: ledger.Row{Result: bytes.Repeat([]byte("e"), most/8)}}
+		stored := make(chan kept.Parts)
+		go func() { stored <- h.KeepAhead(end) }()
+		synctest.Wait()
+		h.finish(refOf("acme", 1), []byte("small"))
+		h.wantResult(refOf("acme", 1), []byte("small"))
+		close(shared.large)
+		end.Ahead = <-stored
+		want := end.Row.Result
+		end.Row.Result = make([]byte, len(want)) // shows that Keep does not write it again
+		h.Keep([]kept.End{end})
+		h.Settled(end.Ref)
+		h.wantResult(end.Ref, want)
+	})
+}
+
+func TestErasureFindsAResultWithoutItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := newStore(t)
+		h := start(t, t.TempDir(), shared, withPlans)
+		h.KeepAhead(kept.End{Ref: refOf("eve", 1), Row: ledger.Row{Customer: "eve", Result: make([]byte, most/8)}})
+		ends, err := h.EraseShared(t.Context(), kept.Erasure{End: func(r *ledger.Row) bool { return r.Customer == "eve" }})
+		check(t, err)
+		size, err := shared.Size(t.Context())
+		check(t, err)
+		if ends != 0 || size.Bytes > 1000 {
+			t.Errorf("%d ends are erased, and %d bytes are left", ends, size.Bytes)
+		}
+	})
+}
+
+func TestLargeResultsLeaveRoomForSmallOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := newStore(t)
+		h := start(t, t.TempDir(), shared, withPlans)
+		for i := range 30 {
+			h.finish(refOf("eve", i), make([]byte, most/12))
+			size, err := shared.Size(t.Context())
+			check(t, err)
+			if size.Bytes > most*7/8 {
+				t.Fatalf("after %d results, %d of %d bytes are used", i+1, size.Bytes, most)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}

@@ -41,6 +41,8 @@ type store struct {
 	// turn is held for slow by each write, if slow is not 0.
 	turn chan struct{}
 	slow atomic.Int64
+	// large, if it is not nil, holds up each write of over 64 KiB until it is closed.
+	large chan struct{}
 }
 
 var errAway = errors.New("the store is away")
@@ -64,6 +66,9 @@ func (s *store) Put(ctx context.Context, key, value []byte, ttl time.Duration) e
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+	if s.large != nil && len(value) > 64<<10 {
+		<-s.large
 	}
 	if s.largest > 0 && len(value) > s.largest {
 		return drivers.ErrTooLarge

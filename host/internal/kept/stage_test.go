@@ -1,6 +1,7 @@
 package kept_test
 
 import (
+	"bytes"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -66,5 +67,27 @@ func TestStageKeepsEnds(t *testing.T) {
 		stagetest.Equal(t, "the end before the settlement", read(), "not kept")
 		keeps.Settled(a)
 		stagetest.Equal(t, "the end of message "+m.ID, read(), tc.want)
+	}
+}
+
+// The settlement is shared with other customers, so it must find a customer's large result stored already.
+func TestStageKeepsALargeResultAhead(t *testing.T) {
+	s := stagetest.New(t, "", "")
+	file := kept.NewFile(filepath.Join(t.TempDir(), "results.db"), 1<<20, true)
+	store := kept.New(kept.Options{Keep: time.Hour, Max: 1 << 20, File: file, Logger: s.Log.Logger()})
+	t.Cleanup(func() { store.Close(); stagetest.OK(t, "closing the file", file.Close()) })
+	keeps := kept.Stage(func(string) *kept.Store { return store })
+	for plan, want := range map[string]byte{"basic": 'a', "": 'b'} {
+		m := stagetest.Must(kept.Stamp(drivers.Message{Job: "job"}))(t)
+		a := s.Attempt(drivers.Delivery{ID: m.ID, Headers: m.Headers})
+		a.Handler.Plan = plan
+		a.SetEnd(stage.Success())
+		a.Result.Output = bytes.Repeat([]byte("a"), 100<<10)
+		stagetest.Equal(t, "Persist()", keeps.Persist(a), nil)
+		a.Result.Output[0] = 'b'
+		keeps.BeforeSettle([]*stage.Attempt{a}, time.Now())
+		keeps.Settled(a)
+		ref, _ := kept.RefOf("q", a.Delivery)
+		stagetest.Equal(t, "the first byte in plan "+plan, stagetest.Must(store.End(t.Context(), ref))(t).Row.Result[0], want)
 	}
 }

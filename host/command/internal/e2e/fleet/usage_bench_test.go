@@ -88,7 +88,9 @@ func medianWait(s *sitetest.Site, each int) time.Duration {
 // operator and for one of a plan. One op is a drain by each host, and the cheapest drains count.
 func BenchmarkMeteredDrain(b *testing.B) {
 	b.Run("own", func(b *testing.B) { compareDrains(b, "") })
-	b.Run("plan", func(b *testing.B) { compareDrains(b, "[store]\nhandlers = true\nkey = 'file:key'\n[plans.basic]\n") })
+	b.Run("plan", func(b *testing.B) { // with fewer places than slots, the last release drains only 20 messages a second
+		compareDrains(b, "[store]\nhandlers = true\nkey = 'file:key'\n[plans.basic]\nconcurrency = 16\n")
+	})
 }
 
 func compareDrains(b *testing.B, plan string) {
