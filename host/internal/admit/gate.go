@@ -32,6 +32,7 @@ type gate struct {
 	length     atomic.Int64 // the average duration of a run, in nanoseconds
 	lastLong   atomic.Int64 // when the latest run ended that took longer than slotWait
 	progressed atomic.Int64 // when the latest run ended, or when a run began while no other was in progress
+	lastFlood  atomic.Int64 // when the standby was last full although the job's runs are short
 
 	levels      [drivers.Levels]gateLevel
 	putBackRate *rate.Limiter
@@ -293,6 +294,19 @@ func (g *gate) hasEnough(level drivers.Level, now time.Time) bool {
 		}
 	}
 	return g.levels[level].standby.Load() >= int64(enough)
+}
+
+// flooded reports whether the job starts messages as fast as they could be put back, and has had a full standby within slotWait.
+// If such a job filled its standby again at once, nearly every message would wait there, which costs several times as much as its run.
+func (g *gate) flooded(full bool, now time.Time) bool {
+	if g.perSecond(now) < passRate {
+		return false
+	}
+	if full {
+		g.lastFlood.Store(clock.Ticks(now))
+	}
+	at := g.lastFlood.Load()
+	return full || at > 0 && clock.Ticks(now)-at < int64(slotWait)
 }
 
 // seenIn records that a message of the job has arrived in the queue of room r.

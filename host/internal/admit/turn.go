@@ -37,7 +37,7 @@ func (r *Room) turn(_ context.Context, m *Message, now time.Time) (Place, *Wait)
 	// The message keeps its slot if no other job needs the slot: the queue has a single handler, or the handler starts
 	// messages as fast as they could be put back. The message also keeps its slot if put-backs are throttled, or if it
 	// is a suspect that must be the only one held.
-	w.inSlot = single || m.alone || full && (lag || g.perSecond(now) >= passRate)
+	w.inSlot = single || m.alone || full && lag || g.flooded(full, now)
 	// Put the message back if enough are on standby. But in a fair queue each customer may have one message on standby,
 	// so that all customers get their turn.
 	if !w.inSlot && full && (!inFair || !fits) {
