@@ -96,7 +96,9 @@ func (l list) encode(by limit) ([]byte, error) {
 			return nil, fmt.Errorf("too many customers are paused, or were erased within 30 days; resume some, or try again later: %w",
 				drivers.ErrQuota)
 		}
-		l.Erased = l.Erased[1:]
+		for over := len(text) - room; over > 0 && len(l.Erased) > 0 && time.Since(l.Erased[0].time()) >= leastLife; l.Erased = l.Erased[1:] {
+			over -= len(text) / len(l.Erased) // about the size of one
+		}
 	}
 }
 

@@ -34,11 +34,13 @@ func (b *shared) keepSpare() {
 	defer cancel()
 	for freed := true; freed; {
 		size, err := b.size(ctx)
-		if over := size.Bytes - size.MaxBytes + size.MaxBytes/spareShare; err == nil && over <= 0 {
+		over := size.Bytes - (size.MaxBytes - size.MaxBytes/spareShare)
+		if err == nil && over <= 0 {
 			return
-		} else if err == nil {
+		}
+		if err == nil {
 			b.changing <- struct{}{}
-			freed, err = b.giveWay(ctx, over)
+			freed, err = b.giveWay(ctx, over+size.MaxBytes/leastShare) // the sizes are estimates, and new pages need room too
 			<-b.changing
 		}
 		if err != nil {

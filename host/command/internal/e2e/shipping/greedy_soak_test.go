@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,6 +68,9 @@ var greeds = []greed{
 	}},
 }
 
+// deploys numbers the modules, so that no host has compiled one before.
+var deploys atomic.Int64
+
 func (g greed) jobs() (all []string) {
 	for i := range g.handlers {
 		all = append(all, fmt.Sprint(g.customer, "-", i))
@@ -82,13 +86,17 @@ func (g greed) act(ctx context.Context, p *platform) {
 			refused++
 		}
 	}
-	for tick := time.Tick(g.every); ctx.Err() == nil; <-tick {
+	for tick := time.Tick(g.every); ctx.Err() == nil; {
 		if g.deploy != nil {
-			count(g.deploy(p, tries))
+			count(g.deploy(p, int(deploys.Add(1))))
 		}
 		for _, job := range g.jobs() {
 			_, err := p.send(tries, drivers.Message{Job: job, Payload: []byte(g.payload)})
 			count(err)
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
 		}
 	}
 	p.t.Logf("%s: %d of %d tries were refused", g.customer, refused, tries)
@@ -121,6 +129,27 @@ func (p *platform) quiet(jobs []string) (slow time.Duration, billMS float64) {
 	slices.Sort(times)
 	p.t.Logf("the median is %s, and the longest time %s", times[len(times)/2], times[len(times)-1])
 	return times[len(times)*95/100], p.quietBill() - before
+}
+
+// beside is quiet while some greedy customers act.
+func (p *platform) beside(jobs []string, all ...greed) (slow time.Duration, billMS float64) {
+	var greedy sync.WaitGroup
+	defer greedy.Wait()
+	ctx, stop := context.WithCancel(p.t.Context())
+	defer stop()
+	for _, g := range all {
+		greedy.Go(func() { g.act(ctx, p) })
+	}
+	return p.quiet(jobs)
+}
+
+// awaitRest waits until some greedy customers have worked off what they can of their backlogs.
+func (p *platform) awaitRest(all []greed) {
+	hosttest.Eventually(p.t, 10*sitetest.Patience, "the greedy customers to rest", func() bool {
+		return !slices.ContainsFunc(all, func(g greed) bool {
+			return len(p.runs(ledger.Filter{Customer: g.customer, Since: time.Now().Add(-3 * time.Second), Limit: 1})) > 0
+		})
+	})
 }
 
 func (p *platform) quietBill() (ms float64) {
@@ -173,18 +202,20 @@ func TestQuietBesideGreedyCustomers(t *testing.T) {
 			for _, g := range greeds {
 				p.ship(g.sidecar, g.jobs()...)
 			}
-			ctx, stop := context.WithCancel(t.Context())
-			var greedy sync.WaitGroup
-			for _, g := range greeds {
-				greedy.Go(func() { g.act(ctx, p) })
-			}
-			slow, bill := p.quiet(jobs)
-			stop()
-			greedy.Wait()
-			t.Logf("the 95th percentile is %s alone, and %s beside the greedy customers; the bills are %.0f and %.0f ms",
+			// Together, the greedy customers keep two processors busy, so only a stall is an error here. They fill the rooms for what follows.
+			slow, bill := p.beside(jobs, greeds...)
+			t.Logf("the 95th percentile is %s alone, and %s beside all greedy customers; the bills are %.0f and %.0f ms",
 				slowAlone, slow, billAlone, bill)
-			if slow > 2*slowAlone || bill > 1.2*billAlone || bill < 0.8*billAlone {
-				t.Error("the percentile may at most double, and the bills must change by less than a fifth")
+			if slow > 10*slowAlone || bill > 1.2*billAlone || bill < 0.8*billAlone {
+				t.Error("the percentile may be ten times as high, and the bills must change by less than a fifth")
+			}
+			p.awaitRest(greeds[1:]) // the first one comes next
+			for _, g := range greeds {
+				slow, _ := p.beside(jobs[:quietCustomers/4], g)
+				t.Logf("the 95th percentile is %s beside %s", slow, g.customer)
+				if slow > 2*slowAlone {
+					t.Error("the percentile may at most double")
+				}
 			}
 			p.expectKept(first)
 		})
