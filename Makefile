@@ -210,7 +210,7 @@ soak-year: ## replace the hosts, change the key and restore a backup under load,
 soak-plans: ## deploy 1,000 handlers with their secrets to two hosts, and run them while few stay loaded (about 4 minutes)
 	@GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestManyCustomers$$' -v $(E2E)/shipping
 
-soak-customers: ## run 500 quiet customers beside greedy ones on two hosts, with NATS, Redis and PostgreSQL (about 15 minutes)
+soak-customers: ## run 500 quiet customers beside greedy ones on two hosts, with NATS, Redis and PostgreSQL (about 20 minutes)
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestQuietBesideGreedyCustomers$$' -v $(E2E)/shipping
 

@@ -186,3 +186,25 @@ func TestFastHandlerWithConcurrencyWorksOffABacklog(t *testing.T) {
 		})
 	})
 }
+
+func TestFloodOutlastsAFullStandby(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(NewHost(), config.Queue{Concurrency: 16})
+		q.handler.Concurrency = 1
+		g := q.host.gates.of(&q.handler)
+		g.ended.Store(firstRuns)
+		g.length.Store(int64(time.Second / passRate / 2))
+		g.tryEnter(time.Now())
+		keepsSlot := func(standby int64) bool {
+			m := &Message{Delivery: &drivers.Delivery{}, gate: g}
+			m.gateLevel().standby.Store(standby)
+			_, w := q.turn(t.Context(), m, time.Now())
+			return w.inSlot
+		}
+		before, full, after := keepsSlot(0), keepsSlot(maxHeld), keepsSlot(0)
+		pass(slotWait)
+		if later := keepsSlot(0); before || !full || !after || later {
+			t.Errorf("a message keeps its slot before, at, just after and long after a full standby: %t %t %t %t", before, full, after, later)
+		}
+	})
+}
