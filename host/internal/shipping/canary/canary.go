@@ -79,7 +79,9 @@ func (t *Table) of(job string) *Canary {
 type Options struct {
 	// LastVersion returns the digest of the module that a durable message last ran on, or "".
 	LastVersion func(context.Context, *stage.Attempt) (string, error)
-	Resources   resources.Set
+	// Serving returns the digest of the module that now gets the job's messages on this host, or "".
+	Serving   func(job string) string
+	Resources resources.Set
 	// Hosts returns how many hosts have the shared limits of a queue in common.
 	Hosts func(queue string) int
 }
@@ -121,7 +123,11 @@ func (f feature) work(ctx context.Context, a *stage.Attempt, steps stage.Steps) 
 		shortenPause(a)
 		h.strange = true
 	}
-	if !h.spare(a, c) && c != nil && c.mayTry(a, h) {
+	switch {
+	case h.spare(a, c) || !unknown(a):
+	case f.replaced(a):
+		spare(a, h.replacedNote())
+	case c.mayTry(a, h):
 		spare(a, h.offeredNote())
 	}
 	return nil

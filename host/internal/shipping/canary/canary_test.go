@@ -27,6 +27,7 @@ type trial struct {
 	hosts   int
 	last    string // the version in the message's journal
 	lastErr error
+	serving string // the digest of a version that has replaced the message's
 }
 
 func newTrial(t *testing.T, rules record.Rules) *trial { return newTrialWith(t, rules, "") }
@@ -42,6 +43,7 @@ func newTrialWith(t *testing.T, rules record.Rules, settings string) *trial {
 	tr.Digest = p.Digest()
 	tr.table.Set("job", tr.Canary)
 	tr.stage = canary.Stage(tr.table, canary.Options{Resources: (&stagetest.Database{}).Set(), Hosts: func(string) int { return tr.hosts },
+		Serving:     func(string) string { return tr.serving },
 		LastVersion: func(context.Context, *stage.Attempt) (string, error) { return tr.last, tr.lastErr }})
 	return tr
 }

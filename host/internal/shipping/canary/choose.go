@@ -30,11 +30,26 @@ func (c *Canary) claims(a *stage.Attempt, h history) bool {
 	return survives && (state == open || state == accepted)
 }
 
-// mayTry reports whether the canary gets a message that the serving version has just given up. A run that has written
-// nothing has probably not known the message, and repeating it does no harm.
+// unknown reports whether the serving version has just given a message up, in a run that has written nothing. It has then
+// probably not known the message, and repeating the run does no harm.
+func unknown(a *stage.Attempt) bool {
+	return a.Decision().Verdict == drivers.Dead && !runtag.Of(&a.Result).Wrote && !a.Committed
+}
+
+// mayTry reports whether the canary gets an unknown message. An accepted canary may already serve on other hosts, which then
+// send such messages without its signature.
 func (c *Canary) mayTry(a *stage.Attempt, h history) bool {
-	unknown := a.Decision().Verdict == drivers.Dead && !runtag.Of(&a.Result).Wrote && !a.Committed
-	return unknown && !h.offered && !h.hasLeft(c) && c.Digest != a.Plugin.Digest() && c.state(c.Rules) == open
+	if c == nil || h.offered || h.hasLeft(c) || c.Digest == a.Plugin.Digest() {
+		return false
+	}
+	state := c.state(c.Rules)
+	return state == open || state == accepted
+}
+
+// replaced reports whether another module has taken over since the message got its version, as when it has waited for a slot.
+func (f feature) replaced(a *stage.Attempt) bool {
+	now := f.Serving(a.Job)
+	return now != "" && now != a.Plugin.Digest()
 }
 
 // draws reports whether a new message belongs to the canary's share.

@@ -52,6 +52,10 @@ func (h history) offeredNote() string {
 	return "the canary tries the message, because version " + h.serving + " cannot run it"
 }
 
+func (h history) replacedNote() string {
+	return "the new version tries the message, because version " + h.serving + " cannot run it"
+}
+
 func leftNote(c *Canary) string { return "the message leaves the canary " + short(c.ID) }
 
 // signature returns the value of abi.HeaderCanary for the messages that a canary sends.

@@ -128,6 +128,23 @@ func TestItTriesWhatTheServingVersionCannotKnow(t *testing.T) {
 	(&journey{trial: tr}).expect("a failure after a write", steps{old: wrote}, "old: dead 1")
 }
 
+// Another host may serve the new version first, and send its messages without a signature.
+func TestNoMessageDiesOfATakeover(t *testing.T) {
+	tr := newTrial(t, rarely)
+	unknown := returns(abi.Permanent)
+	tr.Accept()
+	j := &journey{trial: tr}
+	j.expect("a new step while the canary is being loaded", steps{old: unknown}, "old spared: requeue 0")
+	j.expect("its end", steps{new: succeeds}, "new publish: ack 0")
+
+	tr.table.Set("job", nil)
+	tr.serving = tr.Digest
+	j = &journey{trial: tr}
+	j.expect("a new step that has waited with the old version", steps{old: unknown}, "old spared: requeue 0")
+	tr.serving = ""
+	j.expect("a failure on the version that serves", steps{old: unknown}, "old: dead 1")
+}
+
 func TestLateFailuresKeepTheMessage(t *testing.T) {
 	tr := newTrial(t, record.Rules{Percent: 100})
 	refuseRetry := func(a *stage.Attempt) {

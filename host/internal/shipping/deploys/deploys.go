@@ -63,7 +63,15 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 		return feature.Part{}, errors.Join(err, d.engine.Close(context.WithoutCancel(ctx)))
 	}
 	canaries := canary.Stage(&d.shipper.Canaries, canary.Options{LastVersion: s.Host.LastVersion, Resources: s.Host.Resources,
-		Hosts: func(queue string) int { return s.Peers.Of(queue).Size() }})
+		Hosts: func(queue string) int { return s.Peers.Of(queue).Size() },
+		Serving: func(job string) string {
+			p, _ := d.shipper.Plugins.Acquire(job)
+			if p == nil {
+				return ""
+			}
+			defer p.Release()
+			return p.Digest()
+		}})
 	stages := []stage.Stage{canaries, usage.Stage(&d.shipper.Usage), d.shipper.Owners.Stage()}
 	return feature.Part{Value: d.shipper, Stages: stages, Entry: d.shipper.Peer(), Metrics: canaryMetric{d.shipper},
 		Run: d.shipper.Run, Reload: d.shipper.Reconfigure, Problems: d.problems, Close: d.close}, nil

@@ -110,6 +110,7 @@ func TestViewOfAllHosts(t *testing.T) {
 			done := a.SendTo("q", "slow", "1;out of order|0")
 			a.Must("runs", "--id", done, "--wait")
 			for _, s := range sites { // the last host does not run
+				hosttest.Eventually(t, sitetest.Patience, "the rows of both attempts", func() bool { return len(s.Runs("--id", done)) >= 2 })
 				if rows := s.Runs("--id", done); len(rows) != 2 || rows[0].Attempt != 2 || !strings.Contains(rows[1].Error, "out of order") {
 					t.Errorf("%+v", rows)
 				}

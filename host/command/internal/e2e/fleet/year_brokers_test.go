@@ -149,6 +149,8 @@ func (b *yearBroker) run(y *year, heading, name string) (sameHosts bool) {
 		line, _, _ = strings.Cut(line, " # ")
 		if service, ok := strings.CutPrefix(strings.TrimSpace(line), "systemctl "); ok {
 			services[service]()
+		} else if strings.HasPrefix(line, "pg_restore") { // the manual says to repeat it after a deadlock
+			b.shell.Shell("until "+strings.TrimSpace(line)+" 2>restore.log; do cat restore.log; grep -q deadlock restore.log; done", b.env...)
 		} else {
 			b.shell.Shell(strings.ReplaceAll(line, "/var/lib/redis", b.dir), b.env...)
 		}
