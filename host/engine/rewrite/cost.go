@@ -36,7 +36,7 @@ type label struct {
 	branches int // their number
 }
 
-// measure sets the cost of each region of function i to its longest path, including free callees. The sum of all
+// measure sets the cost of each region of function i to its longest path, including what it pays for callees. The sum of all
 // instructions would be far too much for the loop of an interpreter, which runs one of its hundreds of cases in each round.
 // scan has checked the instructions.
 func (m *Module) measure(i int) {
@@ -71,10 +71,13 @@ func (m *Module) cost(in instr) int {
 	if in.op == opCallIndirect {
 		return 1 + freeCost
 	}
-	if callee, ok := m.defined(in.index); ok && in.op == opCall {
-		return 1 + max(0, m.free[callee])
+	if in.op != opCall {
+		return 1
 	}
-	return 1
+	if callee, ok := m.defined(in.index); ok {
+		return 1 + max(0, m.prepaid[callee])
+	}
+	return 1 + hostCost
 }
 
 // step moves past one instruction.

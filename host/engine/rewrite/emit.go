@@ -23,11 +23,11 @@ func (p *plan) function(d []byte, i int) []byte {
 	f := &p.m.funcs[i]
 	e := &emitter{p: p, shape: &p.shapes[i], counted: p.counted[i], d: d}
 	e.declare(f)
-	if p.free[i] < 0 {
+	if p.prepaid[i] < 0 {
 		e.charge(e.shape.regions[0].cost, false)
-		if e.counted {
-			e.enter()
-		}
+	}
+	if e.counted {
+		e.enter()
 	}
 	e.instructions(f)
 	return e.d

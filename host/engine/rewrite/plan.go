@@ -1,22 +1,26 @@
 package rewrite
 
+import "slices"
+
 // unit is the number of instructions that a charge of 1 covers. Some instructions take a hundred times as long
 // as others, for example loads that miss every cache and depend on each other.
 const unit = 16
 
-// bulkShift converts the number of bytes or entries that a bulk instruction works on to charges. 4096 bytes
-// take about as long as a hundred instructions, or as a yield.
-const bulkShift = 12
+// bulkShift converts the number of bytes or entries that a bulk instruction works on to charges.
+const bulkShift = 9
 
-// freeCost limits the functions that are free: the callers pay for them. Such a function has no loops, and runs
-// at most freeCost instructions, including those of the functions that it calls.
+// freeCost limits the functions whose entry the callers pay for. Outside its loops, such a function runs at most freeCost
+// instructions, including those that it pays for in turn. A free function also has no loops, and calls only free ones.
 const freeCost = 256
+
+// hostCost is how many instructions a call of an import counts as. The host checks the time in all longer calls.
+const hostCost = 128
 
 // region is a part of a function that is charged as a whole, each time it runs. It is either the function
 // without its loops, or a loop without the loops inside it.
 type region struct {
 	parent int  // the surrounding region; -1 for the function itself
-	cost   int  // instructions on its longest path, including those of free callees; until measure, all of its own
+	cost   int  // instructions on its longest path, including the prepaid ones of callees; until measure, all of its own
 	calls  bool // has calls or bulk instructions, which change the global counter
 }
 
@@ -46,6 +50,8 @@ type Module struct {
 	shapes []shape
 	// free holds the cost of each free function, and -1 for all others.
 	free []int
+	// prepaid holds what a caller pays for the entry of each function, and -1 for a function that charges for its own entry.
+	prepaid []int
 	// refs lists the functions that ref.func instructions refer to. refAt maps each to its position in refs.
 	refs  []uint32
 	refAt map[uint32]int
@@ -82,6 +88,7 @@ func Read(core []byte) (*Module, error) {
 		}
 	}
 	p.findFree()
+	p.findPrepaid()
 	for i := range m.funcs {
 		p.measure(i)
 	}
@@ -162,6 +169,7 @@ func (m *Module) scan(i int) error {
 				s.calls = append(s.calls, call{top.region, callee})
 			} else {
 				s.imports = append(s.imports, in.index)
+				at.cost += hostCost
 			}
 		case opBrTable:
 			s.switches = s.switches || r.pos-start > largeSwitch
@@ -215,6 +223,48 @@ func (m *Module) findFree() {
 			if waits[caller]--; waits[caller] == 0 {
 				ready = append(ready, caller)
 			}
+		}
+	}
+}
+
+// findPrepaid finds the functions whose entry the callers pay for. It visits each function after its callees. A function that
+// is called again on the way keeps its charge, so every recursion has one.
+func (m *Module) findPrepaid() {
+	const unseen, visiting = -3, -2
+	m.prepaid = slices.Repeat([]int{unseen}, len(m.shapes))
+	type visit struct{ function, done, cost int } // done counts its calls
+	var path []visit
+	enter := func(i int) {
+		m.prepaid[i] = visiting
+		path = append(path, visit{function: i, cost: m.shapes[i].regions[0].cost})
+	}
+	for i := range m.shapes {
+		if m.prepaid[i] == unseen {
+			enter(i)
+		}
+		for len(path) > 0 {
+			v := &path[len(path)-1]
+			s := &m.shapes[v.function]
+			if v.done == len(s.calls) {
+				if m.prepaid[v.function] != visiting || v.cost > freeCost || s.indirect {
+					v.cost = -1
+				}
+				m.prepaid[v.function] = v.cost
+				path = path[:len(path)-1]
+				continue
+			}
+			c := s.calls[v.done]
+			switch m.prepaid[c.callee] {
+			case unseen:
+				enter(c.callee)
+				continue
+			case visiting:
+				m.prepaid[c.callee] = -1
+			}
+			if c.region == 0 {
+				v.cost += max(0, m.prepaid[c.callee])
+			}
+			v.done++
 		}
 	}
 }

@@ -93,7 +93,7 @@ const (
 
 // DefaultEvery is the number of charges between two yields. The tightest loop takes about a nanosecond per
 // charge and a yield about 50 ns, so yields cost about 1 %.
-const DefaultEvery = 5000
+const DefaultEvery = 25000
 
 // MaxTable is the number of entries that a module's tables may have together. An entry costs the host 8 bytes
 // outside the linear memory's limit. A table.grow beyond a table's share returns -1.

@@ -223,30 +223,51 @@ func withDatabase(cfg engine.Config) engine.Config {
 const (
 	probeMemory = 1 << 30
 	probeTime   = 2 * time.Minute
-	probeResult = 16 << 20
+	probeResult = 64 << 20
 )
 
 // Probe runs a variant of a module that examines its own start, for Builder.Diagnose and Builder.DryRun. It starts the
 // variant with generous limits, sends it one empty message, and decodes the message's result as JSON into answer.
 func Probe(ctx context.Context, e *engine.Engine, variant Module, cfg engine.Config, answer any) (*engine.StartInfo, error) {
-	cfg.Instances = engine.Fresh
-	cfg.Result = probeResult
 	cfg.Memory = max(cfg.Memory, probeMemory)
-	cfg.Timeout = probeTime
-	cfg.StartTimeout = 2*cfg.StartTimeout + probeTime
-	m, err := e.Load(ctx, variant.marked(), cfg)
+	started, result, err := runOnce(ctx, e, variant.marked(), cfg)
 	if err != nil {
 		return nil, err
 	}
+	return started, json.Unmarshal(result, answer)
+}
+
+// Ask is Probe for a module that runs only the runtime's code, and returns the result as it is. It first tries the handler's own
+// memory limit, because the handler's start then shares the interpreter's start with it.
+func Ask(ctx context.Context, e *engine.Engine, wasm []byte, handler engine.Config) ([]byte, error) {
+	cfg := engine.Config{Job: handler.Job, Memory: handler.Memory, CallDepth: handler.CallDepth, NoOptimize: handler.NoOptimize,
+		CompileMemory: handler.CompileMemory, CompileTime: handler.CompileTime}
+	_, result, err := runOnce(ctx, e, wasm, cfg)
+	if limits.Reached(err) && cfg.Memory < probeMemory {
+		cfg.Memory = probeMemory
+		_, result, err = runOnce(ctx, e, wasm, cfg)
+	}
+	return result, err
+}
+
+func runOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Config) (*engine.StartInfo, []byte, error) {
+	cfg.Instances = engine.Fresh
+	cfg.Result = probeResult
+	cfg.Timeout = probeTime
+	cfg.StartTimeout = 2*cfg.StartTimeout + probeTime
+	m, err := e.Load(ctx, wasm, cfg)
+	if err != nil {
+		return nil, nil, err
+	}
 	defer m.Close()
 	if err := m.Start(ctx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	call := &engine.Call{Input: engine.Input{Logger: slog.New(slog.DiscardHandler)}}
 	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
 	result := m.Run(call)
 	if result.End.Word() != abi.Success.String() {
-		return nil, errors.New(result.End.Text)
+		return nil, nil, errors.New(result.End.Text)
 	}
-	return m.Info().Start, json.Unmarshal(result.Output, answer)
+	return m.Info().Start, result.Output, nil
 }

@@ -466,8 +466,7 @@ static void load_sdk(void) {
 	JS_FreeValue(ctx, shared);
 }
 
-/* Reads the tables of places. The returned one is needed only until the script is compiled. */
-static char *load_places(void) {
+static void load_file_names(void) {
 	size_t len;
 	uint32_t *files = (uint32_t *)section("section.guesthand.script.files", &len);
 	if (files) {
@@ -475,11 +474,9 @@ static char *load_places(void) {
 		script_files = (const pair *)(files + 1);
 		script_names = (const char *)(script_files + script_files_count);
 	}
-	char *lines = section("section.guesthand.script.lines", &len);
-	script_lines = (const pair *)lines;
-	script_lines_count = lines ? len / sizeof(pair) : 0;
-	return lines;
 }
+
+#include "bytecode.c"
 
 /* Lets the top level of the script continue. Returns false if nothing can happen before there is a message. */
 static bool tick_at_start(JSValueConst top_level) {
@@ -490,12 +487,7 @@ static bool tick_at_start(JSValueConst top_level) {
 }
 
 /* Evaluates the script. Its top level may use await, but not for something that needs a message. */
-static JSModuleDef *evaluate(const char *script, size_t len) {
-	char *lines = load_places();
-	JSValue compiled = JS_Eval(ctx, script, len, SCRIPT, JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY);
-	script_lines_count = 0;
-	js_free(ctx, lines);
-	if (JS_IsException(compiled)) die_of_exception();
+static JSModuleDef *evaluate(JSValue compiled) {
 	JSModuleDef *module = JS_VALUE_GET_PTR(compiled);
 	JSValue v = JS_EvalFunction(ctx, compiled);
 	if (JS_IsException(v)) die_of_exception();
@@ -517,7 +509,9 @@ static void load_script(void) {
 	const char none[] = "this is the JavaScript runtime without a script: guesthand build attaches one";
 	script_text = section("section.guesthand.script", &script_size);
 	if (!script_text) die(none, sizeof none - 1);
-	JSModuleDef *module = evaluate(script_text, script_size);
+	load_file_names();
+	if (only_compiles()) return;
+	JSModuleDef *module = evaluate(compiled_script());
 	JSValue names = JS_GetModuleNamespace(ctx, module);
 	handler = JS_GetPropertyStr(ctx, names, "default");
 	JS_FreeValue(ctx, names);
@@ -578,6 +572,7 @@ __attribute__((constructor)) static void start(void) {
 /* ---- A message */
 
 __attribute__((export_name("handle"))) int64_t handle(void) {
+	if (for_build.bytes) return gh_result_write(for_build.bytes, for_build.size) != 0;
 	ctx->random_state = 0; /* each message needs its own random numbers */
 	starved = false;
 	if (abandoned.count) abandoned.count = 0; /* most messages need not write to its page */

@@ -75,9 +75,13 @@ func (b *builder) Collect(ctx context.Context) (findings report.Report, err erro
 	return findings, err
 }
 
-// Link appends the script to the runtime.
-func (b *builder) Link(context.Context) (build.Module, error) {
-	wasm, err := b.options.Declared.AppendTo(b.script.Module())
+// Link appends the script and its bytecode to the runtime.
+func (b *builder) Link(ctx context.Context) (build.Module, error) {
+	script, err := withBytecode(ctx, b.script, b.request)
+	if err != nil {
+		return build.Module{}, err
+	}
+	wasm, err := b.options.Declared.AppendTo(script.Module())
 	return build.Module{Wasm: wasm, ForLambda: b.forLambda, IsApplication: b.hasWorkers}, err
 }
 
