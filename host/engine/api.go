@@ -150,7 +150,7 @@ type Result struct {
 type (
 	inputTag  = runtag.Tag[runtag.Input]
 	resultTag = runtag.Tag[runtag.Result]
-	ownerTag  = runtag.Tag[runtag.Owner]
+	ownerTag  = runtag.Tag[runtag.Config]
 )
 
 // RefusedError says why a module cannot be loaded, and what to change.

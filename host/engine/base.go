@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
@@ -31,6 +32,8 @@ type base struct {
 	key      baseKey
 	read     []sectionRead // in the order in which the first part has asked for them
 	snapshot *snapshot
+	// fingerprint is the hash of its content, on which a stored image depends.
+	fingerprint func() []byte
 }
 
 // sectionRead is a section that a first part has asked for.
@@ -126,7 +129,8 @@ func makeBase(ctx context.Context, m *Module, key baseKey) (*base, abi.End) {
 	if err != nil {
 		return nil, abi.End{Cause: abi.Load, Text: err.Error()}
 	}
-	return &base{key: key, read: reads.read, snapshot: s}, abi.End{}
+	fingerprint := sync.OnceValue(func() []byte { return fingerprintOf(s) })
+	return &base{key: key, read: reads.read, snapshot: s, fingerprint: fingerprint}, abi.End{}
 }
 
 func takeBase(c *Call, inst *instance) (*snapshot, error) {

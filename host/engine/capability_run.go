@@ -75,9 +75,9 @@ func (r *capabilityRun) Kept(k *capability.Kind) *any {
 }
 
 func (r *capabilityRun) Started(k *capability.Kind) *sync.Map {
-	own, ok := r.run.m.startState.Load(k)
+	own, ok := r.run.m.startState.Load(k.Name)
 	if !ok {
-		own, _ = r.run.m.startState.LoadOrStore(k, new(sync.Map))
+		own, _ = r.run.m.startState.LoadOrStore(k.Name, new(sync.Map))
 	}
 	return own.(*sync.Map)
 }

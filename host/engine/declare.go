@@ -37,6 +37,12 @@ func (d *declarations) add(name, value []byte) int32 {
 	return noticeID
 }
 
+func (d *declarations) set(values map[string]string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.values = values
+}
+
 // Declared returns a setting that the module's application has declared, or "".
 func (m *Module) Declared(name string) string {
 	m.declared.mu.Lock()

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -22,7 +23,9 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/peek"
 	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/base/memo"
 	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -34,6 +37,7 @@ type Engine struct {
 	budget    *budget.Budget
 	gate      *memoryGate
 	bases     bases
+	cores     memo.Map[[sha256.Size]byte, [sha256.Size]byte] // the digest of a file's core, by that of the file
 	sampler   profile.Sampler
 	scheduler cpu.Scheduler
 	afterwork *capability.Afterwork
@@ -100,7 +104,7 @@ func (e *Engine) Close(ctx context.Context) error {
 // loaded, Inspect returns what it found so far and a *RefusedError.
 func (e *Engine) Inspect(wasm []byte) (ModuleInfo, error) {
 	cfg := Config{Memory: math.MaxUint64}.withDefaults()
-	f, err := e.open(context.Background(), wasm, compile.Settings{CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime})
+	f, err := e.open(context.Background(), wasm, "", compile.Settings{CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime})
 	if err != nil {
 		return f.describe(), err
 	}
@@ -147,7 +151,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		Job: cfg.Job, Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
 		CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime,
 	}
-	f, err := e.open(ctx, wasm, settings)
+	f, err := e.open(ctx, wasm, runtag.Of(&cfg).Digest, settings)
 	if err != nil {
 		return nil, err
 	}

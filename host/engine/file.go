@@ -23,11 +23,19 @@ type file struct {
 	coreDigest [sha256.Size]byte // of the module without its custom sections
 }
 
-// open flattens a file if it needs that, and splits it. The file can be described also after an error.
-func (e *Engine) open(ctx context.Context, wasm []byte, s compile.Settings) (f file, err error) {
-	if rewrite.NeedsFlattening(wasm) {
-		f, err = e.flatten(ctx, wasm, s)
-	} else {
+// open flattens a file if it needs that, and splits it. known is the file's digest in hex, or "". The file can be described
+// also after an error.
+func (e *Engine) open(ctx context.Context, wasm []byte, known string, s compile.Settings) (f file, err error) {
+	digest, badHex := hex.DecodeString(known)
+	isKnown := badHex == nil && len(digest) == sha256.Size
+	switch flattens := rewrite.NeedsFlattening(wasm); {
+	case flattens && isKnown:
+		f, err = e.flatten(ctx, wasm, [sha256.Size]byte(digest), s)
+	case flattens:
+		f, err = e.flatten(ctx, wasm, sha256.Sum256(wasm), s)
+	case isKnown:
+		f, err = e.splitKnown(wasm, [sha256.Size]byte(digest))
+	default:
 		f, err = e.splitFile(wasm)
 	}
 	if rewrite.LacksData(wasm) {
@@ -36,9 +44,8 @@ func (e *Engine) open(ctx context.Context, wasm []byte, s compile.Settings) (f f
 	return f, err
 }
 
-func (e *Engine) flatten(ctx context.Context, wasm []byte, s compile.Settings) (f file, err error) {
+func (e *Engine) flatten(ctx context.Context, wasm []byte, digest [sha256.Size]byte, s compile.Settings) (f file, err error) {
 	f.Module = &check.Module{}
-	digest := sha256.Sum256(wasm)
 	flat, err := e.compilers.Flatten(ctx, wasm, digest, s)
 	if err == nil {
 		f, err = e.splitFile(flat)
@@ -64,6 +71,21 @@ func (e *Engine) splitFile(wasm []byte) (file, error) {
 	h.Write(rest)
 	h.Sum(f.digest[:0])
 	return f, refused(err)
+}
+
+// splitKnown is splitFile for a file whose digest is known. It hashes nothing if the engine has seen the file before.
+func (e *Engine) splitKnown(wasm []byte, digest [sha256.Size]byte) (file, error) {
+	m, err := check.Split(wasm)
+	f := file{Module: m, wasm: wasm, size: len(wasm), digest: digest}
+	if err != nil {
+		return f, refused(err)
+	}
+	var seen bool
+	if f.coreDigest, seen = e.cores.Get(digest); !seen {
+		f.coreDigest = sha256.Sum256(m.Core)
+		e.cores.Set(digest, f.coreDigest)
+	}
+	return f, nil
 }
 
 // describe lists the facts about a module that need no compilation.

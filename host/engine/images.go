@@ -61,6 +61,11 @@ func (im *images) takeFirst(c *Call, started *instance) {
 		im.reportNoImage(fmt.Errorf("try the memory image: %w", err), started.startTook)
 		return
 	}
+	im.useCold(s)
+}
+
+// useCold lets new instances be made from the cold snapshot.
+func (im *images) useCold(s *snapshot) {
 	m := im.m
 	why := "the memory is restored after each message"
 	if m.kind.SharesMemory {

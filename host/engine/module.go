@@ -43,7 +43,7 @@ type Module struct {
 	declared   declarations
 	starting   sync.Mutex   // held by Start
 	startCPU   atomic.Int64 // see StartCPU
-	startState sync.Map     // see capability.Run.Started
+	startState sync.Map     // by the name of a capability; see capability.Run.Started
 }
 
 var errUnloaded = errors.New("the handler was unloaded")
@@ -127,6 +127,10 @@ func (m *Module) start(ctx context.Context) error {
 	}
 	var c Call
 	end := m.useBase(ctx)
+	if end.Cause == "" && m.recallImage() {
+		m.pool.leave(nil, false)
+		return nil
+	}
 	if end.Cause == "" {
 		inst, end = m.supply.startWithoutMessage(ctx, &c, newDrawTracker(ctx, m))
 	}
@@ -150,6 +154,7 @@ func (m *Module) start(ctx context.Context) error {
 	if c.run.start.draws.missesImage(&m.cfg) {
 		return lateStart(errSlowControlStart)
 	}
+	m.storeImage()
 	return useSamples(ctx, m)
 }
 

@@ -17,8 +17,8 @@ type Assignment struct {
 	// Read returns the version's module and sidecar. It is called for each load, and again after an error. If Read is nil,
 	// the job has no handler.
 	Read func(context.Context) (module, sidecar []byte, err error)
-	// Digest is the SHA-256 of the module, and Sidecar returns only the sidecar. With both, a version that has started before a
-	// restart is not read until a message needs it.
+	// Digest is the SHA-256 of the module, which is then not computed again, and Sidecar returns only the sidecar. With both, a
+	// version that has started before a restart is not read until a message needs it.
 	Digest  string
 	Sidecar func(context.Context) ([]byte, error)
 	// Trusted is true if the setting trust_sidecars applies to the sidecar. Otherwise the sidecar cannot grant access.
@@ -36,7 +36,7 @@ type Assignment struct {
 }
 
 // ownerTag has the fields that only the host uses; see runtag.Of. The alias keeps the embedded field unexported.
-type ownerTag = runtag.Tag[runtag.Owner]
+type ownerTag = runtag.Tag[runtag.Assignment]
 
 // ErrUnread is the reason for another try after Assignment.Read has failed.
 var ErrUnread = errors.New("a running host tries again")
@@ -135,6 +135,9 @@ func (d *Directory) loadAssigned(ctx context.Context, t task) {
 	}
 	d.conclude(j, p, func() (*Change, *Plugin) {
 		cutOff := err != nil && ctx.Err() != nil
+		if onCheck := runtag.Of(a).OnCheck; onCheck != nil && err == nil {
+			onCheck(p.sharedCheck())
+		}
 		change, unused := d.finish(ctx, t, p, src.digest, err)
 		if a.OnLoad != nil && !cutOff {
 			a.OnLoad(err)

@@ -16,11 +16,13 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// This file remembers which versions have started, so that a crowded host need not read their modules after a restart. The memory
-// only saves work: a version is started in any case before it gets a message, and its messages wait if that fails.
+// This file remembers which versions have started, here or on another host, so that a crowded host need not read their modules
+// when it starts. The memory only saves work: a version is started in any case before it gets a message, and its messages wait
+// if that fails.
 
 // saveEvery is the least time between two writes of Options.Checks.
 const saveEvery = 10 * time.Second
@@ -91,11 +93,39 @@ func (d *Directory) saveChecks() {
 	}
 }
 
-// recall returns an idle Plugin for a version that has started before the last restart, or nil. It reads only the sidecar.
+// maxShared is the size of the largest result of sharedCheck.
+const maxShared = 512
+
+// sharedCheck returns the check of a version for other hosts, or nil if they must start the version themselves. What a start
+// declares may be large, or made from a secret, so each host finds that out for itself.
+func (p *Plugin) sharedCheck() []byte {
+	f := p.version.facts
+	f.Digest, f.Cost = "", 0
+	text, err := json.Marshal(check{Key: p.source.checkKey, Facts: f})
+	if err != nil || len(text) > maxShared || len(f.Declared)+len(f.Program) > 0 {
+		return nil
+	}
+	return text
+}
+
+// checkOfAnother returns the check that another host has made of an assignment, which may be nil.
+func checkOfAnother(ctx context.Context, a *Assignment) (c check, ok bool) {
+	if a == nil || runtag.Of(a).Check == nil {
+		return c, false
+	}
+	ok = json.Unmarshal(runtag.Of(a).Check(ctx), &c) == nil
+	c.Facts.Digest = a.Digest
+	return c, ok
+}
+
+// recall returns an idle Plugin for a version that has started before this process, or nil. It reads only the sidecar.
 func (d *Directory) recall(ctx context.Context, name string, s stamp) *Plugin {
 	d.mu.Lock()
 	earlier, ok := d.checks[name]
 	d.mu.Unlock()
+	if !ok {
+		earlier, ok = checkOfAnother(ctx, s.assigned)
+	}
 	src := &source{stamp: s}
 	var err error
 	switch {

@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -56,7 +57,9 @@ func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, v
 			return nil, err
 		}
 		old = &Plugin{handler: h, origin: tape.OriginIn(ctx)}
-		if old.version, err = d.start(ctx, module, digest, h, EngineConfig(h)); err != nil {
+		c := EngineConfig(h)
+		runtag.Of(&c).Earlier = true
+		if old.version, err = d.start(ctx, module, digest, h, c); err != nil {
 			return nil, err
 		}
 	}

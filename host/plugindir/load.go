@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -145,6 +146,7 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	granted, closeHTTP := WithHTTP(ec, h, d.o.OnHTTP)
 	granted.Origin = origin
+	runtag.Of(&granted).Digest = digest
 	var cpu atomic.Int64
 	granted.OnCPU = func(used time.Duration) {
 		cpu.Add(int64(used))
@@ -217,12 +219,14 @@ func (d *Directory) checkSize(name string, size uint64) error {
 // digestOf returns the SHA-256 of a module, or "" for any other file. A link may point at a secret,
 // which could be guessed from its digest.
 func digestOf(module []byte) string {
-	if !bytes.HasPrefix(module, []byte("\x00asm")) {
+	if !isModule(module) {
 		return ""
 	}
 	sum := sha256.Sum256(module)
 	return hex.EncodeToString(sum[:])
 }
+
+func isModule(file []byte) bool { return bytes.HasPrefix(file, []byte("\x00asm")) }
 
 // finish records the result of a load and lets a new version take over. It returns the change to
 // report and the Plugin to release. The caller does both after finish has unlocked mu.

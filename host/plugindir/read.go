@@ -56,7 +56,11 @@ func (d *Directory) readVersion(ctx context.Context, name string, s stamp) (src 
 	} else {
 		err = d.checkSize(name, uint64(len(module)))
 	}
-	src.digest = digestOf(module)
+	if a := s.assigned; a != nil && a.Digest != "" && isModule(module) {
+		src.digest = a.Digest
+	} else {
+		src.digest = digestOf(module)
+	}
 	return src, module, err
 }
 

@@ -31,7 +31,8 @@ type Run interface {
 	Refused(Refusal)
 	// Kept returns a place that lasts as long as the guest's memory, or nil if that serves only this message.
 	Kept(k *Kind) *any
-	// Started returns a place for what the module has done while it started. All its instances share that.
+	// Started returns a place for what the module has done while it started. All its instances share that. It is stored
+	// with the module's image, so the image is not stored unless gob can encode the keys and values.
 	Started(k *Kind) *sync.Map
 
 	// Seat returns the message's seat at its handler's resource, or nil.

@@ -113,6 +113,17 @@ func (s *Set) Add(text []byte, scrub func(string) string) error {
 	return nil
 }
 
+// Restore replaces the declarations by a result of List.
+func (s *Set) Restore(p Program) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all, s.size = map[identity]Declaration{}, 0
+	for _, d := range p {
+		s.all[identity{d.Kind, d.Queue, d.Job, d.Name}] = d
+		s.size += d.size()
+	}
+}
+
 func (d *Declaration) size() int {
 	return len(d.Queue) + len(d.Job) + len(d.Name) + len(d.Cron) + len(d.Timezone) + len(d.Payload) + len(d.Note)
 }

@@ -110,6 +110,12 @@ func (b *Bucket) Each(ctx context.Context, visit func(file string, value []byte)
 	return nil
 }
 
+// Has reports whether a key is known to have a value.
+func (b *Bucket) Has(key string) bool {
+	_, err := os.Stat(b.file([]byte(key)))
+	return err == nil
+}
+
 func notFound(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return drivers.ErrNotFound

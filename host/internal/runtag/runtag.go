@@ -2,7 +2,12 @@
 // get no new exported name.
 package runtag
 
-import "github.com/guesthand/guesthand/drivers"
+import (
+	"context"
+	"io"
+
+	"github.com/guesthand/guesthand/drivers"
+)
 
 // Input is the host's part of an engine.Input.
 type Input struct {
@@ -16,10 +21,35 @@ type Result struct {
 	Wrote bool
 }
 
-// Owner is the host's part of an engine.Config and of a plugindir.Assignment.
-type Owner struct {
+// Config is the host's part of an engine.Config.
+type Config struct {
 	// Customer is "" unless the handler belongs to a plan.
 	Customer string
+	// Digest is the SHA-256 of the module in hex, or "". The engine trusts it, and finds compiled code by it.
+	Digest string
+	// Earlier is true for a version that only finishes durable messages.
+	Earlier bool
+	// Images keeps the result of the module's start. It may be nil.
+	Images Images
+}
+
+// Images has one image for each job. about stands for everything that the image depends on.
+type Images interface {
+	// Get calls read if the job may have such an image, and reports whether read has succeeded. The reader returns only
+	// bytes that Put has written, in their order, but it may fail before their end.
+	Get(job string, about []byte, read func(io.Reader) error) bool
+	// Put replaces the job's image by the size bytes from write, if there is room for them.
+	Put(job, customer string, about []byte, size int64, write func(io.Writer) error)
+}
+
+// Assignment is the host's part of a plugindir.Assignment.
+type Assignment struct {
+	// Customer is "" unless the handler belongs to a plan.
+	Customer string
+	// OnCheck is called before OnLoad, with a description of a start that has succeeded. It may be nil.
+	OnCheck func(check []byte)
+	// Check returns such a description from another host, or nil if this host must start the version itself. It may be nil.
+	Check func(context.Context) []byte
 }
 
 // Limit is the host's part of a limit.Limit.

@@ -44,13 +44,15 @@ func (s *Shipper) Rollback(ctx context.Context, job string, version Name, token 
 			return Change{}, err
 		}
 		read := func(ctx context.Context) (_, _ []byte, _ error) { return s.contents.read(ctx, v) }
-		if err := s.try(ctx, job, r.Owner, read); err != nil {
+		check, err := s.try(ctx, job, v.Digest, r.Owner, read)
+		if err != nil {
 			return Change{}, err
 		}
 		return s.publisher.apply(ctx, r, deployed, func(next *record.Record) {
 			now := time.Now().UTC()
 			next.EndCanary(record.Rejected, from.reason, from.counts, now)
 			next.Serve(next.Add(v), now)
+			next.NoteCheck(v.Digest, check)
 		})
 	})
 }

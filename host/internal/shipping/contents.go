@@ -32,7 +32,7 @@ type contents struct {
 // contentsOnDisk returns the contents in a host's data directory.
 func contentsOnDisk(c *config.Config) *contents {
 	own := bucketIn(c, piecesDir)
-	return &contents{own: own, source: pieces.Source{Own: own}}
+	return &contents{own: own, source: pieces.Source{Own: own, Intact: new(pieces.Intact)}}
 }
 
 // get returns the content with an id, or nil for "".
@@ -47,6 +47,13 @@ func (c *contents) get(ctx context.Context, id string) ([]byte, error) {
 		c.missed.Store(true)
 	}
 	return content, err
+}
+
+// fetch copies the pieces of a content to the disk, without reading the ones that are there.
+func (c *contents) fetch(ctx context.Context, id string) error {
+	c.inUse.RLock()
+	defer c.inUse.RUnlock()
+	return c.source.Fetch(ctx, id, c.own.Has)
 }
 
 // read returns the module and the sidecar of a version.

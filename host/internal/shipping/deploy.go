@@ -14,12 +14,14 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -219,7 +221,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 		return Change{}, err
 	}
 	var module []byte
-	err = s.try(ctx, r.Job, owner, func(context.Context) (_, _ []byte, err error) {
+	check, err := s.try(ctx, r.Job, up.digest, owner, func(context.Context) (_, _ []byte, err error) {
 		module, err = os.ReadFile(up.file)
 		return module, sidecar, err
 	})
@@ -259,6 +261,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 			number := next.Add(v)
 			next.Canary = &record.Canary{ID: rand.Text(), Version: number, Against: next.Serving, Rules: *up.Canary, State: record.Running, Began: now}
 		}
+		next.NoteCheck(v.Digest, check)
 		s.counts.trimAfterDeploy(ctx, next, s.publisher.versionsToKeep(*next))
 	})
 }
@@ -322,24 +325,30 @@ func (r *refusal) Error() string { return fmt.Sprintf("the host refuses %s: %v",
 func (r *refusal) Unwrap() error { return ErrRefused }
 
 // try loads and starts a version once. read may be called again if the load makes way for another, but never after try has
-// succeeded. The caller has claimed the job.
-func (s *Shipper) try(ctx context.Context, job string, owner record.Owner, read func(context.Context) (module, sidecar []byte, err error)) error {
+// succeeded. The caller has claimed the job. check is for record.Record.NoteCheck.
+func (s *Shipper) try(ctx context.Context, job, digest string, owner record.Owner,
+	read func(context.Context) (module, sidecar []byte, err error)) (check []byte, err error) {
 	loaded := make(chan error, 1)
-	a := &plugindir.Assignment{Read: read, Resolve: resolverOf(job, owner), Trusted: s.store == nil, OnLoad: func(err error) {
+	a := &plugindir.Assignment{Read: read, Digest: digest, Resolve: resolverOf(job, owner), Trusted: s.store == nil, OnLoad: func(err error) {
 		select {
 		case loaded <- err:
 		default:
 		}
 	}}
+	var checked atomic.Value
+	if s.store != nil {
+		runtag.Of(a).OnCheck = func(check []byte) { checked.Store(check) }
+	}
 	s.trials.Assign(job, ownedBy(owner, a))
 	defer s.trials.Assign(job, nil)
 	select {
 	case err := <-loaded:
 		if err != nil {
-			return &refusal{job: job, cause: plugindir.Cause(err)}
+			return nil, &refusal{job: job, cause: plugindir.Cause(err)}
 		}
-		return nil
+		check, _ = checked.Load().([]byte)
+		return check, nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/filebucket"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -30,6 +31,7 @@ type following struct {
 	contents          *contents
 	records           *records
 	notes             *filebucket.Bucket // the deployed version of each job that last served here
+	opened            time.Time
 
 	wake chan struct{} // has room for one signal
 
@@ -173,9 +175,22 @@ func (f *following) followServing(name string, j *job, changed bool) {
 		a = f.assignment(name, j.main, false)
 		if last, ok := f.served[name]; ok && !last.Same(want) && last.Owner == want.Owner {
 			a.Fallback = f.assignment(name, &version{Version: last, terms: now}, false)
+		} else if j.record.Changed.Before(f.opened) { // a deploy that this host has seen waits for the host's own verdict
+			runtag.Of(a).Check = f.checkOf(want, j.record.Checks[want.Digest])
 		}
 	}
 	f.plugins.Assign(name, a)
+}
+
+// checkOf returns a function for runtag.Assignment.Check. It copies the module to the disk, as a start would: the host must be able
+// to load it while the store is away, and to repair a store that has lost it.
+func (f *following) checkOf(v record.Version, check []byte) func(context.Context) []byte {
+	return func(ctx context.Context) []byte {
+		if check == nil || f.contents.fetch(ctx, v.Module) != nil { // the whole load reports the error
+			return nil
+		}
+		return check
+	}
 }
 
 // withdrawals returns an error for each job that has lost its handler, because its version cannot be loaded under new terms.

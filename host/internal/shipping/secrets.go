@@ -71,9 +71,11 @@ func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange)
 		}
 		keepApart(&next, r.Owner, c)
 		read := func(ctx context.Context) (_, _ []byte, _ error) { return s.contents.read(ctx, serving) }
-		if err := s.try(ctx, job, next.Owner, read); err != nil {
+		check, err := s.try(ctx, job, serving.Digest, next.Owner, read)
+		if err != nil {
 			return Change{}, err
 		}
+		next.NoteCheck(serving.Digest, check)
 		done := Change{Job: job, Version: serving.Number, Digest: serving.Digest}
 		return done, s.store.catalog.Change(ctx, job, catalog.Operator, s.publisher.replaceIfRoom(r.Revision, next))
 	})

@@ -182,7 +182,7 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 	var sharedCounts *counter
 	if c.Store.Handlers {
 		s.store = newStore(c, o, s.contents.own)
-		s.contents.source = s.store.modules.Pieces
+		s.contents.source.Shared = s.store.modules.Pieces.Shared
 		sharedCounts = &counter{bucket: s.store.board, keys: s.store.keys}
 	}
 	s.records = records{config: s.config, plugins: s.Plugins, store: s.store, history: &s.history, contents: s.contents}
@@ -192,7 +192,7 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 		own: counter{bucket: bucketIn(c, "counts"), keys: seal.Keys{nil}}, shared: sharedCounts}
 	s.jobs = following{log: s.log, plugins: s.Plugins, canaries: s.canaries, table: &s.Canaries, contents: s.contents, records: &s.records,
 		notes: bucketIn(c, "served"), wake: make(chan struct{}, 1), marked: map[string]bool{}, all: map[string]*job{},
-		watched: map[string]bool{}, served: map[string]record.Version{}, editions: map[string]int{}}
+		watched: map[string]bool{}, served: map[string]record.Version{}, editions: map[string]int{}, opened: time.Now()}
 	s.files = pluginFiles{dir: o.Plugins.Dir, config: s.config, log: s.log, plugins: s.Plugins, contents: s.contents, records: &s.records,
 		counts: &s.counts}
 	s.hosts = reporter{id: o.ID, name: o.Name, keys: seal.KeysOf(c), peers: o.Peers, store: s.store, records: &s.records, jobs: &s.jobs}

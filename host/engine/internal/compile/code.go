@@ -3,6 +3,7 @@ package compile
 import (
 	"bytes"
 	"crypto/sha256"
+	"fmt"
 	"math"
 	"strings"
 
@@ -48,6 +49,9 @@ type Facts struct {
 	Globals []string // exports of the mutable globals
 	Alters  bool     // the module can change tables or drop segments, and exports whether it did
 }
+
+// Identity differs between the results of compiling different cores, or one core in different ways.
+func (c *Code) Identity() string { return fmt.Sprint(c.key, c.Globals) }
 
 func (c *Code) isUsable() bool {
 	select {

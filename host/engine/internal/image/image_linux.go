@@ -30,12 +30,17 @@ func writtenPages(memory []byte) []span {
 
 // share gives an outline its bytes, in a memfd. An error means that the system refuses one.
 func (i *Image) share(memory []byte) error {
+	return i.shareWith(func(f memfd) error { return f.write(memory, func(p int) bool { return !i.borrows(p) }) })
+}
+
+// shareWith is share with a function that writes the pages. It leaves holes for the blank pages, and for those of a base.
+func (i *Image) shareWith(write func(memfd) error) error {
 	fd, err := unix.MemfdCreate("guesthand", unix.MFD_CLOEXEC)
 	if err != nil {
 		return fmt.Errorf("memfd_create: %w", err)
 	}
 	f := memfd{i, fd}
-	if err := f.fill(memory); err != nil {
+	if err := f.fill(write); err != nil {
 		return errors.Join(err, unix.Close(fd))
 	}
 	i.store = f
@@ -50,26 +55,21 @@ func (f memfd) write(memory []byte, chosen func(page int) bool) error {
 		for p < len(blank) && !blank[p] && chosen(p) {
 			p++
 		}
-		for at := first * osPage; at < p*osPage; {
-			n, err := unix.Pwrite(f.fd, memory[at:p*osPage], int64(at))
-			if err != nil {
-				return fmt.Errorf("write the image: %w", err)
-			}
-			at += n
+		if err := f.writeAt(memory[first*osPage:p*osPage], first*osPage); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// fill leaves holes for the blank pages, and for those of a base.
-func (f memfd) fill(memory []byte) (err error) {
-	if err := unix.Ftruncate(f.fd, int64(len(memory))); err != nil {
+func (f memfd) fill(write func(memfd) error) (err error) {
+	if err := unix.Ftruncate(f.fd, int64(f.image.size)); err != nil {
 		return fmt.Errorf("size the image: %w", err)
 	}
-	if err := f.write(memory, func(p int) bool { return !f.image.borrows(p) }); err != nil {
+	if err := write(f); err != nil {
 		return err
 	}
-	if f.image.view, err = unix.Mmap(f.fd, 0, len(memory), unix.PROT_READ, unix.MAP_PRIVATE); err != nil {
+	if f.image.view, err = unix.Mmap(f.fd, 0, int(f.image.size), unix.PROT_READ, unix.MAP_PRIVATE); err != nil {
 		return fmt.Errorf("map the image: %w", err)
 	}
 	return nil

@@ -86,13 +86,20 @@ func (i *Image) lend(changed []bool, account Account) *borrowing {
 	slices.SortStableFunc(runs, func(a, b run) int { return cmp.Compare(b.saves, a.saves) })
 	b := &borrowing{base: i, has: make([]bool, len(changed)), account: account}
 	for _, r := range runs[:min(len(runs), maxBorrowed)] {
-		b.runs = append(b.runs, span{r.first * osPage, (r.end - r.first) * osPage})
-		b.saved += r.saves
-		for p := r.first; p < r.end; p++ {
-			b.has[p] = true
-		}
+		b.add(r.first, r.end)
 	}
 	return b
+}
+
+// add borrows the pages from first up to end.
+func (b *borrowing) add(first, end int) {
+	b.runs = append(b.runs, span{first * osPage, (end - first) * osPage})
+	for p := first; p < end; p++ {
+		b.has[p] = true
+		if !b.base.blank[p] {
+			b.saved++
+		}
+	}
 }
 
 // borrows reports whether the image has left a page to its base.

@@ -1,6 +1,8 @@
 package sql
 
 import (
+	"bytes"
+	"encoding/gob"
 	"slices"
 	"strconv"
 	"strings"
@@ -270,4 +272,25 @@ func (cmd *command) argument(a statement.Argument) (value *string, known bool) {
 	}
 	text, ok := textOf(cmd.typeOf(a.Param-1), formatOf(cmd.bind.ParameterFormatCodes, a.Param-1), raw)
 	return &text, ok
+}
+
+// The settings of the connections that a start has made are stored with its image; see capability.Run.Started.
+func init() { gob.Register([]setting{}) }
+
+type storedSetting struct {
+	Name, Text, Value string
+	Late              bool
+}
+
+func (s setting) GobEncode() ([]byte, error) {
+	var b bytes.Buffer
+	err := gob.NewEncoder(&b).Encode(storedSetting{s.name, s.text, s.value, s.late})
+	return b.Bytes(), err
+}
+
+func (s *setting) GobDecode(b []byte) error {
+	var stored storedSetting
+	err := gob.NewDecoder(bytes.NewReader(b)).Decode(&stored)
+	*s = setting{stored.Name, stored.Text, stored.Value, stored.Late}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
@@ -20,13 +21,15 @@ import (
 	metered "github.com/guesthand/guesthand/host/internal/meter/usage"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/canary"
+	"github.com/guesthand/guesthand/host/internal/shipping/images"
 	"github.com/guesthand/guesthand/host/internal/shipping/usage"
 	"github.com/guesthand/guesthand/host/internal/stage"
 )
 
 // Feature describes the deploys. Its Part.Value is a *shipping.Shipper.
 var Feature = feature.Feature{
-	Routes: routes,
+	Settings: images.Table,
+	Routes:   routes,
 	Errors: []api.Error{
 		{Err: shipping.ErrConflict, Code: "conflict", Status: http.StatusConflict},
 		{Err: shipping.ErrRefused, Code: "refused", Status: http.StatusUnprocessableEntity},
@@ -37,6 +40,7 @@ var Feature = feature.Feature{
 type deploys struct {
 	site    *feature.Site
 	engine  *engine.Engine
+	images  *images.Store
 	shipper *shipping.Shipper
 }
 
@@ -55,6 +59,7 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 	c, meter, plugins := s.Config(), feature.Of[metered.Usage](s.Parts).Meter, s.Host.Plugins
 	meter.Handlers = func() int { return d.shipper.Plugins.Len() }
 	plugins.Engine, plugins.OnCPU, plugins.Checks = d.engine, meter.Loaded, filepath.Join(shipping.Dir(c), "checked.json")
+	d.openImages(&plugins)
 	d.shipper, err = shipping.Open(ctx, shipping.Options{Plugins: plugins, ID: s.Host.ID, Name: s.Name, OnTrialCPU: meter.Outside,
 		Peers:       func(ctx context.Context) ([]shipping.Peer, error) { return Peers(ctx, s) },
 		Bucket:      func(o drivers.BucketOptions) cas.ReadBucket { return s.Bucket(c.Store.Broker, o) },
@@ -74,7 +79,7 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 		}})
 	stages := []stage.Stage{canaries, usage.Stage(&d.shipper.Usage), d.shipper.Owners.Stage()}
 	return feature.Part{Value: d.shipper, Stages: stages, Entry: d.shipper.Peer(), Metrics: canaryMetric{d.shipper},
-		Run: d.shipper.Run, Reload: d.shipper.Reconfigure, Problems: d.problems, Close: d.close}, nil
+		Run: d.run, Reload: d.shipper.Reconfigure, Problems: d.problems, Close: d.close}, nil
 }
 
 // Peers lists the other hosts that are alive.
@@ -137,7 +142,15 @@ func (d *deploys) problems(map[string]error) (all []problems.Problem) {
 	return all
 }
 
+func (d *deploys) run(ctx context.Context) error {
+	var sweeping sync.WaitGroup
+	defer sweeping.Wait()
+	sweeping.Go(func() { d.images.Run(ctx, d.hasHandler) })
+	return d.shipper.Run(ctx)
+}
+
 func (d *deploys) close(ctx context.Context) error {
 	d.shipper.Close()
+	d.images.Close()
 	return d.engine.Close(ctx)
 }

@@ -11,6 +11,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"sync"
 
@@ -18,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/memo"
 )
 
 // MaxContent is the size of the largest content, in bytes.
@@ -101,7 +103,14 @@ func (c Content) PutBeside(ctx context.Context, b drivers.Bucket, intact []strin
 }
 
 // Source is where content is read. Pieces that Own lacks are read from Shared, and copied to Own. Shared may be nil.
-type Source struct{ Own, Shared drivers.Bucket }
+type Source struct {
+	Own, Shared drivers.Bucket
+	Intact      *Intact // may be nil
+}
+
+// Intact has the CRC-32 of each value in Own that has proved to match its key. A CRC finds later damage many times faster than
+// the digest does. It would not find a forgery, but whoever can write to the host's own disk controls the host anyway.
+type Intact = memo.Map[string, uint32]
 
 // Get returns the content with an id.
 func (s Source) Get(ctx context.Context, id string) ([]byte, error) {
@@ -114,7 +123,25 @@ func (s Source) Get(ctx context.Context, id string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys := keysIn(list)
+	all, err := s.pieces(ctx, z, keysIn(list))
+	return bytes.Join(all, nil), err
+}
+
+// Fetch copies the pieces of a content to Own. It leaves out the ones for which has is true.
+func (s Source) Fetch(ctx context.Context, id string, has func(key string) bool) error {
+	z, err := newCodec()
+	if err != nil {
+		return err
+	}
+	defer z.close()
+	list, err := s.piece(ctx, z, id)
+	if err == nil {
+		_, err = s.pieces(ctx, z, slices.DeleteFunc(keysIn(list), has))
+	}
+	return err
+}
+
+func (s Source) pieces(ctx context.Context, z *codec, keys []string) ([][]byte, error) {
 	all := make([][]byte, len(keys))
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(atOnce)
@@ -129,7 +156,7 @@ func (s Source) Get(ctx context.Context, id string) ([]byte, error) {
 	if err := reads.Wait(); err != nil {
 		return nil, err
 	}
-	return bytes.Join(all, nil), nil
+	return all, nil
 }
 
 // Keys returns the keys that the contents with these ids have in a bucket. For a content whose list is lost, that is only its id.
@@ -173,11 +200,11 @@ func Stored(ctx context.Context, b drivers.Bucket) (map[string]bool, error) {
 }
 
 func (s Source) piece(ctx context.Context, z *codec, key string) ([]byte, error) {
-	piece, _, err := z.get(ctx, s.Own, key)
+	piece, _, err := z.get(ctx, s.Own, key, s.Intact)
 	if !errors.Is(err, ErrMissing) || s.Shared == nil {
 		return piece, err
 	}
-	piece, value, err := z.get(ctx, s.Shared, key)
+	piece, value, err := z.get(ctx, s.Shared, key, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -201,23 +228,35 @@ func newCodec() (*codec, error) {
 
 func (z *codec) close() { z.decoder.Close() }
 
-// get returns a piece, and the value that it is stored as.
-func (z *codec) get(ctx context.Context, b drivers.Bucket, key string) (piece, value []byte, err error) {
+// get returns a piece, and the value that it is stored as. intact may be nil.
+func (z *codec) get(ctx context.Context, b drivers.Bucket, key string, intact *Intact) (piece, value []byte, err error) {
 	value, err = b.Get(ctx, []byte(key))
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return nil, nil, err
 	}
 	if len(value) > 0 && value[0] == format {
 		piece, err = z.decoder.DecodeAll(value[1:], nil)
-		if err == nil && keyOf(piece) == key && len(value) <= len(piece)+maxFraming {
+		if err == nil && matches(key, piece, value, intact) && len(value) <= len(piece)+maxFraming {
 			return piece, value, nil
 		}
 	}
 	return nil, nil, fmt.Errorf("%w (%.12s)", ErrMissing, key)
 }
 
+func matches(key string, piece, value []byte, intact *Intact) bool {
+	if intact == nil {
+		return keyOf(piece) == key
+	}
+	sum := crc32.ChecksumIEEE(value)
+	if proved, known := intact.Get(key); (!known || proved != sum) && keyOf(piece) != key {
+		return false
+	}
+	intact.Set(key, sum)
+	return true
+}
+
 func (z *codec) put(ctx context.Context, b drivers.Bucket, key string, piece []byte) error {
-	if _, _, err := z.get(ctx, b, key); !errors.Is(err, ErrMissing) {
+	if _, _, err := z.get(ctx, b, key, nil); !errors.Is(err, ErrMissing) {
 		return err
 	}
 	encoder, err := z.encoder()

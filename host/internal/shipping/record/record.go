@@ -4,6 +4,8 @@ package record
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -47,6 +49,16 @@ type Record struct {
 	UsesFile bool `json:"uses_file,omitempty"`
 	// Owner is zero unless the job was deployed within a plan. After a removal it stays, without its secrets.
 	Owner Owner `json:"owner,omitzero"`
+	// Checks say with which settings a module has started, by its digest, so that a new host need not start it. Copies of a record
+	// share the map.
+	Checks map[string]json.RawMessage `json:"checks,omitempty"`
+}
+
+// NoteCheck keeps the check of a module, beside that of the serving one. check may be nil.
+func (r *Record) NoteCheck(digest string, check []byte) {
+	serving, _ := r.Version(r.Serving)
+	r.Checks = map[string]json.RawMessage{serving.Digest: r.Checks[serving.Digest], digest: check}
+	maps.DeleteFunc(r.Checks, func(_ string, check json.RawMessage) bool { return check == nil })
 }
 
 // Version is a module with its sidecar.
