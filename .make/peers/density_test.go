@@ -49,7 +49,10 @@ func TestDensityTable(t *testing.T) {
 	var p page
 	p.line("\nMeasured on %s\n", machineLine(host.bench(100, "--broker", "memory", "--rate", "0"), "each figure once"))
 
-	peer := startWorkerd(t, scripts)
+	peer := startWorkerd(t, scripts, func(i int) []byte {
+		return []byte("export default { async fetch(request) { const order = await request.json(); return Response.json(" +
+			fmt.Sprintf(densityAnswer, scriptName(i)) + "); } };")
+	})
 	peerFirst := peer.untilAnswer(scripts - 1)
 	peer.rest()
 	peerMemory := peer.memoryWithImages()
@@ -122,16 +125,15 @@ func writeIn(t *testing.T, dir, name, text string) {
 }
 
 // startWorkerd gives each script a service of its own, behind one that routes by the path.
-func startWorkerd(t *testing.T, scripts int) *dense {
+func startWorkerd(t *testing.T, scripts int, script func(i int) []byte) *dense {
 	const service = `(name = %q, worker = (modules = [(name = "main.js", esModule = embed "%[1]s.js")], ` +
-		`compatibilityDate = "2025-01-01", globalOutbound = "nowhere", bindings = [%s]))`
+		`compatibilityDate = "2025-01-01", compatibilityFlags = ["allow_eval_during_startup"], globalOutbound = "nowhere", bindings = [%s]))`
 	dir, address := t.TempDir(), freeAddress(t)
 	services := []string{`(name = "nowhere", network = (allow = []))`}
 	var bindings []string
 	for i := range scripts {
 		name := scriptName(i)
-		writeIn(t, dir, name+".js", "export default { async fetch(request) { const order = await request.json(); return Response.json("+
-			fmt.Sprintf(densityAnswer, name)+"); } };")
+		writeIn(t, dir, name+".js", string(script(i)))
 		services = append(services, fmt.Sprintf(service, name, ""))
 		bindings = append(bindings, fmt.Sprintf("(name = %q, service = %[1]q)", name))
 	}
