@@ -4,10 +4,11 @@ package rewrite
 // the guest would yield every few bytecodes. So a round pays for about shortPath instructions, and a longer path
 // pays a toll on its way.
 const (
-	shortPath   = 128
-	largeSwitch = 40 // bytes of a br_table
-	manyCases   = 8
-	tailBytes   = 100
+	shortPath      = 128
+	largeSwitch    = 40 // bytes of a br_table
+	dispatchSwitch = 200
+	manyCases      = 8
+	tailBytes      = 100
 )
 
 // toll is a charge before the instruction at an offset. It pays for that instruction and for the path that leads to

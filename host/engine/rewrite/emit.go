@@ -145,6 +145,12 @@ func (e *emitter) loop(region int, opcode []byte) {
 		e.op(opGlobalGet, e.p.yieldGlobal())
 		e.op(opLocalSet, e.ticks)
 	}
+	// On each way back to a loop's head, wazero reloads the registers that were in use where the loop began. A call empties them.
+	// This one does nothing, because no table has such an entry.
+	if at.dispatches && e.p.lazy != nil {
+		e.i32(-1)
+		e.op(opCall, e.p.fillFunc())
+	}
 	e.d = append(e.d, opcode...)
 	if typ := opcode[1]; typ == typeEmpty || isValType(typ) {
 		e.chargeAtHead(at.cost, e.inLocal(region))

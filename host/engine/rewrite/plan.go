@@ -22,6 +22,8 @@ type region struct {
 	parent int  // the surrounding region; -1 for the function itself
 	cost   int  // instructions on its longest path, including the prepaid ones of callees; until measure, all of its own
 	calls  bool // has calls or bulk instructions, which change the global counter
+	// dispatches is true if it has a br_table of dispatchSwitch bytes, as the main loop of an interpreter does.
+	dispatches bool
 }
 
 // call is a call to a defined function from a region.
@@ -172,6 +174,7 @@ func (m *Module) scan(i int) error {
 				at.cost += hostCost
 			}
 		case opBrTable:
+			at.dispatches = at.dispatches || r.pos-start > dispatchSwitch
 			s.switches = s.switches || r.pos-start > largeSwitch
 		case opCallIndirect:
 			at.calls = true

@@ -12,23 +12,24 @@
 //
 // # Yields
 //
-// Every loop head and every function entry charges a counter. When the counter is used up, the guest calls the
+// Every loop head and the entry of most functions charges a counter. When the counter is used up, the guest calls the
 // import YieldModule.YieldName. A charge is 1, plus 1 for each 16 instructions that the loop's body or the
 // function can run before the next charge. So there are at most about 16 times Options.Every instructions
-// between two yields, in any module. That takes milliseconds, even if each instruction waits for memory. Small
-// functions without loops that call only functions of the same kind are not charged: their instructions count
-// for their callers. The loop of an interpreter has more charges within its long cases, so that short ones pay less.
+// between two yields, in any module. That usually takes a tenth of a millisecond, and some tens of milliseconds if
+// each instruction waits for memory. The entry of a function that is short outside its loops is not charged: these
+// instructions count for its callers. Every recursion keeps a charge, and a call of an import counts as 128 instructions.
+// The loop of an interpreter has more charges within its long cases, so that short ones pay less.
 //
 // A few instructions work on up to the whole memory or table: memory.fill, memory.copy, memory.init, and their
-// counterparts for tables. They charge 1 more for each 4096 bytes or entries, so a yield comes after about
-// Options.Every times 4096 of them. A memory.fill or memory.copy of more than a megabyte is split into
+// counterparts for tables. They charge 1 more for each 512 bytes or entries, so a yield comes after about
+// Options.Every times 512 of them. A memory.fill or memory.copy of more than a megabyte is split into
 // portions, with a yield before each portion.
 //
 // # Depth
 //
 // Options.MaxDepth limits nested calls. Endless recursion then ends with a cause that the host knows, and
-// before the engine's own stack has grown by a hundred megabytes. Every function that is charged and calls
-// others keeps its depth in a local. It writes the depth to a global before each call, so nothing has to be
+// before the engine's own stack has grown by a hundred megabytes. Every function that calls others, except
+// small ones without loops, keeps its depth in a local. It writes the depth to a global before each call, so nothing has to be
 // undone on the many ways out of a function. Exported functions get a wrapper that restores the depth for the
 // next call from outside. If the depth is exceeded, the guest calls the import YieldModule.DepthName, which
 // must not return.
@@ -92,7 +93,7 @@ const (
 )
 
 // DefaultEvery is the number of charges between two yields. The tightest loop takes about a nanosecond per
-// charge and a yield about 50 ns, so yields cost about 1 %.
+// charge, and a yield with the host's checks about 300 ns, so yields cost about 1 %.
 const DefaultEvery = 25000
 
 // MaxTable is the number of entries that a module's tables may have together. An entry costs the host 8 bytes

@@ -72,6 +72,33 @@ static no_inline JSStackFrame *stack_put_frames(void) {
 	return outermost;
 }
 
+/* places() returns FILE:LINE of the innermost call outside the platform and, on a second line, that of the innermost call in the
+ * author's own files. Either may be empty. It costs a fraction of an Error's stack. */
+static JSValue js_places(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	const char platform[] = "guesthand:";
+	char buffer[256];
+	DynBuf text;
+	js_dbuf_init(ctx, &text);
+	bool is_first = true;
+	for (JSStackFrame *frame = rt->current_stack_frame; frame; frame = frame->prev_frame) {
+		JSFunctionBytecode *code = JS_GetFunctionBytecode(frame->cur_func);
+		if (!code || !code->has_debug) continue;
+		const char *file = JS_AtomGetStr(ctx, buffer, sizeof buffer, code->debug.filename);
+		if (!strncmp(file, platform, sizeof platform - 1)) continue;
+		int column, line = find_line_num(ctx, code, frame->cur_pc - code->byte_code_buf - 1, &column);
+		file = locate(file, &line);
+		if (!strncmp(file, platform, sizeof platform - 1)) continue;
+		if (is_first) dbuf_printf(&text, "%s:%d\n", file, line);
+		is_first = false;
+		if (strstr(file, "node_modules/")) continue;
+		dbuf_printf(&text, "%s:%d", file, line);
+		break;
+	}
+	JSValue places = JS_NewStringLen(ctx, text.size ? (char *)text.buf : "", text.size);
+	dbuf_free(&text);
+	return places;
+}
+
 /* ---- Async functions that wait. They are on no stack, but their promises lead from each one to its caller. */
 
 enum { MAX_AWAITERS = 32, MAX_RELAYS = 16, MAX_ADAPTERS = 3 };

@@ -53,6 +53,7 @@ def prepare() -> None:
     if "email.message" in sys.modules and _authored.naming("EmailMessage", "MIMEText", "send_mail", "send_message"):
         _rehearsal.rehearse(write_mail, rounds=2)
     if "urllib.request" in sys.modules and _authored.naming("urlopen", "build_opener"):
+        list_handlers_once(sys.modules["urllib.request"])
         _rehearsal.rehearse(_rehearsal.answered(open_url))
     compile_patterns()
 
@@ -129,6 +130,23 @@ def write_mail() -> None:
     mail.set_content("ä")
     mail.as_bytes()
     __import__("email.parser")
+
+
+def list_handlers_once(request: Any) -> None:
+    """Each opener searches dir() of its ten handlers for methods like http_open, which takes longer than its request."""
+    classes = [c for c in vars(request).values() if isinstance(c, type) and issubclass(c, request.BaseHandler)]
+    known = {c: (sizes(c), [name for name in dir(c) if not name.startswith("_")]) for c in classes}
+
+    def names(handler: object) -> list[str]:
+        then, listed = known.get(type(handler), (None, []))
+        return sorted({*listed, *vars(handler)}) if then == sizes(type(handler)) else dir(handler)
+
+    request.dir = names  # the module's only use of dir is in OpenerDirector.add_handler
+
+
+def sizes(c: type) -> list[int]:
+    """Changes when the class gets another method."""
+    return [len(vars(base)) for base in c.__mro__]
 
 
 def open_url() -> None:
