@@ -67,6 +67,17 @@ type Config struct {
 // customer returns the customer of a handler that belongs to a plan, or "".
 func (c *Config) customer() string { return runtag.Of(&c.ownerTag).Customer }
 
+// takeDigest returns the digest of wasm if the caller knows it, or "". Afterwards c does not keep the module's bytes in memory.
+func (c *Config) takeDigest(wasm []byte) string {
+	tag := runtag.Of(&c.ownerTag)
+	known := tag.Module
+	tag.Module = nil
+	if len(wasm) == 0 || len(known) != len(wasm) || &known[0] != &wasm[0] {
+		return ""
+	}
+	return tag.Digest
+}
+
 // withDefaults sets the defaults that Config documents, except for Instances, which depends on the module.
 func (c Config) withDefaults() Config {
 	if c.Memory == 0 {

@@ -25,7 +25,6 @@ import (
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/memo"
 	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -151,7 +150,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 		Job: cfg.Job, Function: cfg.Function, CallDepth: cfg.CallDepth, Level: level, Memory: cfg.Memory,
 		CompileMemory: cfg.CompileMemory, CompileTime: cfg.CompileTime,
 	}
-	f, err := e.open(ctx, wasm, runtag.Of(&cfg).Digest, settings)
+	f, err := e.open(ctx, wasm, cfg.takeDigest(wasm), settings)
 	if err != nil {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ type Assignment struct {
 	// Read returns the version's module and sidecar. It is called for each load, and again after an error. If Read is nil,
 	// the job has no handler.
 	Read func(context.Context) (module, sidecar []byte, err error)
-	// Digest is the SHA-256 of the module, which is then not computed again, and Sidecar returns only the sidecar. With both, a
-	// version that has started before a restart is not read until a message needs it.
+	// Digest is the SHA-256 of the module, and Sidecar returns only the sidecar. With both, a version that has started before a
+	// restart is not read until a message needs it.
 	Digest  string
 	Sidecar func(context.Context) ([]byte, error)
 	// Trusted is true if the setting trust_sidecars applies to the sidecar. Otherwise the sidecar cannot grant access.

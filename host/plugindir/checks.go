@@ -62,7 +62,9 @@ func (d *Directory) readChecks() {
 	switch {
 	case err == nil && file.Build == d.o.Build:
 		d.checks = file.Jobs
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+	case err == nil:
+		d.upgraded = true
+	case !errors.Is(err, fs.ErrNotExist):
 		d.o.Logger.Warn("could not read which plugins were checked, so all are checked again", logkey.Error, err)
 	}
 }
@@ -123,7 +125,7 @@ func (d *Directory) recall(ctx context.Context, name string, s stamp) *Plugin {
 	d.mu.Lock()
 	earlier, ok := d.checks[name]
 	d.mu.Unlock()
-	if !ok {
+	if !ok && !d.upgraded {
 		earlier, ok = checkOfAnother(ctx, s.assigned)
 	}
 	src := &source{stamp: s}

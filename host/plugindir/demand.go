@@ -176,9 +176,10 @@ func (d *Directory) reread(ctx context.Context, p *Plugin) ([]byte, error) {
 	}
 	file := filepath.Join(d.o.Dir, p.handler.Job+moduleExt)
 	checked := p.source.stamp.module
-	module, err := readFile(file, stampFile(file), int64(p.version.facts.Size))
+	before := stampFile(file)
+	module, err := readFile(file, before, int64(p.version.facts.Size))
 	// The hash takes an eighth of a small script's load. Scans trust the stamp too, but a pinned module must be proved.
-	untouched := p.handler.SHA256 == "" && stampFile(file).same(checked)
+	untouched := p.handler.SHA256 == "" && before.same(checked) && stampFile(file).same(checked)
 	if err == nil && (untouched || digestOf(module) == p.Digest()) {
 		return module, nil
 	}

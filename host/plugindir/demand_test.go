@@ -2,6 +2,7 @@ package plugindir_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -348,5 +350,52 @@ func TestRemovedJobEndsItsDemand(t *testing.T) {
 	case <-demand.Ended:
 	case <-time.After(patience):
 		t.Error("the demand for a removed job has not ended")
+	}
+}
+
+func TestTheCheckOfAnotherHost(t *testing.T) {
+	t.Parallel()
+	c := newCrowd(t, 3)
+	c.settle(c.options())
+	var shared atomic.Value
+	// assign reports whether the directory has loaded the version for its check.
+	assign := func(job string, hasCheck bool) bool {
+		c.loadedJobs()
+		module, loaded := version(t, 'y'), make(chan error, 10)
+		a := assignment(module, "")
+		a.Digest, a.OnLoad = fmt.Sprintf("%x", sha256.Sum256(module)), func(err error) { loaded <- err }
+		a.Sidecar = func(context.Context) ([]byte, error) { return nil, nil }
+		if hasCheck {
+			runtag.Of(a).Check = func(context.Context) []byte { return shared.Load().([]byte) }
+		} else {
+			runtag.Of(a).OnCheck = func(check []byte) { shared.Store(check) }
+		}
+		c.Assign(job, a)
+		<-loaded
+		return strings.Contains(c.loadedJobs(), job)
+	}
+	if !assign("u", false) || assign("v", true) {
+		t.Error("the directory must load a version without a check, and not one with a check")
+	}
+	c.answers("v", 'y')
+
+	c.swap.Store(new(guest(t, "start_trap")))
+	assign("w", true)
+	if _, err := c.message("w"); err == nil {
+		t.Error("a version that cannot start has answered")
+	}
+	c.Assign("x", assignment(version(t, 'y'), ""))
+	hosttest.Eventually(t, patience, "x to be refused", func() bool { _, state := c.Acquire("x"); return state == plugindir.Broken })
+	if !assign("x", true) {
+		t.Error("the check of another host has overruled a refusal")
+	}
+	c.swap.Store(nil)
+
+	c.stop()
+	o := c.options()
+	o.Build = "newer"
+	c.settle(o)
+	if !assign("y", true) {
+		t.Error("an upgraded host has trusted the check of another")
 	}
 }

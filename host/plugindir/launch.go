@@ -168,7 +168,7 @@ func (d *Directory) beginLoadLocked(ctx context.Context, j *job, now time.Time) 
 	j.began = now
 	d.loads = append(d.loads, j)
 	t := task{job: j, stamp: j.seen, epoch: d.epoch, serving: j.serving}
-	t.mayRecall = j.serving == nil && d.demands[j.name] == nil && d.crowdedLocked()
+	t.mayRecall = j.serving == nil && j.err == nil && d.demands[j.name] == nil && d.crowdedLocked()
 	switch {
 	case j.upload != nil:
 		go d.loadUpload(ctx, t, j.upload)

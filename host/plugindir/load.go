@@ -146,7 +146,8 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	granted, closeHTTP := WithHTTP(ec, h, d.o.OnHTTP)
 	granted.Origin = origin
-	runtag.Of(&granted).Digest = digest
+	tag := runtag.Of(&granted)
+	tag.Digest, tag.Module = digest, module
 	var cpu atomic.Int64
 	granted.OnCPU = func(used time.Duration) {
 		cpu.Add(int64(used))

@@ -132,7 +132,8 @@ type Directory struct {
 	opened time.Time
 	grown  chan struct{} // tells tend that a module was loaded; has room for one signal
 
-	existed atomic.Bool // a scan has read the directory
+	existed  atomic.Bool // a scan has read the directory
+	upgraded bool        // Options.Checks is from another build, so the checks of other hosts probably are too
 
 	// report is held from a change of state until the change is logged and OnChange has returned,
 	// so that changes are reported in order. Lock it before mu.

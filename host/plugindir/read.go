@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"io"
 	"os"
 	"path/filepath"
@@ -56,7 +57,7 @@ func (d *Directory) readVersion(ctx context.Context, name string, s stamp) (src 
 	} else {
 		err = d.checkSize(name, uint64(len(module)))
 	}
-	if a := s.assigned; a != nil && a.Digest != "" && isModule(module) {
+	if a := s.assigned; a != nil && runtag.Of(a).DigestIsProved && isModule(module) {
 		src.digest = a.Digest
 	} else {
 		src.digest = digestOf(module)

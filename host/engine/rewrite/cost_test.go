@@ -3,6 +3,7 @@ package rewrite_test
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tetratelabs/wazero"
@@ -61,6 +62,40 @@ func TestCasesPayForThemselves(t *testing.T) {
 		}
 		if h.yields < want[0] || h.yields > want[1] {
 			t.Errorf("case %d: %d charges a round, want %v", which, h.yields, want)
+		}
+	}
+}
+
+// A short function has no charge of its own, even if it has a loop. A guest must not get its work for nothing in that way.
+func TestCallersPayForShortFunctions(t *testing.T) {
+	const rounds = 50
+	short := strings.Repeat("\x01", 160) // nops for 10 charges
+	emptyLoop := "\x03\x40\x0b"
+	repeat := func(body string) string {
+		return "\x01\x01\x7f\x03\x40" + body + "\x20\x00\x41\x01\x6a\x22\x00\x41" + string(rune(rounds)) + "\x49\x0d\x00\x0b\x0b"
+	}
+	call := func(function, times int) string { return strings.Repeat("\x10"+string(rune(function)), times) }
+	// Function 2 calls function 1 again while the global, which counts the calls, is not a multiple of 8.
+	recurse := "\x23\x00\x41\x01\x6a\x24\x00\x23\x00\x41\x07\x71\x04\x40" + call(1, 1) + "\x0b"
+	for name, test := range map[string]struct {
+		second, third string
+		shorts        int // in each round
+	}{
+		"with a loop":      {short + emptyLoop, "", 1},
+		"through another":  {call(2, 1), short + emptyLoop, 1},
+		"too many of them": {call(2, 8), short + emptyLoop, 8},
+		"in a recursion":   {call(2, 1), short + recurse, 8},
+	} {
+		wasm := rewrite.Header + "\x01\x04\x01\x60\x00\x00\x03\x04\x03\x00\x00\x00\x06\x06\x01\x7f\x01\x41\x00\x0b" +
+			"\x07\x05\x01\x01f\x00\x00\x0a" +
+			sized("\x03"+sized(repeat(call(1, 1)))+sized("\x00"+test.second+"\x0b")+sized("\x00"+test.third+"\x0b"))
+		h := newHost(t, wazero.NewRuntimeConfig())
+		m := h.start(t, meter(t, []byte(wasm), rewrite.Options{Every: 100 * rounds, MaxDepth: 100}))
+		for range 100 {
+			must(m.ExportedFunction("f").Call(t.Context()))
+		}
+		if least := 10 * test.shorts; h.yields < least-1 || h.yields > least*3/2 {
+			t.Errorf("%s: %d charges a round, want a little over %d", name, h.yields, least)
 		}
 	}
 }

@@ -112,9 +112,9 @@ func TestEvery(t *testing.T) {
 		charges int
 		price   int // of each charge
 	}{
-		{"sum", 65535, 65537, 1},
-		// The charges of the entry, the outer and the inner loop, and of the callee's entry and loop.
-		{"cube", 0, 1 + 100 + 100*100*(1+1+100), 1},
+		{"sum", 65535, 65536, 1},
+		// The charges of the outer and the inner loop, and of the callee's loop. The entries are too short to have one.
+		{"cube", 0, 100 + 100*100*(1+100), 1},
 	}
 	for _, test := range tests {
 		for _, every := range []int{1, 2, 100, 5000} {

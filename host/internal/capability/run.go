@@ -32,7 +32,7 @@ type Run interface {
 	// Kept returns a place that lasts as long as the guest's memory, or nil if that serves only this message.
 	Kept(k *Kind) *any
 	// Started returns a place for what the module has done while it started. All its instances share that. It is stored
-	// with the module's image, so the image is not stored unless gob can encode the keys and values.
+	// with the module's image, so the keys and values of a start must be numbers, texts, or slices of these.
 	Started(k *Kind) *sync.Map
 
 	// Seat returns the message's seat at its handler's resource, or nil.

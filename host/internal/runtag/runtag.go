@@ -25,8 +25,10 @@ type Result struct {
 type Config struct {
 	// Customer is "" unless the handler belongs to a plan.
 	Customer string
-	// Digest is the SHA-256 of the module in hex, or "". The engine trusts it, and finds compiled code by it.
+	// Digest is the SHA-256 of Module in hex, or "". The engine trusts it if it is given that very slice, and finds compiled code by it.
+	// A program may put its own function between the two, which changes the module.
 	Digest string
+	Module []byte
 	// Earlier is true for a version that only finishes durable messages.
 	Earlier bool
 	// Images keeps the result of the module's start. It may be nil.
@@ -46,6 +48,8 @@ type Images interface {
 type Assignment struct {
 	// Customer is "" unless the handler belongs to a plan.
 	Customer string
+	// DigestIsProved is true if the assignment's Read returns only a module that has its Digest.
+	DigestIsProved bool
 	// OnCheck is called before OnLoad, with a description of a start that has succeeded. It may be nil.
 	OnCheck func(check []byte)
 	// Check returns such a description from another host, or nil if this host must start the version itself. It may be nil.

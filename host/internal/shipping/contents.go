@@ -2,6 +2,7 @@ package shipping
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/memo"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/filebucket"
 	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
@@ -18,8 +20,9 @@ import (
 
 // contents has the modules and sidecars of versions, as pieces on this host's disk and in the store.
 type contents struct {
-	own    *filebucket.Bucket
-	source pieces.Source // has no Shared without [store] handlers
+	own     *filebucket.Bucket
+	source  pieces.Source            // has no Shared without [store] handlers
+	digests memo.Map[string, string] // of modules, by the id of their content
 
 	// inUse is held for reading from the first write of a piece until a record has its version, and for writing by the sweep.
 	inUse    sync.RWMutex
@@ -56,9 +59,27 @@ func (c *contents) fetch(ctx context.Context, id string) error {
 	return c.source.Fetch(ctx, id, c.own.Has)
 }
 
+// module returns the module of a version, which has the version's digest. Pins and the cache of compiled code rely on that digest,
+// so a host does not take the record's word for it. It computes the digest once.
+func (c *contents) module(ctx context.Context, v record.Version) ([]byte, error) {
+	module, err := c.get(ctx, v.Module)
+	if err != nil {
+		return nil, err
+	}
+	digest, known := c.digests.Get(v.Module)
+	if !known {
+		digest = fmt.Sprintf("%x", sha256.Sum256(module))
+		c.digests.Set(v.Module, digest)
+	}
+	if digest != v.Digest {
+		return nil, fmt.Errorf("its module's sha256 is %s, but its record says %.64s; deploy the module again", digest, v.Digest)
+	}
+	return module, nil
+}
+
 // read returns the module and the sidecar of a version.
 func (c *contents) read(ctx context.Context, v record.Version) (module, sidecar []byte, err error) {
-	if module, err = c.get(ctx, v.Module); err == nil {
+	if module, err = c.module(ctx, v); err == nil {
 		sidecar, err = c.get(ctx, v.Sidecar)
 	}
 	if errors.Is(err, pieces.ErrMissing) {
@@ -92,6 +113,7 @@ func (c *contents) keep(ctx context.Context, digest string, module, sidecar []by
 	content := pieces.Cut(module)
 	v := record.Version{Digest: digest, Size: len(module), Module: content.ID, Sidecar: sidecarID(sidecar), Added: time.Now().UTC(),
 		Token: from.token, Label: from.label}
+	c.digests.Set(content.ID, digest)
 	var intact []string
 	if last := c.lastKept.Load(); last != nil && from.token == "" && time.Since(last.at) < keptIntact {
 		intact = last.keys

@@ -210,6 +210,7 @@ func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Recor
 
 // ownedBy tells the plug-in directory whose share of the loads an assignment takes, and returns the assignment.
 func ownedBy(o record.Owner, a *plugindir.Assignment) *plugindir.Assignment {
+	runtag.Of(a).DigestIsProved = true // see contents.module and uploads.spool
 	runtag.Of(a).Customer = o.Customer
 	return a
 }

@@ -60,7 +60,7 @@ func (rs *records) earlier(ctx context.Context, job, digest string) ([]byte, err
 	}
 	for _, v := range versions {
 		if v.Digest == digest {
-			return rs.contents.get(ctx, v.Module)
+			return rs.contents.module(ctx, v)
 		}
 	}
 	return nil, plugindir.ErrNoVersion

@@ -2,6 +2,7 @@ package gorandom
 
 import (
 	"encoding/binary"
+	"reflect"
 	"slices"
 	"testing"
 )
@@ -24,6 +25,20 @@ func TestFindCheap(t *testing.T) {
 		}
 		if got := findCheap(memory, 8, first); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestStoredGeneratorsComeBack(t *testing.T) {
+	g := &Generators{chacha: 1, cheap: []uint32{2, 3}}
+	r := &Renewal{Needed: true, generators: []generator{{pcg, 4}}, ahead: []span{{5, 6}}, machines: []span{{7, 8}},
+		copies: []copied{{9, 10, 11}}, drawn: 12}
+	for _, want := range []struct {
+		g *Generators
+		r *Renewal
+	}{{}, {g, nil}, {g, &Renewal{}}, {g, r}} {
+		if gotG, gotR := Store(want.g, want.r).Restore(); !reflect.DeepEqual(gotG, want.g) || !reflect.DeepEqual(gotR, want.r) {
+			t.Errorf("got %+v and %+v, want %+v and %+v", gotG, gotR, want.g, want.r)
 		}
 	}
 }

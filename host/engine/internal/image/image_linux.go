@@ -55,6 +55,9 @@ func (f memfd) write(memory []byte, chosen func(page int) bool) error {
 		for p < len(blank) && !blank[p] && chosen(p) {
 			p++
 		}
+		if p == first { // the page may lie behind the memory of a base
+			continue
+		}
 		if err := f.writeAt(memory[first*osPage:p*osPage], first*osPage); err != nil {
 			return err
 		}

@@ -110,3 +110,38 @@ func TestLayerTakesFewMappings(t *testing.T) {
 		t.Errorf("a layer with 128 unchanged runs maps %d, want %d and its own bytes", runs, maxBorrowed)
 	}
 }
+
+func TestLayerIsReadAsItWasWritten(t *testing.T) {
+	base, _ := newBase(t, 128)
+	layer, want := layerOf(t, base, new(tally), 0xaa, 0, 21, 40, 42, 127)
+	layout, size := layer.Layout()
+	var pages bytes.Buffer
+	if n, err := layer.WriteTo(&pages); err != nil || n != size || uint64(n) != layer.Cost() {
+		t.Fatalf("WriteTo() = %d, %v; Layout says %d, and Cost %d", n, err, size, layer.Cost())
+	}
+	if _, err := Read(layout, bytes.NewReader(pages.Bytes()[:size-1]), layer.most, base, new(tally)); err == nil {
+		t.Error("Read accepts too few bytes")
+	}
+	if _, err := Read(layout, bytes.NewReader(pages.Bytes()), layer.most, nil, new(tally)); err == nil {
+		t.Error("Read accepts a layer without its base")
+	}
+	read, err := Read(layout, &pages, layer.most, base, new(tally))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer read.Free()
+	if read.Cost() != layer.Cost() {
+		t.Errorf("it costs %d bytes, want %d", read.Cost(), layer.Cost())
+	}
+	for n := range maxScattered + 2 {
+		s, err := read.NewSpace()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Free()
+		clear(s.Bytes())
+		if err := s.Restore(); err != nil || !bytes.Equal(s.Bytes(), want) {
+			t.Errorf("space %d differs from the layer after its restore (%v)", n, err)
+		}
+	}
+}

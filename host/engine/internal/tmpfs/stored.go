@@ -80,8 +80,9 @@ func (s *Stored) Restore() *FS {
 	nodes := make([]node, len(s.Nodes))
 	for i, stored := range s.Nodes {
 		n := node{name: stored.Name, inode: stored.Inode, place: stored.Place, size: stored.Size, opened: stored.Opened, mode: stored.Mode,
-			readOnly: stored.ReadOnly, accessed: stored.Accessed, modified: stored.Modified, blocks: make([]*block, len(stored.Blocks))}
+			readOnly: stored.ReadOnly, accessed: stored.Accessed, modified: stored.Modified}
 		for j, b := range stored.Blocks {
+			n.blocks = append(n.blocks, nil)
 			if len(b) > 0 {
 				n.blocks[j] = (*block)(b)
 			}

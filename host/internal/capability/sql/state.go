@@ -1,8 +1,6 @@
 package sql
 
 import (
-	"bytes"
-	"encoding/gob"
 	"slices"
 	"strconv"
 	"strings"
@@ -274,23 +272,17 @@ func (cmd *command) argument(a statement.Argument) (value *string, known bool) {
 	return &text, ok
 }
 
-// The settings of the connections that a start has made are stored with its image; see capability.Run.Started.
-func init() { gob.Register([]setting{}) }
-
-type storedSetting struct {
-	Name, Text, Value string
-	Late              bool
+// textsOf returns settings in a form that is stored with an image; see capability.Run.Started. settingsOf is its inverse.
+func textsOf(all []setting) (texts []string) {
+	for _, s := range all {
+		texts = append(texts, s.name, s.text, s.value, strconv.FormatBool(s.late))
+	}
+	return texts
 }
 
-func (s setting) GobEncode() ([]byte, error) {
-	var b bytes.Buffer
-	err := gob.NewEncoder(&b).Encode(storedSetting{s.name, s.text, s.value, s.late})
-	return b.Bytes(), err
-}
-
-func (s *setting) GobDecode(b []byte) error {
-	var stored storedSetting
-	err := gob.NewDecoder(bytes.NewReader(b)).Decode(&stored)
-	*s = setting{stored.Name, stored.Text, stored.Value, stored.Late}
-	return err
+func settingsOf(texts []string) (all []setting) {
+	for s := range slices.Chunk(texts, 4) {
+		all = append(all, setting{name: s[0], text: s[1], value: s[2], late: s[3] == "true"})
+	}
+	return all
 }

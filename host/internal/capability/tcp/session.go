@@ -54,7 +54,9 @@ func begin(k *capability.Kind, r capability.Run, g any) capability.Session {
 		logins: map[string]login{}, failures: map[string]error{}, open: map[string]*connection{}}
 	if settings, granted := g.(drivers.Settings); granted {
 		shared, ok := r.Started(k).Load(k.Key)
-		if !ok {
+		if !ok && r.Starting() { // what a start leaves there is stored with its image, and a grant cannot be
+			shared = grantOf(settings)
+		} else if !ok {
 			shared, _ = r.Started(k).LoadOrStore(k.Key, grantOf(settings))
 		}
 		s.grant = shared.(*grant)

@@ -281,7 +281,11 @@ func (s *Store) sweep(now time.Time, exists func(job string) bool) {
 
 // Close deletes the images if no other process can read them. It follows the last Put.
 func (s *Store) Close() {
-	if s.o.Key == nil {
-		s.warnOf(os.RemoveAll(s.o.Dir))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for job := range s.entries {
+		if s.o.Key == nil {
+			s.removeLocked(job)
+		}
 	}
 }

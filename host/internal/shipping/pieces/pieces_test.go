@@ -93,12 +93,16 @@ func TestDamageIsFoundAndRepaired(t *testing.T) {
 	whole := b.Snapshot()
 	other := &shippingtest.Bucket{}
 	otherID := put(t, other, []byte("other code"))
+	source := pieces.Source{Own: b, Intact: new(pieces.Intact)}
 	for key := range whole {
 		for _, wrong := range [][]byte{{}, whole[key][:len(whole[key])-1], other.Snapshot()[otherID]} {
+			if _, err := source.Get(t.Context(), id); err != nil { // the source then knows each piece as intact
+				t.Fatal(err)
+			}
 			if err := b.Put(t.Context(), []byte(key), wrong, 0); err != nil {
 				t.Fatal(err)
 			}
-			if got, err := (pieces.Source{Own: b}).Get(t.Context(), id); !errors.Is(err, pieces.ErrMissing) {
+			if got, err := source.Get(t.Context(), id); !errors.Is(err, pieces.ErrMissing) {
 				t.Fatalf("Get() with a wrong piece = %d bytes, %v, want ErrMissing", len(got), err)
 			}
 			put(t, b, content)

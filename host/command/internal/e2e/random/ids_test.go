@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -60,18 +61,19 @@ func build(t *testing.T, s *sitetest.Site, language string) {
 	}
 }
 
-// The handler is durable, because then both hosts have the same image. That is the worst case.
+// The handler is durable, because then both hosts have the same image. That is the worst case. Before each round but the
+// first, the hosts unload it, so it wakes from the image on their disks.
 func TestIDsNeverRepeat(t *testing.T) {
-	messages := 20
+	messages, rounds := 20, 2
 	if sitetest.Soak() {
-		messages = 100_000 / idsEach
+		messages, rounds = 100_000/idsEach, 10
 	}
 	for language, packages := range map[string]int{"go": 10, "javascript": 13, "python": 9} {
 		t.Run(language, func(t *testing.T) {
 			got := &collector{ids: map[string]map[string]bool{}}
 			server := httptest.NewServer(got)
 			defer server.Close()
-			config := sitetest.TCPQueue + fmt.Sprintf(`[store]
+			config := "loaded = 1\n" + sitetest.TCPQueue + fmt.Sprintf(`[store]
 key = "file:store.key"
 [handlers.ids]
 durable = true
@@ -84,6 +86,7 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 			sites := []*sitetest.Site{sitetest.New(t, config), sitetest.New(t, config)}
 			for _, s := range sites {
 				s.Write("store.key", "sixteen or more random characters")
+				s.Put("other.wasm", hosttest.Noop(t))
 			}
 			build(t, sites[0], language)
 			if err := os.Link(sites[0].Plugin("ids.wasm"), sites[1].Plugin("ids.wasm")); err != nil {
@@ -94,19 +97,22 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 				hosts = append(hosts, s.Start())
 				s.AwaitLoaded("ids")
 			}
-			for range messages / len(sites) {
+			for round := range rounds {
 				for _, s := range sites {
-					s.SendAll("q", []drivers.Message{{Job: "ids"}})
-				}
-			}
-			hosttest.Eventually(t, 100*sitetest.Patience, "all messages to report", func() bool {
-				for _, host := range hosts {
-					if warned := host.Find(1, "must start an instance", "register_at_fork", "dead-letter"); len(warned) > 0 {
-						t.Fatalf("the host warns: %s", warned)
+					if round > 0 {
+						s.MakeIdle("ids", "other")
 					}
+					s.SendAll("q", slices.Repeat([]drivers.Message{{Job: "ids"}}, messages/rounds/len(sites)))
 				}
-				return got.has(messages)
-			})
+				hosttest.Eventually(t, 100*sitetest.Patience, "the messages to report", func() bool {
+					for _, host := range hosts {
+						if warned := host.Find(1, "must start an instance", "register_at_fork", "dead-letter"); len(warned) > 0 {
+							t.Fatalf("the host warns: %s", warned)
+						}
+					}
+					return got.has((round + 1) * messages / rounds)
+				})
+			}
 			for _, host := range hosts {
 				host.Stop()
 				starts := host.Count("the module starts")

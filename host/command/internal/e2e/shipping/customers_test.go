@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -40,6 +41,9 @@ handlers = true
 key = "file:store.key"
 [queues.q]
 broker = "b"
+[images]
+max = "128MiB"         # too little for the soak's handlers
+across_restarts = true # so the files stay for the search
 [plans.basic]
 start_timeout = "5m"
 http = { allow = ["http://*.customers.test"], proxy = { url = %q, resolves = true } }
@@ -220,7 +224,8 @@ func TestManyCustomers(t *testing.T) {
 		if module == nil {
 			module = withRandomSection(bytes.Clone(javascript), 16) // so that each has its own digest
 		}
-		sidecar := fmt.Sprintf("http.allow = ['http://%s.customers.test']\nconfig.url = 'http://%[1]s.customers.test/'", jobOf(i))
+		sidecar := fmt.Sprintf("secrets_at_start = true\nhttp.allow = ['http://%s.customers.test']\nconfig.url = 'http://%[1]s.customers.test/'",
+			jobOf(i))
 		_, err := client.Shipping().Deploy(t.Context(), shipping.Upload{Job: jobOf(i), Module: bytes.NewReader(module), Sidecar: []byte(sidecar),
 			Plan: "basic", Customer: fmt.Sprint("customer-", i), Secrets: config.Secrets{"API_KEY": c.secrets[i]}})
 		return err
@@ -275,6 +280,9 @@ func TestManyCustomers(t *testing.T) {
 		wakes += m.process.Count("idle plugin loaded")
 		c.expectNoSecret("a log", m.process.All())
 		c.expectNoSecret("a data directory", m.Stored())
+		if images, err := os.ReadDir(filepath.Join(m.Dir, "data", "images")); runtime.GOOS == "linux" && len(images) < min(count, 100) {
+			t.Errorf("the search has covered %d images of %d handlers (%v)", len(images), count, err)
+		}
 	}
 	c.store.process.Kill() // so that no file vanishes during the search
 	c.searchBroker()

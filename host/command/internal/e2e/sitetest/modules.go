@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/programtest"
@@ -171,4 +172,15 @@ func (s *Site) One(id string) ledger.Row {
 		s.T.Fatalf("message %s has %d runs, want 1: %+v", id, len(rows), rows)
 	}
 	return rows[0]
+}
+
+// MakeIdle waits until a host with loaded = 1 has unloaded a handler. It keeps sending messages to another job for that.
+func (s *Site) MakeIdle(job, other string) {
+	s.T.Helper()
+	hosttest.Eventually(s.T, 5*Patience, job+" to be idle", func() bool {
+		if s.Handler(other).Idle {
+			s.SendAll("q", []drivers.Message{{Job: other}})
+		}
+		return s.Handler(job).Idle
+	})
 }

@@ -1,0 +1,29 @@
+package shipping
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/internal/config"
+)
+
+func TestARecordCannotGiveAModuleAnotherDigest(t *testing.T) {
+	folder, module := &config.Config{Data: t.TempDir()}, []byte("\x00asm of somebody")
+	v, err := contentsOnDisk(folder).keep(t.Context(), fmt.Sprintf("%x", sha256.Sum256(module)), module, nil, origin{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	forged := v
+	forged.Digest = strings.Repeat("0", 64)
+	c := contentsOnDisk(folder)
+	for range 2 { // the second time, the digest is known
+		if _, _, err := c.read(t.Context(), forged); err == nil || !strings.Contains(err.Error(), "its module's sha256 is "+v.Digest) {
+			t.Errorf("reading a version with another digest: %v", err)
+		}
+		if got, _, err := c.read(t.Context(), v); err != nil || string(got) != string(module) {
+			t.Errorf("reading the version: %q, %v", got, err)
+		}
+	}
+}
