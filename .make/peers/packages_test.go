@@ -2,12 +2,15 @@ package peers_test
 
 import (
 	"bytes"
-	"encoding/json"
+	"context"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
@@ -50,11 +53,10 @@ func TestPackagesTable(t *testing.T) {
 
 	store := redistest.Start(t).URL
 	module := renamed(modulesWithPackages(t, host))
-	first := newStoreSite(t, host, store).start()
-	first.await("its API", func() bool { _, err := first.request("/readyz", ""); return err == nil })
-	for i := range scripts {
-		first.deploy(scriptName(i), module(i))
-	}
+	site := newStoreSite(t, host, store)
+	first := site.start()
+	first.await("its API", func() bool { _, err := first.request("/healthz", ""); return err == nil })
+	site.deploy(scripts, module)
 	first.awaitChecks(scripts)
 	first.rest()
 	wake := first.cpuOf(func() {
@@ -129,15 +131,32 @@ func bundlesForWorkerd(t *testing.T) [][]byte {
 func newStoreSite(t *testing.T, host *measuredHost, store string) *denseSite {
 	s := &denseSite{t: t, host: host, dir: t.TempDir(), address: freeAddress(t)}
 	writeIn(t, s.dir, "config.toml", fmt.Sprintf("[admin]\nlisten = %q\n[brokers.b]\ndriver = 'redis'\nurl = %q\n[queues.q]\nbroker = 'b'\n"+
-		"[store]\nbroker = 'b'\nhandlers = true\nkey = 'a key for the benchmark'\n", s.address, store))
+		"[store]\nbroker = 'b'\nhandlers = true\nkey = 'file:key'\n", s.address, store))
+	writeIn(t, s.dir, "key", "a key for the benchmark")
 	hosttest.ShareCache(t, filepath.Join(s.dir, "data"))
 	return s
 }
 
-func (d *dense) deploy(job string, module []byte) {
-	text, err := d.request("/v1/handlers/"+job+"/versions", string(module))
-	var change struct{ Version int }
-	if err != nil || json.Unmarshal(text, &change) != nil || change.Version == 0 {
-		d.t.Fatalf("the deploy of %s: %s, %v", job, text, err)
+// deploy uses the host's socket, for two scripts at a time.
+func (s *denseSite) deploy(scripts int, module func(i int) []byte) {
+	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(s.dir, "data", "guesthand.sock"))
+	}}}
+	var deploys sync.WaitGroup
+	for first := range 2 {
+		deploys.Go(func() {
+			for i := first; i < scripts && !s.t.Failed(); i += 2 {
+				const boundary = "the-boundary-of-the-benchmarks-form"
+				form := fmt.Appendf(nil, "--%s\r\nContent-Disposition: form-data; name=module\r\n\r\n%s\r\n--%[1]s--\r\n", boundary, module(i))
+				res, err := client.Post("http://localhost/v1/handlers/"+scriptName(i)+"/versions", "multipart/form-data; boundary="+boundary,
+					bytes.NewReader(form))
+				if err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusOK {
+					s.t.Errorf("the deploy of %s: %v, %v", scriptName(i), res, err)
+				}
+			}
+		})
+	}
+	if deploys.Wait(); s.t.Failed() {
+		s.t.FailNow()
 	}
 }

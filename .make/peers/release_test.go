@@ -25,7 +25,7 @@ func TestReleaseTable(t *testing.T) {
 	if old.host.binary = os.Getenv(releasedVariable); old.host.binary == "" {
 		t.Skip("it needs " + releasedVariable + ": .make/bench runs this")
 	}
-	old.round, now.round = 200, 200
+	old.round, now.round = 400, 400
 	var p page
 	p.line("\nMeasured on %s\n", machineLine(now.host.bench(100, "--broker", "memory", "--rate", "0"), "both hosts at the same time"))
 	p.table("CPU time", "last release", "guesthand", "ratio", "target")

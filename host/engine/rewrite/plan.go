@@ -10,7 +10,7 @@ const unit = 16
 const bulkShift = 9
 
 // freeCost limits the functions whose entry the callers pay for. Outside its loops, such a function runs at most freeCost
-// instructions, including those that it pays for in turn. A free function also has no loops, and calls only free ones.
+// instructions, including the entries that it pays for. A free function also has no loops, and calls only free ones.
 const freeCost = 256
 
 // hostCost is how many instructions a call of an import counts as. The host checks the time in all longer calls.

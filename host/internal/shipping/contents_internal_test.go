@@ -10,7 +10,7 @@ import (
 )
 
 func TestARecordCannotGiveAModuleAnotherDigest(t *testing.T) {
-	folder, module := &config.Config{Data: t.TempDir()}, []byte("\x00asm of somebody")
+	folder, module := &config.Config{Data: t.TempDir()}, []byte("\x00asm and its code")
 	v, err := contentsOnDisk(folder).keep(t.Context(), fmt.Sprintf("%x", sha256.Sum256(module)), module, nil, origin{})
 	if err != nil {
 		t.Fatal(err)

@@ -133,7 +133,7 @@ def write_mail() -> None:
 
 
 def list_handlers_once(request: Any) -> None:
-    """Each opener searches dir() of its ten handlers for methods like http_open, which takes longer than its request."""
+    """Each opener searches dir() of its ten handlers for methods like http_open, which is slower than a request."""
     classes = [c for c in vars(request).values() if isinstance(c, type) and issubclass(c, request.BaseHandler)]
     known = {c: (sizes(c), [name for name in dir(c) if not name.startswith("_")]) for c in classes}
 

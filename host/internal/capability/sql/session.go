@@ -179,7 +179,7 @@ func (s *session) relay(x *capability.Exchange) (a capability.Answer, err error)
 		s.run.End(abi.End{Cause: abi.Trap, Text: "sql: the handler does not follow PostgreSQL's protocol: " + err.Error()})
 	case s.run.Starting():
 		if delete(s.clients, n); len(c.initial) > 0 && n <= maxStarted {
-			s.run.Started(s.kind).Store(n, textsOf(c.initial))
+			s.run.Started(s.kind).Store(n, packSettings(c.initial))
 		} else if len(c.initial) > 0 {
 			s.run.End(abi.End{Cause: abi.Limit, Text: fmt.Sprintf("sql: the module makes over %d connections while it starts", maxStarted)})
 		}
@@ -208,7 +208,7 @@ func (s *session) clientOf(n uint64) *client {
 		}
 		s.clients[n] = newClient()
 		if initial, ok := s.run.Started(s.kind).Load(n); ok {
-			s.clients[n].begin(settingsOf(initial.([]string)))
+			s.clients[n].begin(unpackSettings(initial.([]string)))
 		}
 	}
 	return s.clients[n]

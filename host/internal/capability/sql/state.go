@@ -272,15 +272,15 @@ func (cmd *command) argument(a statement.Argument) (value *string, known bool) {
 	return &text, ok
 }
 
-// textsOf returns settings in a form that is stored with an image; see capability.Run.Started. settingsOf is its inverse.
-func textsOf(all []setting) (texts []string) {
+// packSettings returns settings in a form that is stored with an image; see capability.Run.Started. unpackSettings is its inverse.
+func packSettings(all []setting) (texts []string) {
 	for _, s := range all {
 		texts = append(texts, s.name, s.text, s.value, strconv.FormatBool(s.late))
 	}
 	return texts
 }
 
-func settingsOf(texts []string) (all []setting) {
+func unpackSettings(texts []string) (all []setting) {
 	for s := range slices.Chunk(texts, 4) {
 		all = append(all, setting{name: s[0], text: s[1], value: s[2], late: s[3] == "true"})
 	}

@@ -109,7 +109,7 @@ type Source struct {
 }
 
 // Intact has the CRC-32 of each value in Own that has proved to match its key. A CRC finds later damage many times faster than
-// the digest does. It would not find a forgery, but whoever can write to the host's own disk controls the host anyway.
+// the digest does. It would not find a forgery, but write access to the data directory gives control of the host anyway.
 type Intact = memo.Map[string, uint32]
 
 // Get returns the content with an id.

@@ -45,7 +45,7 @@ const tokenMark = "do-not-tell-anybody-"
 type imageSite struct {
 	*sitetest.Site
 	host   *sitetest.Process
-	starts int // of the running host, as far as they were expected
+	starts int // how many the test has expected of the running host
 }
 
 func newImageSite(t *testing.T, script, config string) *imageSite {
