@@ -95,19 +95,14 @@ func (d *Directory) saveChecks() {
 	}
 }
 
-// maxShared is the size of the largest result of sharedCheck.
-const maxShared = 512
-
-// sharedCheck returns the check of a version for other hosts, or nil if they must start the version themselves. What a start
-// declares may be large, or made from a secret, so each host finds that out for itself.
-func (p *Plugin) sharedCheck() []byte {
+// sharedCheck returns the check of a version for other hosts in under 64 bytes, or "" if they must start the version themselves to
+// learn what it declares, or to warn of it.
+func (p *Plugin) sharedCheck() string {
 	f := p.version.facts
-	f.Digest, f.Cost = "", 0
-	text, err := json.Marshal(check{Key: p.source.checkKey, Facts: f})
-	if err != nil || len(text) > maxShared || len(f.Declared)+len(f.Program) > 0 {
-		return nil
+	if len(f.Declared)+len(f.Program) > 0 || f.Warning != "" {
+		return ""
 	}
-	return text
+	return fmt.Sprint(p.source.checkKey, " ", f.Size, " ", f.Dialect, " ", f.Instances)
 }
 
 // checkOfAnother returns the check that another host has made of an assignment, which may be nil.
@@ -115,9 +110,9 @@ func checkOfAnother(ctx context.Context, a *Assignment) (c check, ok bool) {
 	if a == nil || runtag.Of(a).Check == nil {
 		return c, false
 	}
-	ok = json.Unmarshal(runtag.Of(a).Check(ctx), &c) == nil
-	c.Facts.Digest = a.Digest
-	return c, ok
+	c.Facts = facts{Digest: a.Digest, Since: time.Now()}
+	_, err := fmt.Sscan(runtag.Of(a).Check(ctx), &c.Key, &c.Facts.Size, &c.Facts.Dialect, &c.Facts.Instances)
+	return c, err == nil
 }
 
 // recall returns an idle Plugin for a version that has started before this process, or nil. It reads only the sidecar.

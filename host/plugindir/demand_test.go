@@ -366,9 +366,9 @@ func TestTheCheckOfAnotherHost(t *testing.T) {
 		a.Digest, a.OnLoad = fmt.Sprintf("%x", sha256.Sum256(module)), func(err error) { loaded <- err }
 		a.Sidecar = func(context.Context) ([]byte, error) { return nil, nil }
 		if hasCheck {
-			runtag.Of(a).Check = func(context.Context) []byte { return shared.Load().([]byte) }
+			runtag.Of(a).Check = func(context.Context) string { return shared.Load().(string) }
 		} else {
-			runtag.Of(a).OnCheck = func(check []byte) { shared.Store(check) }
+			runtag.Of(a).OnCheck = func(check string) { shared.Store(check) }
 		}
 		c.Assign(job, a)
 		<-loaded

@@ -137,7 +137,7 @@ func (p *Plugin) Release() { p.version.release() }
 
 // facts is what the host knows of a version without its module.
 type facts struct {
-	Digest       string            `json:"digest,omitempty"`
+	Digest       string            `json:"digest"`
 	Size         int               `json:"size"`
 	Dialect      engine.Dialect    `json:"dialect"`
 	Instances    engine.Instances  `json:"instances"`
@@ -146,9 +146,9 @@ type facts struct {
 	Declared     map[string]string `json:"declared,omitempty"`
 	Program      declared.Program  `json:"program,omitempty"`
 	Start        *engine.StartInfo `json:"-"`
-	Held         uint64            `json:"-"`              // about how much memory the loaded module takes without its instances, in bytes
-	Since        time.Time         `json:"since"`          // when it was checked
-	Cost         time.Duration     `json:"cost,omitempty"` // how long its latest load has taken
+	Held         uint64            `json:"-"`     // about how much memory the loaded module takes without its instances, in bytes
+	Since        time.Time         `json:"since"` // when it was checked
+	Cost         time.Duration     `json:"cost"`  // how long its latest load has taken
 }
 
 func factsOf(m *engine.Module, h config.Handler) facts {

@@ -51,9 +51,9 @@ type Assignment struct {
 	// DigestIsProved is true if the assignment's Read returns only a module that has its Digest.
 	DigestIsProved bool
 	// OnCheck is called before OnLoad, with a description of a start that has succeeded. It may be nil.
-	OnCheck func(check []byte)
-	// Check returns such a description from another host, or nil if this host must start the version itself. It may be nil.
-	Check func(context.Context) []byte
+	OnCheck func(check string)
+	// Check returns such a description from another host, or "" if this host must start the version itself. It may be nil.
+	Check func(context.Context) string
 }
 
 // Limit is the host's part of a limit.Limit.

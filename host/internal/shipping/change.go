@@ -205,6 +205,7 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 			next.EndCanary(record.Rejected, "the job was removed by "+how.Token, counts, now)
 			next.Serve(0, now)
 			next.UsesFile = how.UseFile
+			next.Checks = nil
 			s.counts.trim(ctx, next, 0)
 			if next.Owner.Exists() {
 				next.Owner.Secrets = nil

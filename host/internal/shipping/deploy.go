@@ -327,7 +327,7 @@ func (r *refusal) Unwrap() error { return ErrRefused }
 // try loads and starts a version once. read may be called again if the load makes way for another, but never after try has
 // succeeded. The caller has claimed the job. check is for record.Record.NoteCheck.
 func (s *Shipper) try(ctx context.Context, job, digest string, owner record.Owner,
-	read func(context.Context) (module, sidecar []byte, err error)) (check []byte, err error) {
+	read func(context.Context) (module, sidecar []byte, err error)) (check string, err error) {
 	loaded := make(chan error, 1)
 	a := &plugindir.Assignment{Read: read, Digest: digest, Resolve: resolverOf(job, owner), Trusted: s.store == nil, OnLoad: func(err error) {
 		select {
@@ -337,18 +337,18 @@ func (s *Shipper) try(ctx context.Context, job, digest string, owner record.Owne
 	}}
 	var checked atomic.Value
 	if s.store != nil {
-		runtag.Of(a).OnCheck = func(check []byte) { checked.Store(check) }
+		runtag.Of(a).OnCheck = func(check string) { checked.Store(check) }
 	}
 	s.trials.Assign(job, ownedBy(owner, a))
 	defer s.trials.Assign(job, nil)
 	select {
 	case err := <-loaded:
 		if err != nil {
-			return nil, &refusal{job: job, cause: plugindir.Cause(err)}
+			return "", &refusal{job: job, cause: plugindir.Cause(err)}
 		}
-		check, _ = checked.Load().([]byte)
+		check, _ = checked.Load().(string)
 		return check, nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return "", ctx.Err()
 	}
 }

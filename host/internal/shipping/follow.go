@@ -176,7 +176,7 @@ func (f *following) followServing(name string, j *job, changed bool) {
 		if last, ok := f.served[name]; ok && !last.Same(want) && last.Owner == want.Owner {
 			a.Fallback = f.assignment(name, &version{Version: last, terms: now}, false)
 		} else if j.record.Changed.Before(f.opened) { // a deploy that this host has seen waits for the host's own verdict
-			runtag.Of(a).Check = f.checkOf(want, j.record.Checks[want.Digest])
+			runtag.Of(a).Check = f.checkOf(want, j.record.CheckOf(want.Digest))
 		}
 	}
 	f.plugins.Assign(name, a)
@@ -184,10 +184,10 @@ func (f *following) followServing(name string, j *job, changed bool) {
 
 // checkOf returns a function for runtag.Assignment.Check. It copies the module to the disk, as a start would: the host must be able
 // to load it while the store is away, and to repair a store that has lost it.
-func (f *following) checkOf(v record.Version, check []byte) func(context.Context) []byte {
-	return func(ctx context.Context) []byte {
-		if check == nil || f.contents.fetch(ctx, v.Module) != nil { // the whole load reports the error
-			return nil
+func (f *following) checkOf(v record.Version, check string) func(context.Context) string {
+	return func(ctx context.Context) string {
+		if check == "" || f.contents.fetch(ctx, v.Module) != nil { // the whole load reports the error
+			return ""
 		}
 		return check
 	}

@@ -4,7 +4,6 @@ package record
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"maps"
 	"math"
 	"slices"
@@ -49,16 +48,21 @@ type Record struct {
 	UsesFile bool `json:"uses_file,omitempty"`
 	// Owner is zero unless the job was deployed within a plan. After a removal it stays, without its secrets.
 	Owner Owner `json:"owner,omitzero"`
-	// Checks say with which settings a module has started, by its digest, so that a new host need not start it. Copies of a record
-	// share the map.
-	Checks map[string]json.RawMessage `json:"checks,omitempty"`
+	// Checks say with which settings a module has started, so that a new host need not start it. There are at most two, by the
+	// beginning of the module's digest. Copies of a record share the map.
+	Checks map[string]string `json:"checks,omitempty"`
 }
 
-// NoteCheck keeps the check of a module, beside that of the serving one. check may be nil.
-func (r *Record) NoteCheck(digest string, check []byte) {
+func checkName(digest string) string { return digest[:min(len(digest), 8)] }
+
+// CheckOf returns the check of a module, or "". It may be that of another module, so a check must cover the whole digest.
+func (r Record) CheckOf(digest string) string { return r.Checks[checkName(digest)] }
+
+// NoteCheck keeps the check of a module, beside that of the serving one. check may be "".
+func (r *Record) NoteCheck(digest, check string) {
 	serving, _ := r.Version(r.Serving)
-	r.Checks = map[string]json.RawMessage{serving.Digest: r.Checks[serving.Digest], digest: check}
-	maps.DeleteFunc(r.Checks, func(_ string, check json.RawMessage) bool { return check == nil })
+	r.Checks = map[string]string{checkName(serving.Digest): r.CheckOf(serving.Digest), checkName(digest): check}
+	maps.DeleteFunc(r.Checks, func(_, check string) bool { return check == "" })
 }
 
 // Version is a module with its sidecar.
