@@ -35,7 +35,7 @@ type contents struct {
 // contentsOnDisk returns the contents in a host's data directory.
 func contentsOnDisk(c *config.Config) *contents {
 	own := bucketIn(c, piecesDir)
-	return &contents{own: own, source: pieces.Source{Own: own, Intact: new(pieces.Intact)}}
+	return &contents{own: own, source: pieces.Source{Own: own, Known: &pieces.Known{InOwn: own.Has}}}
 }
 
 // get returns the content with an id, or nil for "".
@@ -56,7 +56,7 @@ func (c *contents) get(ctx context.Context, id string) ([]byte, error) {
 func (c *contents) fetch(ctx context.Context, id string) error {
 	c.inUse.RLock()
 	defer c.inUse.RUnlock()
-	return c.source.Fetch(ctx, id, c.own.Has)
+	return c.source.Fetch(ctx, id)
 }
 
 // module returns the module of a version, which has the version's digest. Pins and the cache of compiled code rely on that digest,

@@ -11,7 +11,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"sync"
 
@@ -19,7 +18,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/memo"
 )
 
 // MaxContent is the size of the largest content, in bytes.
@@ -105,12 +103,8 @@ func (c Content) PutBeside(ctx context.Context, b drivers.Bucket, intact []strin
 // Source is where content is read. Pieces that Own lacks are read from Shared, and copied to Own. Shared may be nil.
 type Source struct {
 	Own, Shared drivers.Bucket
-	Intact      *Intact // may be nil
+	Known       *Known // may be nil
 }
-
-// Intact has the CRC-32 of each value in Own that has proved to match its key. A CRC finds later damage many times faster than
-// the digest does. It would not find a forgery, but write access to the data directory gives control of the host anyway.
-type Intact = memo.Map[string, uint32]
 
 // Get returns the content with an id.
 func (s Source) Get(ctx context.Context, id string) ([]byte, error) {
@@ -127,8 +121,8 @@ func (s Source) Get(ctx context.Context, id string) ([]byte, error) {
 	return bytes.Join(all, nil), err
 }
 
-// Fetch copies the pieces of a content to Own. It leaves out the ones for which has is true.
-func (s Source) Fetch(ctx context.Context, id string, has func(key string) bool) error {
+// Fetch copies the pieces of a content to Own, without reading the ones that are there. s must have Known.
+func (s Source) Fetch(ctx context.Context, id string) error {
 	z, err := newCodec()
 	if err != nil {
 		return err
@@ -136,7 +130,7 @@ func (s Source) Fetch(ctx context.Context, id string, has func(key string) bool)
 	defer z.close()
 	list, err := s.piece(ctx, z, id)
 	if err == nil {
-		_, err = s.pieces(ctx, z, slices.DeleteFunc(keysIn(list), has))
+		_, err = s.pieces(ctx, z, slices.DeleteFunc(keysIn(list), s.Known.InOwn))
 	}
 	return err
 }
@@ -146,6 +140,9 @@ func (s Source) pieces(ctx context.Context, z *codec, keys []string) ([][]byte, 
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(atOnce)
 	for i, key := range keys {
+		if all[i] = s.Known.piece(key); all[i] != nil {
+			continue
+		}
 		reads.Go(func() (err error) {
 			if err = ctx.Err(); err == nil {
 				all[i], err = s.piece(ctx, z, key)
@@ -200,7 +197,7 @@ func Stored(ctx context.Context, b drivers.Bucket) (map[string]bool, error) {
 }
 
 func (s Source) piece(ctx context.Context, z *codec, key string) ([]byte, error) {
-	piece, _, err := z.get(ctx, s.Own, key, s.Intact)
+	piece, _, err := z.get(ctx, s.Own, key, s.Known)
 	if !errors.Is(err, ErrMissing) || s.Shared == nil {
 		return piece, err
 	}
@@ -228,31 +225,19 @@ func newCodec() (*codec, error) {
 
 func (z *codec) close() { z.decoder.Close() }
 
-// get returns a piece, and the value that it is stored as. intact may be nil.
-func (z *codec) get(ctx context.Context, b drivers.Bucket, key string, intact *Intact) (piece, value []byte, err error) {
+// get returns a piece, and the value that it is stored as. known may be nil.
+func (z *codec) get(ctx context.Context, b drivers.Bucket, key string, known *Known) (piece, value []byte, err error) {
 	value, err = b.Get(ctx, []byte(key))
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return nil, nil, err
 	}
 	if len(value) > 0 && value[0] == format {
 		piece, err = z.decoder.DecodeAll(value[1:], nil)
-		if err == nil && matches(key, piece, value, intact) && len(value) <= len(piece)+maxFraming {
+		if err == nil && len(value) <= len(piece)+maxFraming && known.prove(key, piece, value) {
 			return piece, value, nil
 		}
 	}
 	return nil, nil, fmt.Errorf("%w (%.12s)", ErrMissing, key)
-}
-
-func matches(key string, piece, value []byte, intact *Intact) bool {
-	if intact == nil {
-		return keyOf(piece) == key
-	}
-	sum := crc32.ChecksumIEEE(value)
-	if proved, known := intact.Get(key); (!known || proved != sum) && keyOf(piece) != key {
-		return false
-	}
-	intact.Set(key, sum)
-	return true
 }
 
 func (z *codec) put(ctx context.Context, b drivers.Bucket, key string, piece []byte) error {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/guesthand/guesthand/abi/guest"
@@ -93,7 +94,7 @@ func TestDamageIsFoundAndRepaired(t *testing.T) {
 	whole := b.Snapshot()
 	other := &shippingtest.Bucket{}
 	otherID := put(t, other, []byte("other code"))
-	source := pieces.Source{Own: b, Intact: new(pieces.Intact)}
+	source := pieces.Source{Own: b, Known: &pieces.Known{InOwn: func(string) bool { return false }}}
 	for key := range whole {
 		for _, wrong := range [][]byte{{}, whole[key][:len(whole[key])-1], other.Snapshot()[otherID]} {
 			if _, err := source.Get(t.Context(), id); err != nil { // the source then knows each piece as intact
@@ -110,6 +111,33 @@ func TestDamageIsFoundAndRepaired(t *testing.T) {
 				t.Fatalf("Put() has not repaired %s", key)
 			}
 		}
+	}
+}
+
+func TestKnownPiecesAreNotReadAgain(t *testing.T) {
+	content, own, shared := noise(1, 100<<10), &shippingtest.Bucket{}, &shippingtest.Bucket{}
+	id := put(t, shared, content)
+	source := pieces.Source{Own: own, Shared: shared, Known: &pieces.Known{InOwn: func(key string) bool { return own.Snapshot()[key] != nil }}}
+	if err := source.Fetch(t.Context(), id); err != nil || own.Size() != shared.Size() {
+		t.Fatalf("Fetch() has copied %d of %d bytes: %v", own.Size(), shared.Size(), err)
+	}
+	var reads atomic.Int32
+	own.Hook(func(string, string) error { reads.Add(1); return nil })
+	get := func() {
+		reads.Store(0)
+		if got, err := source.Get(t.Context(), id); err != nil || !bytes.Equal(got, content) {
+			t.Fatalf("Get() = %d bytes, %v, want the content", len(got), err)
+		}
+	}
+	for range 3 {
+		get()
+	}
+	if reads.Load() != 1 {
+		t.Errorf("the third Get() has made %d reads, want only that of the list", reads.Load())
+	}
+	own.Restore(map[string][]byte{})
+	if get(); own.Size() != shared.Size() {
+		t.Errorf("after a loss, Get() has copied %d of %d bytes", own.Size(), shared.Size())
 	}
 }
 
