@@ -67,6 +67,12 @@ type Config struct {
 // customer returns the customer of a handler that belongs to a plan, or "".
 func (c *Config) customer() string { return runtag.Of(&c.ownerTag).Customer }
 
+// plainValues returns c without the fields that point to the host's objects, and so differ between two loads.
+func (c Config) plainValues() Config {
+	c.HTTP, c.Home, c.OnCPU, c.Origin, c.ownerTag = nil, Home{}, nil, nil, ownerTag{}
+	return c
+}
+
 // takeDigest returns the digest of wasm if the caller knows it, or "". Afterwards c does not keep the module's bytes in memory.
 func (c *Config) takeDigest(wasm []byte) string {
 	tag := runtag.Of(&c.ownerTag)

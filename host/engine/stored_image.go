@@ -8,7 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
@@ -57,11 +59,8 @@ func (m *Module) imageStore() runtag.Images {
 // hash depends on the secrets, so it must not be stored or logged.
 func (m *Module) aboutStart() []byte {
 	h := sha256.New()
-	cfg := m.cfg
-	cfg.HTTP, cfg.Home, cfg.OnCPU, cfg.Origin, cfg.ownerTag = nil, Home{}, nil, nil, ownerTag{}
-	fmt.Fprintf(h, "%#v\n%#v\n", cfg, m.cfg.Origin)
-	fmt.Fprintf(h, "%q %t %q %q %q %d\n", m.cfg.customer(), m.cfg.HTTP != nil, m.program.digest, m.program.code.Identity(), m.kind.Name,
-		os.Getpagesize())
+	fmt.Fprintf(h, "%#v\n%#v\n%q\n", m.cfg.plainValues(), m.cfg.Origin, slices.Sorted(maps.Keys(m.grants)))
+	fmt.Fprintf(h, "%q %q %q %q %d\n", m.cfg.customer(), m.program.digest, m.program.code.Identity(), m.kind.Name, os.Getpagesize())
 	if b := m.base.Load(); b != nil {
 		h.Write(b.fingerprint())
 	}
