@@ -168,7 +168,9 @@ func (q *queue) setupWithRetries(ctx context.Context) error {
 	for began := time.Now(); ; {
 		q.auditor.findings = nil
 		err := q.setup(ctx)
-		if !q.d.cluster || !failingOver(err) || time.Since(began) > leaderWait || pause(ctx, firstTryWait/4) != nil {
+		// A node may not yet know a stream that setup has just found, if another host has created it a moment ago.
+		passing := failingOver(err) || isAPIError(err, codeStreamNotFound)
+		if !q.d.cluster || !passing || time.Since(began) > leaderWait || pause(ctx, firstTryWait/4) != nil {
 			return err
 		}
 	}
