@@ -12,13 +12,13 @@
 //
 // # Yields
 //
-// Every loop head and the entry of most functions charges a counter. When the counter is used up, the guest calls the
-// import YieldModule.YieldName. A charge is 1, plus 1 for each 16 instructions that the loop's body or the
-// function can run before the next charge. So there are at most about 16 times Options.Every instructions
-// between two yields, in any module. That usually takes a tenth of a millisecond, and some tens of milliseconds if
-// each instruction waits for memory. The entry of a function that is short outside its loops is not charged: these
-// instructions count for its callers. Every recursion keeps a charge, and a call of an import counts as 128 instructions.
-// The loop of an interpreter has more charges within its long cases, so that short ones pay less.
+// Every loop head and the entry of most functions charges a counter. When the counter is used up, the guest calls
+// the import YieldModule.YieldName. A charge is 1, plus 1 for each 16 instructions that the loop's body or the
+// function can run before the next charge. So there are at most about 16 times Options.Every instructions between
+// two yields, in any module. That takes milliseconds, even if each instruction waits for memory. The entry of a
+// function that is short outside its loops is not charged: these instructions count for its callers. Every
+// recursion keeps a charge, and a call of an import counts as 128 instructions. The loop of an interpreter has
+// more charges within its long cases, so that short ones pay less.
 //
 // A few instructions work on up to the whole memory or table: memory.fill, memory.copy, memory.init, and their
 // counterparts for tables. They charge 1 more for each 512 bytes or entries, so a yield comes after about
@@ -93,8 +93,8 @@ const (
 )
 
 // DefaultEvery is the number of charges between two yields. The tightest loop takes about a nanosecond per
-// charge, and a yield with the host's checks about 300 ns, so yields cost about 1 %.
-const DefaultEvery = 25000
+// charge and a yield about 50 ns, so yields cost about 1 %.
+const DefaultEvery = 5000
 
 // MaxTable is the number of entries that a module's tables may have together. An entry costs the host 8 bytes
 // outside the linear memory's limit. A table.grow beyond a table's share returns -1.

@@ -18,9 +18,13 @@ import (
 // ErrClosed is returned for a module that comes after the engine was closed.
 var ErrClosed = errors.New("engine is closed")
 
+// yieldEvery is above rewrite.DefaultEvery, because the host's checks make a yield several times as costly. A guest then usually
+// yields every tenth of a millisecond, and after some tens of milliseconds if each instruction waits for memory.
+const yieldEvery = 25000
+
 // Store compiles modules, and keeps their code while it is used. Its methods may be called concurrently.
 type Store struct {
-	// Read is rewrite.Read. Every is rewrite.Options.Every; 0 is the default. Revision is part of the keys of metered
+	// Read is rewrite.Read. Every is rewrite.Options.Every. Revision is part of the keys of metered
 	// modules. Tests change all three.
 	Read     func(core []byte) (*rewrite.Module, error)
 	Every    int32
@@ -50,7 +54,7 @@ func NewStore(host Host, cache *codecache.Cache, logger *slog.Logger) (*Store, e
 		return nil, errors.Join(fmt.Errorf("start wazero: %w", err), cache.Close())
 	}
 	return &Store{
-		Read: rewrite.Read, Revision: revision(), Metered: machine, Cache: cache,
+		Read: rewrite.Read, Every: yieldEvery, Revision: revision(), Metered: machine, Cache: cache,
 		host: host, logger: logger, codes: map[codeKey]*Code{},
 	}, nil
 }

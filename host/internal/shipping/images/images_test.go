@@ -98,8 +98,10 @@ func TestImageComesBack(t *testing.T) {
 	f := open(t, Options{})
 	for _, size := range []int{1, partSize - 1, partSize, partSize + 1, large} {
 		f.put("a", "", size)
-		if !f.gets("a", "about", size) || !f.gets("a", "about", size) {
-			t.Errorf("an image of %d bytes is not used", size)
+		for range 2 {
+			if !f.gets("a", "about", size) {
+				t.Errorf("an image of %d bytes is not used", size)
+			}
 		}
 		f.holds("after a Put", "a")
 	}
