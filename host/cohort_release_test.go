@@ -125,7 +125,7 @@ func TestMembersThatAReleasedHostHasAdded(t *testing.T) {
 			}
 
 			h = r.start()
-			rows := h.end("same")
+			rows := h.endAfterOthers("same")
 			if result := string(rows[len(rows)-1].Result); tt.members == 1 && result != id {
 				t.Errorf("the repeated run has returned the cohort %q, want %q", result, id)
 			}

@@ -62,7 +62,7 @@ func TestNewerJournalWaits(t *testing.T) {
 	h := r.start()
 
 	const reason = "has format 99, and this guesthand reads up to format 2"
-	if rows := h.end(h.send("job", strings.Repeat("x", 100))); rows[0].Settlement != ledger.DeadLettered ||
+	if rows := h.endAfterOthers(h.send("job", strings.Repeat("x", 100))); rows[0].Settlement != ledger.DeadLettered ||
 		!strings.Contains(rows[0].Error, reason) {
 		t.Errorf("after 100 tries: %+v", rows)
 	}
@@ -70,7 +70,7 @@ func TestNewerJournalWaits(t *testing.T) {
 	id := h.send("job", "x")
 	hosttest.Eventually(t, patience, "the first try", func() bool { return len(h.history(id)) > 0 })
 	newer.Store(false)
-	rows := h.end(id)
+	rows := h.endAfterOthers(id)
 	first, last := rows[0], rows[len(rows)-1]
 	if first.Outcome != "interrupted" || !strings.Contains(first.Error, reason) || last.Settlement != ledger.Acked || last.Failures != 0 {
 		t.Errorf("history: %+v", rows)

@@ -160,8 +160,21 @@ func (h *running) history(id string) []ledger.Row {
 	return rows
 }
 
-// end waits until a message has ended and returns its history.
+// end waits until a message has ended and returns its history. A run is recorded after its message is given back, so the row
+// of the next attempt can come first.
 func (h *running) end(id string) []ledger.Row {
+	h.t.Helper()
+	h.endAfterOthers(id)
+	var rows []ledger.Row
+	hosttest.Eventually(h.t, patience, "a row for each attempt of message "+id, func() bool {
+		rows = h.history(id)
+		return len(rows) >= rows[len(rows)-1].Attempt
+	})
+	return rows
+}
+
+// endAfterOthers is end for a message whose earlier attempts may have left no rows on this host.
+func (h *running) endAfterOthers(id string) []ledger.Row {
 	h.t.Helper()
 	var rows []ledger.Row
 	hosttest.Eventually(h.t, patience, "the end of message "+id, func() bool {

@@ -242,7 +242,7 @@ func TestRowsOfWhatDidNotRun(t *testing.T) {
 		t.Errorf("%+v", rows)
 	}
 	stalled := h.send("puppet", "0", "Stalls", "6")
-	rows := h.end(stalled)
+	rows := h.endAfterOthers(stalled)
 	if outcomes(rows) != "stalled/dead" {
 		t.Errorf("%s", outcomes(rows))
 	}

@@ -81,7 +81,7 @@ func TestOtherSuspectsArePutBackFirst(t *testing.T) {
 	}
 	h := r.start()
 	for _, id := range ids {
-		if rows := h.end(id); outcomes(rows) != "success/acked" {
+		if rows := h.endAfterOthers(id); outcomes(rows) != "success/acked" {
 			t.Errorf("%s: %s", id, outcomes(rows))
 		}
 	}
@@ -132,9 +132,9 @@ func TestSuspectsDoNotWaitBesideARun(t *testing.T) {
 	slow := h.send("puppet", "sleep 4000")
 	hosttest.Eventually(t, patience, "it to run", func() bool { return runs(h) == 1 })
 	others := []string{h.send("puppet", "0"), h.send("puppet", "0")}
-	h.end(slow)
+	h.endAfterOthers(slow)
 	for _, id := range others {
-		h.end(id)
+		h.endAfterOthers(id)
 	}
 	mu.Lock()
 	defer mu.Unlock()
@@ -236,7 +236,7 @@ func TestWaitingMessageRunsOnTheNewModule(t *testing.T) {
 		return err == nil && len(s) == 1 && s[0].Digest != before[0].Digest
 	})
 	release()
-	rows := h.end(waits)
+	rows := h.endAfterOthers(waits)
 	if outcomes(rows) != "success/acked" {
 		t.Errorf("%s", outcomes(rows))
 	}

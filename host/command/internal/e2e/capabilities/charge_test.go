@@ -45,6 +45,8 @@ type payments struct {
 	calls int
 	keys  map[string]string // the charged order, by key
 	wrong []string
+	// withhold is the number of the call that is charged, and never answered.
+	withhold int
 }
 
 func newPayments(t *testing.T) *payments {
@@ -54,7 +56,10 @@ func newPayments(t *testing.T) *payments {
 		if err != nil {
 			return // the host was killed during the request
 		}
-		p.charge(string(order), r.Header.Get("Idempotency-Key"))
+		if withheld := p.charge(string(order), r.Header.Get("Idempotency-Key")); withheld {
+			<-r.Context().Done()
+			return
+		}
 		time.Sleep(3 * time.Millisecond) // charged, but the host does not know it yet
 		w.WriteHeader(http.StatusCreated)
 	}))
@@ -62,7 +67,7 @@ func newPayments(t *testing.T) *payments {
 	return p
 }
 
-func (p *payments) charge(order, key string) {
+func (p *payments) charge(order, key string) (withheld bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.calls++
@@ -70,6 +75,15 @@ func (p *payments) charge(order, key string) {
 		p.wrong = append(p.wrong, fmt.Sprintf("key %q for %s and %s", key, first, order))
 	}
 	p.keys[key] = order
+	return p.calls == p.withhold
+}
+
+// withholdAnswer chooses the nth call from now, and returns its number.
+func (p *payments) withholdAnswer(nth int) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.withhold = p.calls + nth
+	return p.withhold
 }
 
 func (p *payments) called() int {
@@ -103,20 +117,23 @@ func TestChargeOnceUnderKill(t *testing.T) {
 		s := sitetest.New(t, fmt.Sprintf(chargeConfig, broker, service.URL))
 		charge(s)
 		p := s.Start()
+		s.AwaitLoaded("charge")
 		for k := range kills {
 			var ms []drivers.Message
 			for i := range perKill {
 				m := drivers.Message{Job: "charge", Payload: fmt.Appendf(nil, "order-%d-%d", k, i)}
 				ms = append(ms, m, m)
 			}
-			before := service.called()
+			nth, withheld := 1+k/4%4, 0
+			if k%4 == 1 { // the other kills follow a line of the log, and may come too late
+				withheld = service.withholdAnswer(nth)
+			}
 			s.SendAll("q", ms)
-			nth := 1 + k/4%4
 			switch k % 4 {
 			case 0:
 				p.WaitForCount(`"msg":"claimed `, nth)
 			case 1:
-				hosttest.Eventually(t, sitetest.Patience, "the service to be asked", func() bool { return service.called() >= before+nth })
+				hosttest.Eventually(t, sitetest.Patience, "the service to be asked", func() bool { return service.called() >= withheld })
 			case 2:
 				p.WaitForCount(`"msg":"charged `, nth)
 			case 3:
