@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
@@ -81,6 +82,8 @@ func (d *Directory) saveChecks() {
 	for name, j := range d.jobs {
 		if j.serving != nil && j.wakeErr == nil {
 			file.Jobs[name] = check{Key: j.serving.source.checkKey, Facts: j.serving.version.facts}
+		} else if j.serving != nil {
+			file.Jobs[name] = check{} // fits nothing, and keeps the check of another host from counting
 		} else if earlier, ok := d.checks[name]; ok {
 			file.Jobs[name] = earlier
 		}
@@ -144,7 +147,9 @@ func (d *Directory) recall(ctx context.Context, name string, s stamp) *Plugin {
 	src.digest = earlier.Facts.Digest
 	src.checkKey = checkKey(s, r.Handler, c)
 	p := &Plugin{version: &version{facts: earlier.Facts, config: c}, handler: r.Handler, warnings: r.Warnings, source: src, recalled: true}
-	if src.checkKey != earlier.Key || p.staysLoaded() {
+	// A host without the pin could write a check that fits it.
+	breaksPin := r.Handler.SHA256 != "" && !strings.EqualFold(r.Handler.SHA256, src.digest)
+	if src.checkKey != earlier.Key || breaksPin || p.staysLoaded() {
 		return nil
 	}
 	return p

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -172,15 +173,17 @@ func (d *Directory) finishWake(ctx context.Context, j *job, idle, p *Plugin, err
 func (d *Directory) reread(ctx context.Context, p *Plugin) ([]byte, error) {
 	if a := p.source.stamp.assigned; a != nil {
 		module, _, err := a.Read(ctx)
-		return module, err
+		if err != nil {
+			return nil, err
+		}
+		if runtag.Of(a).DigestIsProved && a.Digest == p.Digest() {
+			d.digests.note(module, a.Digest)
+		}
+		return module, d.checkSize(p.handler.Job, uint64(len(module))) // another host may have checked the version
 	}
 	file := filepath.Join(d.o.Dir, p.handler.Job+moduleExt)
-	checked := p.source.stamp.module
-	before := stampFile(file)
-	module, err := readFile(file, before, int64(p.version.facts.Size))
-	// The hash takes an eighth of a small script's load. Scans trust the stamp too, but a pinned module must be proved.
-	untouched := p.handler.SHA256 == "" && before.same(checked) && stampFile(file).same(checked)
-	if err == nil && (untouched || digestOf(module) == p.Digest()) {
+	module, err := readFile(file, stampFile(file), int64(p.version.facts.Size))
+	if err == nil && d.digests.match(module, p.Digest()) && (p.handler.SHA256 == "" || digestOf(module) == p.Digest()) {
 		return module, nil
 	}
 	module, err = d.readEarlier(ctx, p.handler.Job, p.Digest())

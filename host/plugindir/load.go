@@ -146,8 +146,9 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	granted, closeHTTP := WithHTTP(ec, h, d.o.OnHTTP)
 	granted.Origin = origin
-	tag := runtag.Of(&granted)
-	tag.Digest, tag.Module = digest, module
+	if tag := runtag.Of(&granted); d.digests.match(module, digest) { // a program's Assignment.Read or Options.Fetch may return anything
+		tag.Digest, tag.Module = digest, module
+	}
 	var cpu atomic.Int64
 	granted.OnCPU = func(used time.Duration) {
 		cpu.Add(int64(used))

@@ -163,6 +163,7 @@ type Directory struct {
 	hoarderWoke time.Time // when such a customer last got a wake
 
 	earlier earlier
+	digests digests
 	open    struct {
 		sync.Mutex
 		versions map[string]int // by job, without the earlier ones

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/guesthand/guesthand/host/internal/runtag"
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // errMoved: the files changed since the scan, so they are still being written.
@@ -62,6 +63,7 @@ func (d *Directory) readVersion(ctx context.Context, name string, s stamp) (src 
 	} else {
 		src.digest = digestOf(module)
 	}
+	d.digests.note(module, src.digest)
 	return src, module, err
 }
 
