@@ -26,6 +26,7 @@ type contents struct {
 
 	// inUse is held for reading from the first write of a piece until a record has its version, and for writing by the sweep.
 	inUse    sync.RWMutex
+	found    memo.Map[string, bool] // the pieces that fetch has found on the disk since the last sweep
 	lastKept atomic.Pointer[keptPieces]
 	missed   atomic.Bool // a read has failed for a missing piece
 	sweepDue atomic.Bool
@@ -52,11 +53,19 @@ func (c *contents) get(ctx context.Context, id string) ([]byte, error) {
 	return content, err
 }
 
-// fetch copies the pieces of a content to the disk, without reading the ones that are there.
+// fetch copies the pieces of a content to the disk, without reading the ones that are there. A new host calls it for thousands of
+// modules, which have most of their pieces in common.
 func (c *contents) fetch(ctx context.Context, id string) error {
 	c.inUse.RLock()
 	defer c.inUse.RUnlock()
-	return c.source.Fetch(ctx, id)
+	return c.source.Fetch(ctx, id, func(key string) bool {
+		there, _ := c.found.Get(key)
+		if !there && c.own.Has(key) {
+			there = true
+			c.found.Set(key, true)
+		}
+		return there
+	})
 }
 
 // module returns the module of a version, which has the version's digest. Pins and the cache of compiled code rely on that digest,
@@ -156,6 +165,7 @@ func (c *contents) sweep(ctx context.Context, needed func() []string) error {
 	}
 	defer c.inUse.Unlock()
 	c.lastKept.Store(nil)
+	c.found = memo.Map[string, bool]{}
 	late, err := own.Keys(ctx, slices.DeleteFunc(needed(), func(id string) bool { return used[id] }))
 	if err != nil {
 		return err

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/filebucket"
+	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
 )
 
 func TestARecordCannotGiveAModuleAnotherDigest(t *testing.T) {
@@ -26,4 +28,27 @@ func TestARecordCannotGiveAModuleAnotherDigest(t *testing.T) {
 			t.Errorf("reading the version: %q, %v", got, err)
 		}
 	}
+}
+
+func TestFetchCopiesAgainWhatTheSweepHasDeleted(t *testing.T) {
+	store, module := filebucket.New(t.TempDir()), pieces.Cut([]byte("\x00asm and its code"))
+	if err := module.Put(t.Context(), store); err != nil {
+		t.Fatal(err)
+	}
+	c := contentsOnDisk(&config.Config{Data: t.TempDir()})
+	c.source.Shared = store
+	piece := module.Keys()[0]
+	fetch := func() {
+		t.Helper()
+		if err := c.fetch(t.Context(), module.ID); err != nil || !c.own.Has(piece) {
+			t.Fatalf("the piece is not on the disk after a fetch: %v", err)
+		}
+	}
+	fetch()
+	fetch() // finds the piece
+	c.sweepLater()
+	if err := c.sweep(t.Context(), func() []string { return nil }); err != nil || c.own.Has(piece) {
+		t.Fatalf("the sweep has not deleted the piece: %v", err)
+	}
+	fetch()
 }

@@ -121,8 +121,8 @@ func (s Source) Get(ctx context.Context, id string) ([]byte, error) {
 	return bytes.Join(all, nil), err
 }
 
-// Fetch copies the pieces of a content to Own, without reading the ones that are there. s must have Known.
-func (s Source) Fetch(ctx context.Context, id string) error {
+// Fetch copies the pieces of a content to Own, without reading the ones for which isThere reports true.
+func (s Source) Fetch(ctx context.Context, id string, isThere func(key string) bool) error {
 	z, err := newCodec()
 	if err != nil {
 		return err
@@ -130,7 +130,7 @@ func (s Source) Fetch(ctx context.Context, id string) error {
 	defer z.close()
 	list, err := s.piece(ctx, z, id)
 	if err == nil {
-		_, err = s.pieces(ctx, z, slices.DeleteFunc(keysIn(list), s.Known.InOwn))
+		_, err = s.pieces(ctx, z, slices.DeleteFunc(keysIn(list), isThere))
 	}
 	return err
 }

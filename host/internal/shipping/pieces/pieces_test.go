@@ -118,7 +118,7 @@ func TestKnownPiecesAreNotReadAgain(t *testing.T) {
 	content, own, shared := noise(1, 100<<10), &shippingtest.Bucket{}, &shippingtest.Bucket{}
 	id := put(t, shared, content)
 	source := pieces.Source{Own: own, Shared: shared, Known: &pieces.Known{InOwn: func(key string) bool { return own.Snapshot()[key] != nil }}}
-	if err := source.Fetch(t.Context(), id); err != nil || own.Size() != shared.Size() {
+	if err := source.Fetch(t.Context(), id, source.Known.InOwn); err != nil || own.Size() != shared.Size() {
 		t.Fatalf("Fetch() has copied %d of %d bytes: %v", own.Size(), shared.Size(), err)
 	}
 	var reads atomic.Int32

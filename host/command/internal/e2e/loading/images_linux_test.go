@@ -129,6 +129,37 @@ func TestIdleHandlerWakesFromItsImage(t *testing.T) {
 	}
 }
 
+func TestImageServesOnlyItsModuleSettingsAndGrants(t *testing.T) {
+	t.Parallel()
+	s := newImageSite(t, "job.js", "")
+	s.start()
+	s.wakes("at first", "a1a1", 2)
+	s.Write("next.ts", `const said: string = "next " + process.env.WORD;
+console.log("the top level runs");
+export default (): string => said;`)
+	configure := func(lines string) func() {
+		return func() {
+			s.Write("config.toml", strings.Replace(imagesConfig, "[handlers.a]", "[handlers.a]\n"+lines, 1))
+		}
+	}
+	for _, c := range []struct {
+		what, answer string
+		change       func()
+	}{
+		{"module", "next undefined", func() { s.Must("build", "next.ts", "-o", s.Plugin("a.wasm"), "--no-start") }},
+		{"setting", "next word", configure("config = { WORD = 'word' }")},
+		{"grant", "next word", configure("config = { WORD = 'word' }\nkv = {}")},
+	} {
+		old := s.read("a")
+		c.change()
+		s.Must("reload")
+		s.wakes("with a new "+c.what, c.answer, 1)
+		s.MakeIdle("a", "other")
+		s.must(os.WriteFile(s.image("a"), old, 0o600))
+		s.wakes("with the image of the old "+c.what, c.answer, 1)
+	}
+}
+
 func TestBadImageCostsOnlyAStart(t *testing.T) {
 	t.Parallel()
 	s := newImageSite(t, "job.js", "")
