@@ -7,7 +7,7 @@ import (
 )
 
 // digests recognizes modules whose SHA-256 this process knows, many times faster than it could compute that again. The engine finds
-// compiled code by the digest, also for other jobs. So a file's time is no proof, because a write through a mapping may leave it as it is.
+// compiled code by the digest, also for other jobs. So the bytes must be checked: a write through a mapping may not change a file's time.
 type digests struct {
 	sums memo.Map[string, uint64]
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -59,7 +60,8 @@ func TestHistoryOutlivesAllHosts(t *testing.T) {
 	t.Parallel()
 	const rounds, n = 4, 20_000
 	database := pgtest.Start(t)
-	config := sitetest.EveryBroker["redis"].Start(t) + ordersConfig + historyAt(database.URL) + noListener
+	redis := redistest.Start(t, "appendonly no") // on a busy disk, its log can hold up a send for longer than the driver waits
+	config := fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q\n", redis.URL) + ordersConfig + historyAt(database.URL) + noListener
 	ordersSite(t, config).Must("migrate")
 	var sites [3]*sitetest.Site
 	var hosts [3]*sitetest.Process

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
@@ -52,7 +51,7 @@ timeout = "5m"
 `)
 	s.Puppet("computes")
 	s.Puppet("sleeps")
-	s.Start()
+	host := s.Start()
 	s.AwaitLoaded("computes")
 	s.AwaitLoaded("sleeps")
 	var calm atomic.Bool
@@ -68,13 +67,12 @@ timeout = "5m"
 	const computing = 12
 	before := s.Metric("process_cpu_seconds_total")
 	s.SendAll("q", append(forTenant("", "sleeps", "sleep 500", 4), forTenant("", "computes", "loop", computing)...))
-	// The test asks rarely, because answers cost the host processor time too.
-	for deadline := time.Now().Add(3 * sitetest.Patience); len(s.Runs()) < 4+computing; time.Sleep(time.Second) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the ledger has %d runs, want %d", len(s.Runs()), 4+computing)
-		}
+	// The test reads the log, because answers cost the host processor time too.
+	for ended := range computing {
+		host.WaitForCount("dead-lettered", ended+1)
 	}
 	calm.Store(true)
+	hosttest.Eventually(t, sitetest.Patience, "the ledger to have all runs", func() bool { return len(s.Runs()) == 4+computing })
 	process := 1000 * (s.Metric("process_cpu_seconds_total") - before)
 
 	computed := usageOf(s, "--job", "computes")

@@ -146,7 +146,10 @@ export default (): string => said;`)
 		what, answer string
 		change       func()
 	}{
-		{"module", "next undefined", func() { s.Must("build", "next.ts", "-o", s.Plugin("a.wasm"), "--no-start") }},
+		{"module", "next undefined", func() {
+			s.Must("build", "next.ts", "-o", s.Plugin("a.wasm"), "--no-start")
+			s.host.WaitFor("plugin replaced")
+		}},
 		{"setting", "next word", configure("config = { WORD = 'word' }")},
 		{"grant", "next word", configure("config = { WORD = 'word' }\nkv = {}")},
 	} {
