@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/config"
+	internal "github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/schedule"
 )
 
@@ -79,6 +80,7 @@ func reloaded(old, c *config.Config) *config.Config {
 	}
 	r.Drain, r.TrustSidecars, r.Warnings = c.Drain, c.TrustSidecars, c.Warnings
 	r.Loaded = c.Loaded
+	internal.TakeLive(&r, c)
 	r.Ledger.Payloads = c.Ledger.Payloads
 	r.Queues = maps.Clone(old.Queues)
 	for name, q := range r.Queues {

@@ -14,7 +14,7 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request, rt route) {
 	answer := &audited{ResponseWriter: w, status: http.StatusOK}
 	rt.handle(answer, r)
 	level := slog.LevelInfo
-	if rt.Roles == api.Send && !byPerson(r) {
+	if rt.Roles == api.Public || rt.Roles == api.Send && len(answer.details) == 0 && !byPerson(r) {
 		level = slog.LevelDebug // applications send thousands of messages a second
 	}
 	if !s.log.Enabled(r.Context(), level) {

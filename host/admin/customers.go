@@ -4,9 +4,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/customers"
 	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
+	"github.com/guesthand/guesthand/host/internal/shipping/record"
 )
 
 // Customers has the operations on customers and stored values, for the commands. Its types are internal, and may change.
@@ -26,3 +30,16 @@ func (c caller) seesLetter(queue string, l drivers.DeadLetter) bool {
 func (c caller) seesCause(cause causes.Cause) bool {
 	return c.Covers(cause.Queue, cause.Job) && !c.inherits(cause.Job, cause.First)
 }
+
+// configuredHost is a Host that shows its configuration.
+type configuredHost interface{ Config() *config.Config }
+
+// ownerOf returns the owner of a job, which is zero if the job belongs to no plan.
+func (s *Server) ownerOf(job string) record.Owner {
+	if h, ok := s.host.(deploys.Host); ok {
+		return h.Shipping().Owners.Of(job)
+	}
+	return record.Owner{}
+}
+
+var _ deploys.Host = (*host.Host)(nil)

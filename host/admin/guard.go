@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/webhooks"
 )
 
 // The reasons for refusing a request, which are also labels in the metrics.
@@ -55,6 +56,26 @@ func (s *Server) guard(addr net.Addr, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+// withWebhooks serves the webhooks, and leaves all other requests to next. The signature of a webhook takes the place of all that
+// guard checks, so a proxy may send any Host.
+func (s *Server) withWebhooks(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name, below := strings.CutPrefix(r.URL.EscapedPath(), webhooks.Path)
+		if !below || r.Method != http.MethodPost || name == "" || strings.ContainsAny(name, "/.") {
+			next.ServeHTTP(w, r)
+			return
+		}
+		defer s.hooks.limit(w, r)()
+		defer work(w, r, false)()
+		s.mux.ServeHTTP(w, r)
+	})
+}
+
+func (s *Server) refuseAll(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Connection", "close")
+	s.fail(w, http.StatusNotFound, errors.New("this address offers only POST /webhooks/NAME"))
 }
 
 // refuse answers, counts and logs a refused request. It does not log missing tokens, because the client sees

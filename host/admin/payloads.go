@@ -9,11 +9,13 @@ import (
 
 // sendFitting sends the messages, except those whose size would make them dead letters.
 func (s *Server) sendFitting(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
-	if err := callerIn(ctx).allowSends(queue, ms); err != nil {
+	if err := callerIn(ctx).AllowSends(queue, ms); err != nil {
 		return nil, err
 	}
-	if err := s.bindCustomers(ctx, queue, ms); err != nil {
-		return nil, err
+	if h, ok := s.host.(configuredHost); ok {
+		if err := callerIn(ctx).BindCustomers(h.Config(), s.ownerOf, queue, ms); err != nil {
+			return nil, err
+		}
 	}
 	results := make([]drivers.Sent, len(ms))
 	var fitting []drivers.Message

@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/schedules"
 )
 
 // Schedules implements Service.
@@ -19,3 +20,6 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (string, error) {
 	err := c.do(ctx, http.MethodPost, "/v1/schedules/"+segment(name)+"/run", nil, &answer)
 	return answer.ID, err
 }
+
+// StoredSchedules has the operations on one stored schedule, for the commands. Its types are internal, and may change.
+func (c *Client) StoredSchedules() schedules.Remote { return schedules.Remote{Do: c.do} }

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -62,6 +63,7 @@ type Server struct {
 
 	uploads  atomic.Int32    // the modules that are arriving
 	bodies   bodies          // the request bodies from the network
+	hooks    bodies          // those of webhooks, which strangers can send
 	refusals *rate.Sometimes // limits the log lines about refused requests
 
 	unready    recent[[]string]
@@ -78,6 +80,7 @@ type Server struct {
 // one, because its file mode protects it.
 func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
 	s := &Server{host: h, log: log, config: c, mux: http.NewServeMux(), bodies: bodies{most: maxBodies}, refusals: newRefusals(),
+		hooks: bodies{most: maxBodies},
 		lives: make(chan struct{}, maxLive), waiters: make(chan struct{}, maxWaiters), stopping: make(chan struct{}),
 		describing: make(chan struct{}, maxDescribing), stopWithin: stopBudget}
 	s.view = view{h}
@@ -98,10 +101,12 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		servers[i] = &http.Server{ReadHeaderTimeout: 10 * time.Second, ReadTimeout: readBudget,
 			WriteTimeout: writeBudget, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader,
 			ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
-		if !local {
-			handler = s.guard(l.Addr(), handler)
-			servers[i].ConnContext = withConn
+		if _, onlyWebhooks := l.(api.WebhookListener); onlyWebhooks {
+			handler = s.withWebhooks(http.HandlerFunc(s.refuseAll))
+		} else if !local {
+			handler = s.withWebhooks(s.guard(l.Addr(), handler))
 		}
+		servers[i].ConnContext = withConn
 		servers[i].Handler = s.withCaller(handler)
 		go func() { failed <- servers[i].Serve(l) }()
 	}
@@ -275,8 +280,8 @@ func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
 }
 
 // enqueue sends the body as the payload of a message, whatever its content type is, so that curl works. The
-// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, and any that names its
-// customer.
+// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, those that sign a webhook, and
+// any that names its customer.
 func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxBody))
 	if err != nil {
@@ -324,8 +329,9 @@ func carried(name string) bool {
 	case strings.ToLower(abi.HeaderID), strings.ToLower(abi.HeaderKey), strings.ToLower(abi.HeaderJob):
 		return false
 	}
-	return strings.HasPrefix(lower, "guesthand-") || strings.HasPrefix(lower, "ce-") ||
-		strings.HasPrefix(lower, "x-") || lower == abi.HeaderTraceparent || lower == "tracestate" || lower == "content-type"
+	first, _, several := strings.Cut(lower, "-")
+	return several && slices.Contains([]string{"guesthand", "ce", "x", "webhook", "svix"}, first) ||
+		strings.HasSuffix(lower, "-signature") || lower == abi.HeaderTraceparent || lower == "tracestate" || lower == "content-type"
 }
 
 func (s *Server) send(w http.ResponseWriter, r *http.Request) {

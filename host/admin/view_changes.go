@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -17,22 +16,6 @@ import (
 )
 
 // The methods of view that change something, and their checks.
-
-// allowSends refuses all messages if one of them is outside the caller's limit.
-func (c caller) allowSends(queue string, ms []drivers.Message) error {
-	if c.Covers(queue, "") {
-		return nil
-	}
-	for _, m := range ms {
-		if err := c.Allow(queue, m.Job); err != nil {
-			return err
-		}
-		if job, _ := m.Headers.Get(abi.HeaderJob); job != "" && !c.Covers(queue, job) {
-			return c.Allow(queue, job)
-		}
-	}
-	return nil
-}
 
 // allowMessage refuses an id that no message of the job has, if the caller is limited to jobs. The answer does not depend on
 // the messages of other jobs.

@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"net"
 
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
@@ -62,3 +63,6 @@ type FileForm []string
 // LinkFilter is for a feature that has fields in the links of runs. For one request of a limited caller, it returns a function that
 // copies to own those fields that the caller may see.
 type LinkFilter func(ctx context.Context, host any, c Caller) func(all, own *ledger.Links)
+
+// WebhookListener marks a listener on which the server offers only the webhooks.
+type WebhookListener struct{ net.Listener }

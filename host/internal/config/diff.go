@@ -88,6 +88,11 @@ func (c *Config) settings() map[string]setting {
 	for key, values := range c.own {
 		fixed(values, key)
 	}
+	for key, values := range c.live {
+		live(values, key)
+	}
+	delete(s, "admin.webhooklisten")
+	fixed(c.Admin.WebhookListen, "admin", "webhook_listen")
 	delete(s, "store.oldkeys")
 	if c.Store.OldKeys[0] != "" { // hosts that do not know the setting have the same hash without it
 		fixed(c.Store.OldKeys, "store", "old_keys")
@@ -150,6 +155,12 @@ func (c *Config) settings() map[string]setting {
 		}
 		if p.Customer.Waiting > 0 {
 			live(p.Customer.Waiting, "plans", name, "customer", "waiting")
+		}
+		if p.Customer.Schedules != nil {
+			live(*p.Customer.Schedules, "plans", name, "customer", "schedules")
+		}
+		if p.Customer.ScheduleInterval > 0 {
+			live(p.Customer.ScheduleInterval, "plans", name, "customer", "schedule_interval")
 		}
 		for key := range p.Handler.given {
 			live(p.Handler.field(key).Interface(), "plans", name, key)

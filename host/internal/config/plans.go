@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/runtag"
@@ -26,6 +27,10 @@ type CustomerLimits struct {
 	Limits []limit.Limit
 	// Waiting is how many bytes the customer's unfinished messages may have; 0: a share of the broker.
 	Waiting int64
+	// Schedules is how many schedules may send to the customer's handlers; nil: the default.
+	Schedules *int
+	// ScheduleInterval is the shortest time between two messages of such a schedule; 0: the default.
+	ScheduleInterval time.Duration
 }
 
 // LimitsOfCustomer returns the limits that a customer's handlers in a plan share.
@@ -75,7 +80,12 @@ func readPlan(n Node) (plan Plan) {
 	})
 	known["max_handlers"] = Integer(&plan.MaxHandlers, 0, maxCount)
 	known["customer"] = func(n Node) {
-		n.Table(Fields{"limits": sharedLimits(&plan.Customer.Limits), "waiting": Size(&plan.Customer.Waiting, 64<<10, 1<<40)})
+		var schedules int
+		given := n.Table(Fields{"limits": sharedLimits(&plan.Customer.Limits), "waiting": Size(&plan.Customer.Waiting, 64<<10, 1<<40),
+			"schedules": Integer(&schedules, 0, maxCount), "schedule_interval": DurationFrom(&plan.Customer.ScheduleInterval, time.Second)})
+		if given["schedules"] {
+			plan.Customer.Schedules = &schedules
+		}
 	}
 	p.given = n.Table(known)
 	delete(p.given, "max_handlers") // these are not fields of Handler

@@ -219,6 +219,8 @@ func readAdmin(n Node, a *Admin) {
 		"deploy": Boolean(&a.Deploy),
 		"cert":   path(&a.Cert, "tls/cert.pem"),
 		"key":    path(&a.Key, "tls/key.pem"),
+
+		"webhook_listen": address(&a.WebhookListen),
 	})
 	if given["cert"] != given["key"] {
 		n.Fail("cert and key are needed together; add the other one")

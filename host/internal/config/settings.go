@@ -1,5 +1,7 @@
 package config
 
+import "cmp"
+
 // Settings is a key at the top of the file that a feature reads, usually a table.
 type Settings struct {
 	Key string
@@ -21,12 +23,33 @@ func Keep[T any](c *Config, key string, values *T) {
 	c.own[key] = values
 }
 
-// Own returns what Keep has stored for a key. If a program has made the Config itself, Own returns zero values.
+// KeepLive is Keep for values that a reload replaces.
+func KeepLive[T any](c *Config, key string, values *T) {
+	if c.live == nil {
+		c.live = map[string]any{}
+	}
+	c.live[key] = values
+}
+
+// TakeLive gives c the values that KeepLive has stored in a newer configuration.
+func TakeLive(c, newer *Config) { c.live = newer.live }
+
+// Own returns what Keep or KeepLive has stored for a key. If a program has made the Config itself, Own returns zero values.
 func Own[T any](c *Config, key string) *T {
-	if values, ok := c.own[key].(*T); ok {
+	if values, ok := cmp.Or(c.own[key], c.live[key]).(*T); ok {
 		return values
 	}
 	return new(T)
+}
+
+// FeatureSendsTo reports whether the values of a feature direct messages to a job. Such values have a method SendsTo.
+func FeatureSendsTo(c *Config, job string) bool {
+	for _, values := range c.live {
+		if v, ok := values.(interface{ SendsTo(job string) bool }); ok && v.SendsTo(job) {
+			return true
+		}
+	}
+	return false
 }
 
 // withFeatures adds the keys of the features to the known keys of a file.

@@ -54,7 +54,8 @@ type Config struct {
 	Unchecked []Issue
 
 	part *part          // nil unless the file was read offline
-	own  map[string]any // see Own
+	own  map[string]any // see Keep
+	live map[string]any // see KeepLive
 }
 
 // Queue is [queues.NAME].
@@ -183,7 +184,9 @@ type Admin struct {
 	Hosts []string
 	// Deploy lets clients of Listen replace handlers. It needs a token.
 	Deploy bool
-	// Cert and Key are PEM files for TLS on Listen; "" for plain HTTP.
+	// WebhookListen is a second address, which offers only the webhooks; "" for none.
+	WebhookListen string
+	// Cert and Key are PEM files for TLS on both addresses; "" for plain HTTP.
 	Cert, Key string
 }
 

@@ -148,6 +148,18 @@ func path(p *string, example string) Setter {
 	}
 }
 
+// CheckedSecret reads env:NAME or file:PATH. check is not called if the secret is not read on this machine. Its error continues a
+// sentence about the secret, and must not quote it.
+func CheckedSecret(p *Secret, check func(Secret) error) Setter {
+	return func(n Node) {
+		if secret((*string)(p))(n); *p != "" && n.needed() {
+			if err := check(*p); err != nil {
+				n.Fail("%v", err)
+			}
+		}
+	}
+}
+
 func secret(p *string) Setter {
 	return func(n Node) {
 		v, ok := n.secret()

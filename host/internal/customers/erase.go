@@ -12,7 +12,9 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/schedules"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -39,7 +41,8 @@ type Erased struct {
 // Holdings is what an erasure would delete now.
 type Holdings struct {
 	Erased
-	Secrets int `json:"secrets"`
+	Secrets   int `json:"secrets"`
+	Schedules int `json:"schedules"`
 	Counts
 }
 
@@ -90,7 +93,13 @@ func (c *Customers) holdings(ctx context.Context, customer string, by api.Caller
 		s.note("the history cannot be read now, so its runs are not counted")
 	}
 	h.Counts, h.Notes, h.Silent = s.Counts, s.notes, others.Silent
-	return h, errors.Join(othersErr, ownErr, sharedErr)
+	h.Schedules, err = c.eraseSchedules(ctx, customer, by, true)
+	return h, errors.Join(othersErr, ownErr, sharedErr, err)
+}
+
+func (c *Customers) eraseSchedules(ctx context.Context, customer string, by api.Caller, dryRun bool) (int, error) {
+	covers := func(queue, job string) bool { return c.covers(limitOf(by), queue, job) }
+	return feature.Of[schedules.Schedules](c.site.Parts).Erase(ctx, customer, covers, dryRun)
 }
 
 // erase deletes all that a customer has within the caller's limit. Each step finds its work from scratch, so a second call finishes the
@@ -102,6 +111,9 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	}
 	if len(h.Handlers) > 0 && !by.Has(api.Deploy) {
 		return h.Erased, fmt.Errorf("%w: erasing %s removes its handlers, which needs the role deploy", api.ErrForbidden, customer)
+	}
+	if _, err := c.eraseSchedules(ctx, customer, by, false); err != nil { // first, because a message after the mark would stay
+		return h.Erased, fmt.Errorf("remove the schedules of %s: %w", customer, err)
 	}
 	var removalErr error
 	if len(h.Handlers) > 0 {

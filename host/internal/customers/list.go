@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -135,8 +134,7 @@ type sharedList struct {
 func newSharedList(s *feature.Site, changed func(*known)) *sharedList {
 	l := &sharedList{site: s, changed: changed, tried: make(chan struct{})}
 	l.now.Store(&known{})
-	if brokers := slices.Collect(maps.Keys(s.Peers.Fleets)); len(brokers) == 1 && !s.Config().Brokers[brokers[0]].NeedsStore() {
-		l.broker = brokers[0]
+	if l.broker = s.CommonBroker(); l.broker != "" {
 		l.bucket = s.Bucket(l.broker, drivers.BucketOptions{Name: fleet.Bucket})
 		l.existing = s.Bucket(l.broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: true})
 	}

@@ -85,3 +85,13 @@ func (s *Site) CheckProduced(queue string, m drivers.Message) error {
 	}
 	return m.Headers.CheckProducer()
 }
+
+// CommonBroker returns the broker that keeps the values of all queues, or "" if there is none.
+func (s *Site) CommonBroker() string {
+	for broker := range s.Peers.Fleets {
+		if len(s.Peers.Fleets) == 1 && !s.Config().Brokers[broker].NeedsStore() {
+			return broker
+		}
+	}
+	return ""
+}

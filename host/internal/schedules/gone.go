@@ -15,6 +15,7 @@ const (
 	goneBudget = 2 * time.Second
 	// restShare is how much longer than a search the pause after it lasts. A broker may have to read a long queue.
 	restShare = 20
+	maxLooks  = 1024
 )
 
 // search finds the end of a message whose host was killed at that moment, or that left its queue while no host ran. It asks the
@@ -24,6 +25,8 @@ type search struct {
 	site  *feature.Site
 	looks map[[2]string]*look // by queue and id
 }
+
+func (s *Schedules) newSearch() *search { return &search{site: s.site, looks: map[[2]string]*look{}} }
 
 // look has the result of the last search for a message.
 type look struct {
@@ -73,7 +76,7 @@ func (s *search) ask(ctx context.Context, queue, id string) (gone bool, err erro
 func (s *search) lookAt(queue, id string) *look {
 	key := [2]string{queue, id}
 	if s.looks[key] == nil {
-		if len(s.looks) >= maxEnds {
+		if len(s.looks) >= maxLooks {
 			clear(s.looks)
 		}
 		s.looks[key] = &look{}

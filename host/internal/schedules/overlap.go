@@ -17,9 +17,19 @@ import (
 
 // This file tells a schedule with overlap = "skip" when the work of its last message has ended.
 
-// overlapOptions returns the options with which a scheduler asks for that.
-func (s *Schedules) overlapOptions() schedule.Options {
-	return schedule.Options{Gone: (&search{site: s.site, looks: map[[2]string]*look{}}).isGone, CohortsEnded: s.cohortsEnded}
+// note calls write with each bucket that may have the schedule of a message. write leaves a schedule alone that has not sent it.
+func (s *Schedules) note(ctx context.Context, queue string, h drivers.Header, write func(drivers.Bucket) error) error {
+	if err := write(s.bucket(s.site.Config().BucketBroker(queue))); err != nil || s.store == nil {
+		return err
+	}
+	name, _ := h.Get(schedule.HeaderName)
+	e, err := readEntry(ctx, s.store.existing, name)
+	if errors.Is(err, errUnreadable) { // another try would not help
+		return nil
+	} else if e == nil {
+		return err
+	}
+	return write(&view{bucket: s.store.bucket, entry: e, shown: e.State})
 }
 
 // watchOpened makes a message's work include what the message has opened.
@@ -32,7 +42,7 @@ func (s *Schedules) cohortsOpened(ctx context.Context, queue string, d *drivers.
 	if !schedule.Awaited(d.Headers) {
 		return nil
 	}
-	err := schedule.NoteCohorts(ctx, s.bucket(s.site.Config().BucketBroker(queue)), d.Headers, ids)
+	err := s.note(ctx, queue, d.Headers, func(b drivers.Bucket) error { return schedule.NoteCohorts(ctx, b, d.Headers, ids) })
 	if drivers.Refused(err) { // the run is not at fault
 		s.site.Log.Warn("could not note the cohorts of a scheduled message, so its schedule does not wait for them",
 			logkey.Queue, queue, logkey.ID, d.ID, logkey.Error, err)
@@ -60,7 +70,7 @@ type ending struct {
 }
 
 // maxEnds is how many ends may wait for the broker. A schedule has only one message at a time.
-const maxEnds = 1024
+const maxEnds = 16 << 10
 
 // settled implements stage.Stage.Settled.
 func (s *Schedules) settled(a *stage.Attempt) {
@@ -102,7 +112,7 @@ func (s *Schedules) noteEnds(ctx context.Context) error {
 func (s *Schedules) noteEnd(ctx context.Context, end ending, last bool) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, goneBudget)
 	defer cancel()
-	err := schedule.NoteEnd(ctx, s.bucket(s.site.Config().BucketBroker(end.queue)), end.headers)
+	err := s.note(ctx, end.queue, end.headers, func(b drivers.Bucket) error { return schedule.NoteEnd(ctx, b, end.headers) })
 	if err != nil && !last && !drivers.Refused(err) {
 		s.ended(end)
 		return false

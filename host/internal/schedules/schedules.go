@@ -1,17 +1,23 @@
 // Package schedules is the feature that sends messages at set times. Package schedule finds the times, and lets the hosts agree.
+//
+// A schedule comes from the configuration (settings.go), or is stored while the hosts run. A stored schedule is an entry (entry.go) in
+// a bucket, of which each host has a copy (store.go). The routes change it (change.go), and every host sends its messages (send.go).
 package schedules
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/stage"
@@ -19,18 +25,28 @@ import (
 )
 
 // Feature describes the schedules.
-var Feature = feature.Feature{Settings: settings, Routes: routes, Open: open}
+var Feature = feature.Feature{Settings: settings, Routes: routes, Errors: []api.Error{boundError}, Open: open}
 
-// Schedules has the schedules of the configuration. It implements Service.
+// Schedules implements Service.
 type Schedules struct {
 	site *feature.Site
 	ends chan ending // that are not noted yet
+	// store is nil unless one broker keeps the values of all queues.
+	store    *store
+	broker   string
+	warnings rate.Sometimes
 }
 
 func open(_ context.Context, site *feature.Site) (feature.Part, error) {
-	s := &Schedules{site: site, ends: make(chan ending, maxEnds)}
+	s := &Schedules{site: site, ends: make(chan ending, maxEnds), warnings: rate.Sometimes{Interval: time.Minute}}
 	s.watchOpened()
-	return feature.Part{Value: s, Stages: []stage.Stage{{Settled: s.settled}}, Run: s.noteEnds, Serve: s.serve}, nil
+	part := feature.Part{Value: s, Stages: []stage.Stage{{Settled: s.settled}}, Run: s.noteEnds, Serve: s.serve}
+	if s.broker = site.CommonBroker(); s.broker != "" {
+		s.store = newStore(site.Log, site.Bucket(s.broker, drivers.BucketOptions{Name: Bucket}),
+			site.Bucket(s.broker, drivers.BucketOptions{Name: Bucket, Existing: true}))
+		part.Problems = s.problems
+	}
+	return part, nil
 }
 
 // bucket returns the bucket in which the hosts of a queue agree who sends a message.
@@ -45,13 +61,16 @@ func (s *Schedules) serve(ctx context.Context) {
 	for name := range s.site.Config().Brokers {
 		running.Go(func() { s.serveBroker(ctx, name) })
 	}
+	if s.store != nil {
+		running.Go(func() { s.store.follow(ctx) })
+		running.Go(func() { s.serveStored(ctx) })
+	}
 	running.Wait()
 }
 
 func (s *Schedules) serveBroker(ctx context.Context, broker string) {
-	options := s.overlapOptions()
-	options.Logger, options.Send, options.Bucket = s.site.Log, s.send, s.bucket(cmp.Or(s.site.Config().Store.Broker, broker))
-	scheduler := schedule.New(options)
+	scheduler := schedule.New(schedule.Options{Bucket: s.bucket(cmp.Or(s.site.Config().Store.Broker, broker)), Send: s.send,
+		Gone: s.newSearch().isGone, CohortsEnded: s.cohortsEnded, Logger: s.site.Log})
 	for ctx.Err() == nil {
 		c := s.site.Config()
 		all := slices.DeleteFunc(slices.Collect(maps.Values(c.Schedules)),
@@ -83,65 +102,36 @@ func (s *Schedules) send(ctx context.Context, queue string, m drivers.Message, k
 	return sent[0].ID, nil
 }
 
-// Status is one line of `guesthand schedules`.
-type Status struct {
-	Schedule string    `json:"schedule"`
-	Times    string    `json:"times"` // the cron expression with its zone, or the interval
-	Queue    string    `json:"queue"`
-	Job      string    `json:"job"`
-	Next     time.Time `json:"next,omitzero"`
-	Last     time.Time `json:"last,omitzero"`     // zero: it has not sent a message yet
-	Message  string    `json:"message,omitempty"` // the id of the last message
-	Outcome  string    `json:"outcome,omitempty"` // of that message's last run
-	Skipped  int       `json:"skipped,omitempty"` // times that were left out since, because that message had not ended
-	Error    string    `json:"error,omitempty"`   // why the last time could not be read
-}
-
-// listBudget is how long the brokers may take to say how all schedules stand.
-const listBudget = 5 * time.Second
-
-// Schedules implements Service.
-func (s *Schedules) Schedules(ctx context.Context) ([]Status, error) {
-	c := s.site.Config()
-	var all []Status
-	var ids []string
-	ctx, cancel := context.WithTimeout(ctx, listBudget)
-	defer cancel()
-	for _, name := range slices.Sorted(maps.Keys(c.Schedules)) {
-		one := c.Schedules[name]
-		status := Status{Schedule: name, Times: one.Times.String(), Queue: one.Queue, Job: one.Job, Next: one.Times.Next(time.Now()).UTC()}
-		state, err := schedule.Read(ctx, s.bucket(c.BucketBroker(one.Queue)), name)
-		status.Last, status.Message, status.Skipped = state.Sent.UTC(), state.Message, state.Skipped
-		switch {
-		case err == nil && state.Message != "":
-			ids = append(ids, state.Message)
-		case errors.Is(err, drivers.ErrNotFound):
-			err = nil
-		}
-		if err != nil {
-			status.Error = err.Error()
-		}
-		all = append(all, status)
-	}
-	if len(ids) == 0 {
-		return all, nil
-	}
-	last, err := s.site.Lookup().LastRuns(ctx, "", ids...)
-	for _, r := range slices.Backward(last) {
-		for i := range all {
-			if all[i].Message == r.ID {
-				all[i].Outcome = r.Outcome
-			}
-		}
-	}
-	return all, err
-}
-
 // RunSchedule implements Service.
 func (s *Schedules) RunSchedule(ctx context.Context, name string) (id string, err error) {
-	one, ok := s.site.Config().Schedules[name]
-	if !ok {
-		return "", fmt.Errorf("there is no [schedules.%s]: %w", name, drivers.ErrNotFound)
+	return s.runNow(ctx, api.Caller{}, name)
+}
+
+func (s *Schedules) runNow(ctx context.Context, by api.Caller, name string) (id string, err error) {
+	if one, ok := s.site.Config().Schedules[name]; ok && by.Covers(one.Queue, one.Job) {
+		return s.send(ctx, one.Queue, one.Message(time.Now()), "")
 	}
-	return s.send(ctx, one.Queue, one.Message(time.Now()), "")
+	e, err := s.find(ctx, by, name)
+	if err != nil {
+		return "", err
+	}
+	if why := s.whyHeld(e); why != "" {
+		return "", api.WithStatus(http.StatusConflict, fmt.Errorf("the schedule %s sends nothing, because %s", name, why))
+	}
+	return s.sendStored(ctx, e, e.parsed.Message(time.Now()), "")
+}
+
+// find returns a stored schedule that the caller may see.
+func (s *Schedules) find(ctx context.Context, by api.Caller, name string) (e *entry, err error) {
+	if s.store != nil && len(name) <= maxName {
+		e, err = readEntry(ctx, s.store.existing, name)
+	}
+	if err == nil && (e == nil || !sees(by, e.Queue, e.Job, e.Customer)) {
+		return nil, notFound(name)
+	}
+	return e, err
+}
+
+func notFound(name string) error {
+	return fmt.Errorf("there is no schedule %.200q: %w", name, drivers.ErrNotFound)
 }

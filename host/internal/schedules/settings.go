@@ -33,7 +33,7 @@ func readSchedule(n config.Node) schedule.Schedule {
 	}
 	var every time.Duration
 	var spec, payload, overlap string
-	skipFor := 24 * time.Hour
+	skipFor := defaultSkipFor
 	zone := time.UTC
 	given := n.Table(config.Fields{
 		"cron":     config.Text(&spec, "0 6 * * 1-5"),

@@ -50,6 +50,13 @@ func (o *Owners) Of(job string) record.Owner {
 	return known.Owner
 }
 
+// Removed reports whether the handler of a plan's job is removed.
+func (o *Owners) Removed(job string) bool {
+	found, _ := o.byJob.Load(job)
+	known, _ := found.(owned)
+	return known.removed
+}
+
 // CustomerOf returns the customer of a job's owner, or "".
 func (o *Owners) CustomerOf(job string) string { return o.Of(job).Customer }
 
@@ -175,7 +182,7 @@ var eventJobs = []string{events.Dead, events.Rejected, events.Stalled, events.Re
 // awaits reports whether the configuration directs messages to a job, or renames it. Its handler may just not be deployed yet.
 func awaits(c *config.Config, job string) bool {
 	names := func(place string) bool { return strings.HasSuffix(place, "/"+job) }
-	found := names("/"+c.OnDead) || (c.Events != "" && slices.Contains(eventJobs, job))
+	found := names("/"+c.OnDead) || (c.Events != "" && slices.Contains(eventJobs, job)) || config.FeatureSendsTo(c, job)
 	for _, q := range c.Queues {
 		found = found || q.Handler == job
 		for name, handler := range q.Jobs {

@@ -254,6 +254,14 @@ func (s *Shipper) Sync(ctx context.Context) error {
 	return nil
 }
 
+// ReadOwner brings what Owners has of one job up to date.
+func (s *Shipper) ReadOwner(ctx context.Context, job string) error {
+	if s.store == nil {
+		return nil
+	}
+	return s.store.catalog.Read(ctx, job)
+}
+
 // Run keeps the handlers up to date until ctx ends.
 func (s *Shipper) Run(ctx context.Context) error {
 	var running sync.WaitGroup

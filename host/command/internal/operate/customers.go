@@ -103,9 +103,9 @@ func newCustomerErase(g *cli.Globals) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "erase NAME", Short: "Delete all that a customer has, except its usage", Args: cobra.ExactArgs(1),
-		Long: "Delete a customer's handlers with their secrets and stored values, and its waiting messages, dead letters, results, runs\n" +
-			"and logs, on all hosts and in the history. This cannot be undone. Without --yes, the command only shows what it would\n" +
-			"delete, and the exit status is 2. If it fails, repeat it. A host that is away erases its part when it returns.",
+		Long: "Delete a customer's handlers with their secrets and stored values, and its schedules, waiting messages, dead letters,\n" +
+			"results, runs and logs, on all hosts and in the history. This cannot be undone. Without --yes, the command only\n" +
+			"shows what it would delete, and the exit status is 2. If it fails, repeat it.\nA host that is away erases its part when it returns.",
 		Example: "  guesthand customers erase acme\n  guesthand customers erase acme --yes",
 		RunE: func(c *cobra.Command, args []string) error {
 			held, err := askCustomer[customers.Holdings](c, g, http.MethodGet, args[0], "")
@@ -138,6 +138,7 @@ func printHoldings(w io.Writer, h customers.Holdings) error {
 	return cli.Table(w, "TO-DELETE COUNT", func(add func(...any)) {
 		add("handlers", strings.TrimSpace(fmt.Sprint(len(h.Handlers), "  ", strings.Join(h.Handlers, ", "))))
 		add("secrets", h.Secrets)
+		add("schedules", h.Schedules)
 		add("stored values", h.Values)
 		add("waiting messages", h.Waiting)
 		add("dead letters", h.Dead)

@@ -1,9 +1,12 @@
 package operate
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -13,8 +16,9 @@ import (
 
 // NewSchedules returns the command `schedules`.
 func NewSchedules(g *cli.Globals) *cobra.Command {
+	var customer, job string
 	c := &cobra.Command{
-		Use: "schedules", Short: "Show when schedules send messages, and what became of the last ones", Args: cobra.NoArgs,
+		Use: "schedules", Short: "List, make and pause schedules", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, done, err := g.Connect(c.Context())
 			if err != nil {
@@ -25,6 +29,9 @@ func NewSchedules(g *cli.Globals) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			all = slices.DeleteFunc(all, func(s host.ScheduleStatus) bool {
+				return cmp.Or(customer, s.Customer) != s.Customer || cmp.Or(job, s.Job) != s.Job
+			})
 			if err := printSchedules(c.OutOrStdout(), g.JSON, all); err != nil {
 				return err
 			}
@@ -37,6 +44,12 @@ func NewSchedules(g *cli.Globals) *cobra.Command {
 			return err
 		},
 	}
+	c.Flags().StringVar(&customer, "customer", "", "only the schedules of this `customer`")
+	c.Flags().StringVar(&job, "job", "", "only the schedules of this `job`")
+	c.AddCommand(newScheduleSet(g), newScheduleCall(g, "show", http.MethodGet, "", "Show a stored schedule, with its next times"),
+		newScheduleCall(g, "pause", http.MethodPost, "/pause", "Let a stored schedule send nothing"),
+		newScheduleCall(g, "resume", http.MethodPost, "/resume", "Let a paused schedule go on with its next time"),
+		newScheduleCall(g, "remove", http.MethodDelete, "", "Remove a stored schedule"))
 	c.AddCommand(&cobra.Command{
 		Use: "run NAME", Short: "Send the message of a schedule now", Args: cobra.ExactArgs(1),
 		Long: "Send the message of a schedule now. The schedule's own times stay as they are.",
@@ -72,6 +85,11 @@ func printSchedules(w io.Writer, asJSON bool, all []host.ScheduleStatus) error {
 			}
 			if !s.Next.IsZero() {
 				next = cli.Clock(s.Next)
+			}
+			if !s.Paused.IsZero() {
+				next = "paused"
+			} else if s.Held != "" {
+				next = "held: " + s.Held
 			}
 			if s.Skipped > 0 {
 				last += fmt.Sprintf(" (%d skipped since)", s.Skipped)

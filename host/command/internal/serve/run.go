@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
+	routes "github.com/guesthand/guesthand/host/internal/api"
 )
 
 // LockWait is how long run waits for the embedded broker's directory while another host is stopping.
@@ -122,35 +123,52 @@ func serve(ctx context.Context, stop context.CancelFunc, c *config.Config, h *ho
 	return errors.Join(err, apiErr)
 }
 
-func listen(ctx context.Context, c *config.Config, log *slog.Logger) ([]net.Listener, error) {
+func listen(ctx context.Context, c *config.Config, log *slog.Logger) (listeners []net.Listener, err error) {
 	socket, err := admin.ListenSocket(ctx, cli.SocketPath(c.Data))
 	if err != nil {
 		return nil, cli.Fail(cli.ExitNotFine, "", err)
 	}
-	listeners := []net.Listener{socket}
-	if c.Admin.Listen == "" {
-		return listeners, nil
+	listeners = append(listeners, socket)
+	defer func() {
+		for i := 0; err != nil && i < len(listeners); i++ {
+			err = errors.Join(err, listeners[i].Close())
+		}
+	}()
+	if c.Admin.Listen != "" {
+		l, url, err := listenTCP(ctx, c.Admin, "listen", c.Admin.Listen, log)
+		if err != nil {
+			return listeners, err
+		}
+		log.Info("serving the dashboard and the API", "address", url)
+		listeners = append(listeners, l)
 	}
+	if c.Admin.WebhookListen != "" {
+		l, url, err := listenTCP(ctx, c.Admin, "webhook_listen", c.Admin.WebhookListen, log)
+		if err != nil {
+			return listeners, err
+		}
+		log.Info("serving the webhooks", "address", url)
+		listeners = append(listeners, routes.WebhookListener{Listener: l})
+	}
+	return listeners, nil
+}
+
+// listenTCP listens on the address that a key of [admin] has.
+func listenTCP(ctx context.Context, a config.Admin, key, address string, log *slog.Logger) (l net.Listener, url string, err error) {
 	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", c.Admin.Listen)
-	if err != nil {
-		socket.Close()
-		return nil, cli.Fail(cli.ExitNotFine, `set [admin] listen to a free address, or to "none"`,
-			fmt.Errorf("admin: %w", err))
+	if l, err = lc.Listen(ctx, "tcp", address); err != nil {
+		return nil, "", cli.Fail(cli.ExitNotFine, "set [admin] "+key+` to a free address, or to "none"`, fmt.Errorf("admin: %w", err))
 	}
 	l = admin.LimitConnections(l)
-	scheme := "http://"
-	if c.Admin.Cert != "" {
-		pair, err := admin.OpenKeyPair(c.Admin.Cert, c.Admin.Key, log)
-		if err != nil {
-			return nil, errors.Join(cli.Fail(cli.ExitUsage, "", fmt.Errorf("admin: %w", err)), socket.Close(), l.Close())
-		}
-		scheme = "https://"
-		l = tls.NewListener(l, &tls.Config{GetCertificate: pair.Get, MinVersion: tls.VersionTLS12,
-			NextProtos: []string{"http/1.1"}})
+	if a.Cert == "" {
+		return l, "http://" + l.Addr().String(), nil
 	}
-	log.Info("serving the dashboard and the API", "address", scheme+l.Addr().String())
-	return append(listeners, l), nil
+	pair, err := admin.OpenKeyPair(a.Cert, a.Key, log)
+	if err != nil {
+		return nil, "", errors.Join(cli.Fail(cli.ExitUsage, "", fmt.Errorf("admin: %w", err)), l.Close())
+	}
+	secure := &tls.Config{GetCertificate: pair.Get, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
+	return tls.NewListener(l, secure), "https://" + l.Addr().String(), nil
 }
 
 // SameSignal is the time after the first signal in which further signals count as the same one.

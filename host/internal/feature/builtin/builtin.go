@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/quota"
 	"github.com/guesthand/guesthand/host/internal/schedules"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
+	"github.com/guesthand/guesthand/host/internal/webhooks"
 )
 
 // All has the features in the order in which they are opened. A feature can use the earlier ones. deploys has the handlers, whose
@@ -30,6 +31,7 @@ var All = feature.List{
 	trees.Feature,
 	signals.Feature,
 	schedules.Feature,
+	webhooks.Feature,
 	keys.Feature,
 	quota.Feature,
 	customers.Feature,
