@@ -18,6 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/service"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
+	"github.com/guesthand/guesthand/host/internal/shipping/drafts"
 )
 
 // Shipping returns the calls about versions of handlers, for the commands. Its type is internal, and may change.
@@ -40,6 +41,25 @@ func (s remoteShipper) Download(ctx context.Context, job, version, part string) 
 }
 
 func (s remoteShipper) Deploy(ctx context.Context, u shipping.Upload) (done shipping.Change, err error) {
+	err = s.upload(ctx, "/versions", u, nil, &done)
+	return done, err
+}
+
+func (s remoteShipper) Try(ctx context.Context, u shipping.Upload, message []byte) (report drafts.Report, err error) {
+	err = s.upload(ctx, "/try", u, message, &report)
+	return report, err
+}
+
+func (s remoteShipper) Sidecar(ctx context.Context, job string) (found deploys.Sidecar, err error) {
+	err = s.c.do(ctx, http.MethodGet, handlerPath(job)+"/sidecar", nil, &found)
+	return found, orNoShipping(err)
+}
+
+func (s remoteShipper) ChangeSidecar(ctx context.Context, job string, req deploys.SidecarRequest) (shipping.Change, error) {
+	return s.change(ctx, http.MethodPut, handlerPath(job)+"/sidecar", req)
+}
+
+func (s remoteShipper) upload(ctx context.Context, verb string, u shipping.Upload, message []byte, out any) error {
 	q := url.Values{}
 	for name, value := range map[string]string{"label": u.Label, "plan": u.Plan, "customer": u.Customer} {
 		if value != "" {
@@ -54,21 +74,23 @@ func (s remoteShipper) Deploy(ctx context.Context, u shipping.Upload) (done ship
 			q.Set("patience_ms", strconv.Itoa(u.Canary.PatienceMS))
 		}
 	}
-	form, contentType, err := formOf(u)
+	form, contentType, err := formOf(u, message)
 	if err != nil {
-		return done, err
+		return err
 	}
-	path := strings.TrimSuffix(handlerPath(u.Job)+"/versions?"+q.Encode(), "?")
-	err = s.c.stream(ctx, http.MethodPost, path, moduleHeader(contentType), form, &done)
-	return done, orNoShipping(err)
+	path := strings.TrimSuffix(handlerPath(u.Job)+verb+"?"+q.Encode(), "?")
+	return orNoShipping(s.c.stream(ctx, http.MethodPost, path, moduleHeader(contentType), form, out))
 }
 
 // formOf returns the form of a new version. It reads the module only when the form is read.
-func formOf(u shipping.Upload) (form io.Reader, contentType string, err error) {
+func formOf(u shipping.Upload, message []byte) (form io.Reader, contentType string, err error) {
 	var frame bytes.Buffer
 	parts := multipart.NewWriter(&frame)
-	if u.Sidecar != nil {
-		if err := parts.WriteField(deploys.SidecarPart, string(u.Sidecar)); err != nil {
+	for name, text := range map[string][]byte{deploys.MessagePart: message, deploys.SidecarPart: u.Sidecar} {
+		if text == nil {
+			continue
+		}
+		if err := parts.WriteField(name, string(text)); err != nil {
 			return nil, "", err
 		}
 	}

@@ -126,8 +126,8 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
 		author.NewProfile(g), author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g),
 		author.NewCompare(g), scaffold.NewSDK(g))
-	group("Ship a handler", operate.NewDeploy(g), operate.NewCanary(g), operate.NewVersions(g), operate.NewRollback(g),
-		operate.NewSecrets(g), operate.NewValues(g), operate.NewRemove(g), operate.NewCustomers(g))
+	group("Ship a handler", author.NewTry(g), operate.NewDeploy(g, &author.Source{}), operate.NewCanary(g), operate.NewVersions(g),
+		operate.NewRollback(g), operate.NewSidecar(g), operate.NewSecrets(g), operate.NewValues(g), operate.NewRemove(g), operate.NewCustomers(g))
 	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewLogs(g),
 		operate.NewUsage(g), operate.NewHosts(g), operate.NewMessages(g), operate.NewSchedules(g), operate.NewCohorts(g),
 		operate.NewSignals(g))

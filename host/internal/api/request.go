@@ -45,7 +45,12 @@ func (r *Request) Decode(v any) error {
 
 // ReadJSON decodes a request's body. That is often a file, so it may have a byte order mark, or be UTF-16.
 func ReadJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBody))
+	return DecodeJSON(http.MaxBytesReader(w, r.Body, MaxBody), v)
+}
+
+// DecodeJSON is ReadJSON for a part of a body.
+func DecodeJSON(from io.Reader, v any) error {
+	data, err := io.ReadAll(from)
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,10 @@ package customers
 
 import (
 	"context"
+	"slices"
 	"sync"
 
+	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/history"
 	"github.com/guesthand/guesthand/host/internal/kept/results"
@@ -50,6 +52,13 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	c.results.HoldUntil(c.local.clean)
 	return feature.Part{Value: c, Stages: []stage.Stage{c.stage()}, Entry: entry{Customers: true}, Answer: c.answer, Run: c.run,
 		Problems: c.local.problems}, nil
+}
+
+// Paused reports whether a pause of a customer covers a job of a queue. The job need not be deployed yet.
+func (c *Customers) Paused(customer, plan, queue, job string) bool {
+	return slices.ContainsFunc(c.list.now.Load().paused[customer], func(m mark) bool {
+		return api.Caller{Places: m.Places}.Covers(queue, job) && (len(m.Plans) == 0 || slices.Contains(m.Plans, plan))
+	})
 }
 
 // shipper must not be called by open, because the deploys are opened later.

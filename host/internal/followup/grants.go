@@ -22,6 +22,10 @@ type outbox struct {
 	countersOf func(queue string) *tree.Counters
 }
 
+// Checker returns an outbox that checks the messages of an attempt, and sends none. The attempt needs only its queue, handler and
+// message.
+func Checker(a *stage.Attempt) engine.Outbox { return struct{ engine.Outbox }{outbox{attempt: a}} }
+
 // Check implements engine.Outbox.
 func (o outbox) Check(queue string, m *drivers.Message) error {
 	to := o.attempt.Queue.Host.Queues[queue]

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -28,11 +27,6 @@ const (
 	defaultCount    = 20
 	defaultInterval = time.Minute
 )
-
-// ErrBound means that a schedule is beyond a plan, or beyond the room for all schedules.
-var ErrBound = errors.New("the schedule is refused")
-
-var boundError = api.Error{Err: ErrBound, Code: "schedule_refused", Status: http.StatusUnprocessableEntity}
 
 // bounds are those of a plan. They are zero for a job without one.
 type bounds struct {
@@ -117,7 +111,7 @@ func (s *Schedules) admit(ctx context.Context, r *api.Request, e *entry) error {
 	}
 	e.Customer, e.OfPlan = cmp.Or(e.Customer, named), owner.Exists()
 	if b := s.boundsOf(e); e.Shortest < b.interval {
-		return fmt.Errorf("%w: two of its times are %s apart, but schedule_interval of plan %s asks for at least %s", ErrBound,
+		return shipping.Refuse("two times of the schedule are %s apart, but schedule_interval of plan %s asks for at least %s",
 			config.FormatDuration(e.Shortest), b.plan, config.FormatDuration(b.interval))
 	}
 	return s.checkMessage(ctx, r, e)
@@ -159,10 +153,10 @@ func (s *Schedules) checkRoom(by api.Caller, old, e *entry) error {
 	}
 	switch b := s.boundsOf(e); {
 	case e.OfPlan && ofCustomer > b.count && (old == nil || !old.OfPlan || old.Customer != e.Customer):
-		return fmt.Errorf("%w: plan %s allows the customer %s %d schedules; remove one first", ErrBound, b.plan, e.Customer, b.count)
+		return shipping.Refuse("plan %s allows the customer %s %d schedules; remove one first", b.plan, e.Customer, b.count)
 	case old == nil && count > maxStored*tenths/10, (old == nil || e.size() > old.size()) && size > maxStoredBytes*tenths/10:
-		return fmt.Errorf("%w: the store has room for %d schedules with %s in all, of which limited tokens may use nine tenths; remove some",
-			ErrBound, maxStored, config.FormatSize(maxStoredBytes))
+		return shipping.Refuse("the store has room for %d schedules with %s in all, of which limited tokens may use nine tenths; remove some",
+			maxStored, config.FormatSize(maxStoredBytes))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ import (
 )
 
 // Feature describes the schedules.
-var Feature = feature.Feature{Settings: settings, Routes: routes, Errors: []api.Error{boundError}, Open: open}
+var Feature = feature.Feature{Settings: settings, Routes: routes, Open: open}
 
 // Schedules implements Service.
 type Schedules struct {

@@ -5,6 +5,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/keys"
 	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
+	"github.com/guesthand/guesthand/host/internal/shipping/drafts"
 )
 
 // Shipping is a shipping.Shipper that is called through the API. The host fills in the name of the token, so the fields Token are
@@ -14,6 +16,10 @@ type Shipping interface {
 	// Download returns deploys.ModulePart or deploys.SidecarPart of a version.
 	Download(ctx context.Context, job, version, part string) ([]byte, error)
 	Deploy(ctx context.Context, u shipping.Upload) (shipping.Change, error)
+	// Try runs an upload once. message is a drafts.Message in JSON.
+	Try(ctx context.Context, u shipping.Upload, message []byte) (drafts.Report, error)
+	Sidecar(ctx context.Context, job string) (deploys.Sidecar, error)
+	ChangeSidecar(ctx context.Context, job string, req deploys.SidecarRequest) (shipping.Change, error)
 	Rollback(ctx context.Context, job string, version shipping.Name) (shipping.Change, error)
 	Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error)
 	ChangeSecrets(ctx context.Context, job string, c shipping.SecretChange) (shipping.Change, error)

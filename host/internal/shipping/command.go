@@ -34,6 +34,9 @@ func fail(kind error, format string, args ...any) error {
 	return &failure{kind, fmt.Sprintf(format, args...)}
 }
 
+// Refuse returns an ErrRefused with a text of its own.
+func Refuse(format string, args ...any) error { return fail(ErrRefused, format, args...) }
+
 // Change describes what a command has done. Versions tells when all hosts have followed.
 type Change struct {
 	Job string `json:"job"`

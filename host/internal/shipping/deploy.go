@@ -53,6 +53,9 @@ type Upload struct {
 	// with a canary only when that takes over.
 	Plan, Customer string
 	Secrets        config.Secrets
+
+	// base is the version that must still serve, or 0.
+	base int
 }
 
 // Validate checks all fields but Module. The error is drivers.ErrInvalid.
@@ -175,6 +178,9 @@ func (us *uploads) remove(file string) {
 }
 
 func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.Record, deployed bool) (Change, error) {
+	if up.base != 0 && (up.base != r.Serving || r.Running() != nil) {
+		return Change{}, fail(ErrConflict, "%s has got another version meanwhile, or has a canary; try again when that is settled", r.Job)
+	}
 	owner, err := s.ownership.ownerAfter(up.Upload, r, scope)
 	if err == nil {
 		err = s.names.check(ctx, r, owner, scope)

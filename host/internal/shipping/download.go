@@ -1,6 +1,7 @@
 package shipping
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,28 @@ func (s *Shipper) Module(ctx context.Context, job, version string) ([]byte, erro
 	return s.download(ctx, v, v.Module)
 }
 
+// Serving returns the number of the version that serves.
+func (s *Shipper) Serving(ctx context.Context, job string) (int, error) {
+	r, err := s.latestRecord(ctx, job)
+	if err == nil && r.Serving == 0 {
+		err = fail(drivers.ErrNotFound, "no version of %s serves; deploy one first", job)
+	}
+	return r.Serving, err
+}
+
+// Redeploy is Deploy with the module that serves.
+func (s *Shipper) Redeploy(ctx context.Context, u Upload) (_ Change, err error) {
+	if u.base, err = s.Serving(ctx, u.Job); err != nil {
+		return Change{}, err
+	}
+	module, err := s.Module(ctx, u.Job, strconv.Itoa(u.base))
+	if err != nil {
+		return Change{}, err
+	}
+	u.Module = bytes.NewReader(module)
+	return s.Deploy(ctx, u)
+}
+
 // Sidecar is Module for the version's sidecar, and is empty if it has none. It refuses a sidecar that grants access, because only
 // such a sidecar can have secrets.
 func (s *Shipper) Sidecar(ctx context.Context, job, version string) ([]byte, error) {
@@ -34,9 +57,10 @@ func (s *Shipper) Sidecar(ctx context.Context, job, version string) ([]byte, err
 	return sidecar, err
 }
 
-func (s *Shipper) findVersion(ctx context.Context, job, version string) (record.Version, error) {
+// latestRecord returns the record of a job within the scope of ctx.
+func (s *Shipper) latestRecord(ctx context.Context, job string) (record.Record, error) {
 	if err := checkJob(job); err != nil {
-		return record.Version{}, err
+		return record.Record{}, err
 	}
 	if s.store != nil {
 		reading, cancel := context.WithTimeout(ctx, viewBudget)
@@ -46,6 +70,14 @@ func (s *Shipper) findVersion(ctx context.Context, job, version string) (record.
 	s.Plugins.AwaitReports() // a file serves before the history has it
 	r, _ := s.records.of(job)
 	if err := scopeIn(ctx).admit(r); err != nil {
+		return record.Record{}, err
+	}
+	return r, nil
+}
+
+func (s *Shipper) findVersion(ctx context.Context, job, version string) (record.Version, error) {
+	r, err := s.latestRecord(ctx, job)
+	if err != nil {
 		return record.Version{}, err
 	}
 	number, _ := strconv.Atoi(version) // 0 if it is not a number; versions are numbered from 1

@@ -46,6 +46,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
@@ -93,6 +94,7 @@ type Options struct {
 type Shipper struct {
 	// Plugins has the versions that serve.
 	Plugins *plugindir.Directory
+	Engine  *engine.Engine
 	// Canaries and Usage are for the stages.
 	Canaries canary.Table
 	Usage    usage.Meter
@@ -133,7 +135,8 @@ func bucketIn(c *config.Config, folder string) *filebucket.Bucket {
 
 // Open reads the records on the disk, and opens the plug-in directory. It does not use the store.
 func Open(ctx context.Context, o Options) (_ *Shipper, err error) {
-	s := &Shipper{config: o.Plugins.Config, log: o.Plugins.Logger, clearValues: o.ClearValues, claims: claims{claimed: map[string]bool{}}}
+	s := &Shipper{Engine: o.Plugins.Engine, config: o.Plugins.Config, log: o.Plugins.Logger, clearValues: o.ClearValues,
+		claims: claims{claimed: map[string]bool{}}}
 	s.claims.life, s.claims.end = context.WithCancel(context.WithoutCancel(ctx))
 	defer func() {
 		if err != nil {

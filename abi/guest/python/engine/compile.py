@@ -42,7 +42,8 @@ def run():
         host.result_write(translate(file))
     except (SyntaxError, ValueError) as e:
         name = file.partition(b"\n")[0].decode()
-        host.error_write(f"{type(e).__name__}: {getattr(e, 'msg', e)} at {name}:{getattr(e, 'lineno', 0)}")
+        column = f":{e.offset}" if (getattr(e, "offset", None) or 0) > 0 else ""
+        host.error_write(f"{type(e).__name__}: {getattr(e, 'msg', e)} at {name}:{getattr(e, 'lineno', 0)}{column}")
         return 12
     return 0
 

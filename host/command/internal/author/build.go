@@ -51,6 +51,11 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 		},
 	}
 	c.Flags().StringVarP(&out, "output", "o", "", "the `FILE` to write (default the script's name with .wasm)")
+	addBuildFlags(c, &request)
+	return c
+}
+
+func addBuildFlags(c *cobra.Command, request *build.Request) {
 	c.Flags().BoolVar(&request.SkipStart, "no-start", false, "do not start the module, for scripts whose top level needs "+
 		"a configuration that is not here")
 	c.Flags().BoolVar(&request.Node, "node", false, "use exactly what Node would load of each npm package")
@@ -64,7 +69,6 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 		"Python handler's module, such as static; may be repeated")
 	c.Flags().StringVar(&request.Root, "root", "", "for other people's source: read no file outside the folder `DIR` and no "+
 		"configuration, and run none of the project's code outside the sandbox")
-	return c
 }
 
 // built is the output of build --json.
@@ -75,14 +79,17 @@ type built struct {
 	*report.Report
 	Config string `json:"config,omitempty"`
 	Error  string `json:"error,omitempty"`
+	// Errors has the causes of Error with their places.
+	Errors []build.Mistake `json:"errors,omitempty"`
 }
 
-// runBuild runs the build pipeline, prints the report, and writes the module to the file out.
-func runBuild(g *cli.Globals, c *cobra.Command, request build.Request, out string) error {
+// buildModule runs the build pipeline, and prints the report. The module starts with the settings that a host would give the
+// file module. If forHost is true, a host starts the module next. It then judges the settings, and a start that has failed here.
+func buildModule(g *cli.Globals, c *cobra.Command, request build.Request, module string, forHost bool) ([]byte, built, error) {
 	ctx := c.Context()
 	language, err := build.Choose(languages, request)
 	if err != nil {
-		return withStatus(cli.ExitUsage, err)
+		return nil, built{}, withStatus(cli.ExitUsage, err)
 	}
 	settings := g
 	if request.Root != "" { // untrusted source could bring a configuration, or get the secrets of the job that has its name
@@ -90,27 +97,43 @@ func runBuild(g *cli.Globals, c *cobra.Command, request build.Request, out strin
 	}
 	request.Log = slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn})
 	if request.Engine, err = userEngine(settings, request.Log); err != nil {
-		return err
+		return nil, built{}, err
 	}
 	defer request.Engine.Close(ctx)
-	request.Config, request.ConfigHint = startConfig(settings, out, request.Log)
+	aboutSettings := request.Log
+	if forHost {
+		aboutSettings = slog.New(slog.DiscardHandler)
+	}
+	request.Config, request.ConfigHint = startConfig(settings, module, aboutSettings)
 	request.Progress = build.StartProgress(func(elapsed time.Duration, step string) {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", elapsed, cli.Printable(step))
 	})
 	wasm, findings, err := build.Run(ctx, language, request)
+	if forHost && errors.As(err, new(*engine.StartError)) {
+		request.SkipStart = true
+		wasm, _, err = build.Run(ctx, language, request)
+	}
 	request.Progress.Stop()
 	if ctx.Err() != nil {
-		return fmt.Errorf("stopped before %s was written", out)
+		return nil, built{}, fmt.Errorf("stopped before %s was written", module)
 	}
 
 	fmt.Fprint(os.Stderr, cli.PrintableLines(findings.Text(request.Config.Job)))
 	result := built{Report: &findings, Config: findings.Config(request.Config.Job)}
+	if err == nil {
+		return wasm, result, nil
+	}
+	result.Error, result.Errors = err.Error(), build.Mistakes(err, findings)
+	if err = withStatus(cli.ExitNotFine, err); g.JSON {
+		err = errors.Join(err, cli.JSONLine(c.OutOrStdout(), result))
+	}
+	return nil, result, err
+}
+
+// runBuild builds a module, and writes it to the file out.
+func runBuild(g *cli.Globals, c *cobra.Command, request build.Request, out string) error {
+	wasm, result, err := buildModule(g, c, request, out, false)
 	if err != nil {
-		err = withStatus(cli.ExitNotFine, err)
-		if g.JSON {
-			result.Error = err.Error()
-			return errors.Join(err, cli.JSONLine(c.OutOrStdout(), result))
-		}
 		return err
 	}
 	if err := build.ReplaceFile(out, wasm); err != nil {

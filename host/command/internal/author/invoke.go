@@ -26,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/standin"
 )
 
 type invokeFlags struct {
@@ -80,7 +81,7 @@ type Invocation struct {
 	Dialect      string  `json:"dialect"`
 	Digest       string  `json:"digest"`
 	// Sends are the messages that the handler sent. A host sends them only after a success, unless they leave at once.
-	Sends []invokedSend `json:"sends"`
+	Sends []standin.Send `json:"sends"`
 	// Database is nil unless the handler has a database.
 	Database *databaseUse `json:"database,omitempty"`
 
@@ -226,7 +227,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 func newInvocation(info engine.ModuleInfo, r engine.Result, used *databaseUse) Invocation {
 	v := Invocation{Outcome: r.End.Word(), Cause: r.End.CauseWord(), Code: r.End.CodeOrNone(),
 		DelayMS: r.End.Outcome.Delay.Milliseconds(), Error: runError(r.End), DurationMS: cli.Millis(r.Duration - r.Starting),
-		MemoryBytes: r.Memory, Dialect: string(info.Dialect), Digest: info.Digest, Sends: invokedSends(r.Sends), Database: used}
+		MemoryBytes: r.Memory, Dialect: string(info.Dialect), Digest: info.Digest, Sends: standin.Sends(r.Sends), Database: used}
 	v.StartMS = cli.Millis(r.Starting)
 	v.sendsKept = r.KeepSends
 	if utf8.Valid(r.Output) {
@@ -295,7 +296,7 @@ func printInvocationText(w io.Writer, v Invocation) error {
 	case v.Result != "":
 		fmt.Fprintf(w, "result    %s\n", cli.PrintableLines(v.Result))
 	}
-	printSends(w, v)
+	printSends(w, v.Sends, func(s standin.Send) bool { return v.Outcome == abi.Success.String() || v.sendsKept || s.AtOnce })
 	if v.Database != nil {
 		v.Database.print(w)
 	}

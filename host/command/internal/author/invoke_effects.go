@@ -1,55 +1,25 @@
 package author
 
 import (
-	"encoding/base64"
 	"fmt"
 	"io"
 	"strings"
 	"time"
-	"unicode/utf8"
 
-	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/standin"
 )
-
-// invokedSend is a message that a handler sent.
-type invokedSend struct {
-	Queue         string         `json:"queue"`
-	Job           string         `json:"job"`
-	DelayMS       int64          `json:"delay_ms"`
-	Key           string         `json:"key"`
-	Headers       drivers.Header `json:"headers"`
-	Payload       string         `json:"payload"`
-	PayloadBase64 string         `json:"payload_base64"` // set only if the payload is not UTF-8
-	// AtOnce is true if the message leaves during the run, whatever its outcome is.
-	AtOnce bool `json:"at_once"`
-}
-
-func invokedSends(sends []engine.Send) []invokedSend {
-	out := make([]invokedSend, len(sends))
-	for i, s := range sends {
-		v := invokedSend{Queue: s.Queue, Job: s.Message.Job, DelayMS: s.Delay.Milliseconds(), Key: s.Message.Key, Headers: s.Message.Headers.Clone()}
-		v.AtOnce = !s.Waits()
-		if utf8.Valid(s.Message.Payload) {
-			v.Payload = string(s.Message.Payload)
-		} else {
-			v.PayloadBase64 = base64.StdEncoding.EncodeToString(s.Message.Payload)
-		}
-		out[i] = v
-	}
-	return out
-}
 
 // The text for people shows this many sent messages, and this many bytes of each payload. --json has all.
 const shownSends, shownPayload = 50, 500
 
-func printSends(w io.Writer, v Invocation) {
-	shortened := len(v.Sends) > shownSends
-	for _, s := range v.Sends[:min(len(v.Sends), shownSends)] {
+// printSends prints the messages of a run. leaves reports whether a host would send one.
+func printSends(w io.Writer, sends []standin.Send, leaves func(standin.Send) bool) {
+	shortened := len(sends) > shownSends
+	for _, s := range sends[:min(len(sends), shownSends)] {
 		label := "send     "
-		if v.Outcome != abi.Success.String() && !v.sendsKept && !s.AtOnce {
+		if !leaves(s) {
 			label = "not sent "
 		}
 		var b strings.Builder
@@ -71,6 +41,6 @@ func printSends(w io.Writer, v Invocation) {
 		shortened = shortened || len(payload) > shownPayload
 	}
 	if shortened {
-		fmt.Fprintf(w, "messages  %d in all; --json shows each of them whole\n", len(v.Sends))
+		fmt.Fprintf(w, "messages  %d in all; --json shows each of them whole\n", len(sends))
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/capability"
 	"github.com/guesthand/guesthand/host/internal/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/capability/send"
+	"github.com/guesthand/guesthand/host/internal/standin"
 )
 
 // Follow-up messages are a part of a run's result, so no stand-in sees them. A test compares them after the run.
@@ -24,7 +25,7 @@ const sendCapability = "send"
 
 // sampleSend is a follow-up message that a sample must send. Fields that are not set match every message.
 type sampleSend struct {
-	sampleCall // its Name is the job, its Target a part of QUEUE/JOB, and its Headers are some of the message's
+	standin.Call // its Name is the job, its Target a part of QUEUE/JOB, and its Headers are some of the message's
 
 	Queue string  `json:"queue"`
 	Job   string  `json:"job"`
@@ -34,30 +35,30 @@ type sampleSend struct {
 }
 
 // readSends reads the list under sendCapability. What only reads is a call, which the stand-in answers.
-func readSends(list json.RawMessage, known []error) (sends []sampleSend, calls []sampleCall, err error) {
+func readSends(list json.RawMessage, known []error) (sends []sampleSend, calls []standin.Call, err error) {
 	var all []sampleSend
 	if err := decodeStrictly(list, &all); err != nil {
 		return nil, nil, err
 	}
 	sends = []sampleSend{}
 	for _, s := range all {
-		if err := s.check(known); err != nil {
+		if err := s.Check(known); err != nil {
 			return nil, nil, err
 		}
-		switch kind, op := builtin.Named(s.name()); {
+		switch kind, op := builtin.Named(s.Called()); {
 		case kind == send.Kind && op.Effect == capability.Reads:
-			calls = append(calls, s.sampleCall)
+			calls = append(calls, s.Call)
 			continue
-		case s.Status != 0 || s.Body.set:
+		case s.Status != 0 || s.Body.Set:
 			return nil, nil, errors.New("a follow-up message gets no status and no body; write its payload as sent")
-		case s.Job != "" && s.name() != "":
+		case s.Job != "" && s.Called() != "":
 			return nil, nil, errors.New("job and name mean the same; write one of them")
 		}
 		if s.delay, err = time.ParseDuration(cmp.Or(s.Delay, "0s")); err != nil {
 			return nil, nil, fmt.Errorf("the delay %q is not a duration such as 90s or 2h", s.Delay)
 		}
-		if s.name() != "message_send" {
-			s.Job = cmp.Or(s.Job, s.name())
+		if s.Called() != "message_send" {
+			s.Job = cmp.Or(s.Job, s.Called())
 		}
 		sends = append(sends, s)
 	}
@@ -71,12 +72,12 @@ func (s sampleSend) matches(m engine.Send) bool {
 		}
 	}
 	return cmp.Or(s.Queue, m.Queue) == m.Queue && cmp.Or(s.Job, m.Message.Job) == m.Message.Job &&
-		strings.Contains(m.Queue+"/"+m.Message.Job, s.target()) && s.Sent.matches(m.Message.Payload) &&
+		strings.Contains(m.Queue+"/"+m.Message.Job, s.Aim()) && s.Sent.Matches(m.Message.Payload) &&
 		(s.Key == nil || *s.Key == m.Message.Key) && (s.Delay == "" || s.delay == m.Delay)
 }
 
 func (s sampleSend) String() string {
-	words := []string{cmp.Or(s.target(), cmp.Or(s.Queue, "*")+"/"+cmp.Or(s.Job, "*")), s.Sent.String()}
+	words := []string{cmp.Or(s.Aim(), cmp.Or(s.Queue, "*")+"/"+cmp.Or(s.Job, "*")), s.Sent.String()}
 	if s.Delay != "" {
 		words = append(words, "in "+s.Delay)
 	}
@@ -87,7 +88,7 @@ func (s sampleSend) String() string {
 type refusingOutbox struct{ left []sampleSend }
 
 func newRefusingOutbox(want []sampleSend) *refusingOutbox {
-	return &refusingOutbox{slices.DeleteFunc(slices.Clone(want), func(s sampleSend) bool { return s.err == nil })}
+	return &refusingOutbox{slices.DeleteFunc(slices.Clone(want), func(s sampleSend) bool { return s.Err == nil })}
 }
 
 // Check implements engine.Outbox. It does not know a message's delay.
@@ -96,7 +97,7 @@ func (o *refusingOutbox) Check(queue string, m *drivers.Message) error {
 	if i < 0 {
 		return nil
 	}
-	err := o.left[i].err
+	err := o.left[i].Err
 	o.left = slices.Delete(o.left, i, i+1)
 	return err
 }
@@ -106,14 +107,14 @@ func sendsMismatch(want []sampleSend, refused *refusingOutbox, r engine.Result) 
 	if want == nil {
 		return ""
 	}
-	want = slices.DeleteFunc(slices.Clone(want), func(s sampleSend) bool { return s.err != nil })
+	want = slices.DeleteFunc(slices.Clone(want), func(s sampleSend) bool { return s.Err != nil })
 	sent := slices.DeleteFunc(slices.Clone(r.Sends), func(m engine.Send) bool {
 		return m.Timing != capability.Sent && (!m.Waits() || (r.End.Outcome.Kind != abi.Success && !r.KeepSends))
 	})
 	taken := pair(want, sent)
 	for i, m := range sent {
 		if !slices.Contains(taken, i) {
-			return fmt.Sprintf("no message %s/%s %s", m.Queue, m.Message.Job, drivers.Abridge(string(m.Message.Payload), shownBody))
+			return fmt.Sprintf("no message %s/%s %s", m.Queue, m.Message.Job, drivers.Abridge(string(m.Message.Payload), standin.ShownBody))
 		}
 	}
 	if i := slices.Index(taken, -1); i >= 0 {

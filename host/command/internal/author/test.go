@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"math/big"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/standin"
 )
 
 // ExpectedFile is the name of the file that says how the sample messages in its folder must end.
@@ -80,73 +80,11 @@ func NewTest(g *cli.Globals) *cobra.Command {
 // expectation says how a sample message must end. If it names neither an outcome nor an error, the message must succeed.
 type expectation struct {
 	Outcome string
-	Result  content
+	Result  standin.Content
 	Error   string // a substring of the error's text
 	Headers map[string]string
-	calls   map[string][]sampleCall // the expected calls, by the name of their capability
-	sends   []sampleSend            // nil if the sample says nothing about follow-up messages
-}
-
-// content is an expected result or body in ExpectedFile. A JSON string stands for that very text, and any other JSON value
-// stands for an equal JSON document.
-type content struct {
-	text        string
-	set, isJSON bool
-}
-
-func (c *content) UnmarshalJSON(b []byte) error {
-	c.set = true
-	if b[0] == '"' {
-		return json.Unmarshal(b, &c.text)
-	}
-	c.text = string(b)
-	c.isJSON = true
-	return nil
-}
-
-// matches reports whether b is the expected content. If no content is set, everything matches.
-func (c content) matches(b []byte) bool {
-	if !c.isJSON {
-		return !c.set || c.text == string(b)
-	}
-	want, _ := parseJSON([]byte(c.text))
-	got, ok := parseJSON(b)
-	return ok && sameJSON(want, got)
-}
-
-// String returns the content for the test's output. JSON is printed on one line.
-func (c content) String() string {
-	var line bytes.Buffer
-	if c.isJSON && json.Compact(&line, []byte(c.text)) == nil {
-		return line.String()
-	}
-	return c.text
-}
-
-// parseJSON decodes one value. Numbers keep all their digits.
-func parseJSON(b []byte) (v any, ok bool) {
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber()
-	ok = json.Valid(b) && d.Decode(&v) == nil
-	return v, ok
-}
-
-// sameJSON compares results of parseJSON. Numbers are compared by their exact value, so 14.0 equals 14.
-func sameJSON(a, b any) bool {
-	switch a := a.(type) {
-	case map[string]any:
-		b, ok := b.(map[string]any)
-		return ok && maps.EqualFunc(a, b, sameJSON)
-	case []any:
-		b, ok := b.([]any)
-		return ok && slices.EqualFunc(a, b, sameJSON)
-	case json.Number:
-		b, _ := b.(json.Number)
-		x, okX := new(big.Rat).SetString(string(a))
-		y, okY := new(big.Rat).SetString(string(b))
-		return a == b || okX && okY && x.Cmp(y) == 0
-	}
-	return a == b
+	calls   map[string][]standin.Call // the expected calls, by the name of their capability
+	sends   []sampleSend              // nil if the sample says nothing about follow-up messages
 }
 
 // mismatch returns how a run differs from the expectation, or "" if the run is as expected.
@@ -156,8 +94,8 @@ func (e expectation) mismatch(v Invocation, result []byte) string {
 		return "outcome success, or another one in " + ExpectedFile
 	case e.Outcome != "" && v.Outcome != e.Outcome:
 		return "outcome " + e.Outcome
-	case !e.Result.matches(result):
-		return fmt.Sprintf("result %#q, not %#q", e.Result, drivers.Abridge(string(result), shownBody))
+	case !e.Result.Matches(result):
+		return fmt.Sprintf("result %#q, not %#q", e.Result, drivers.Abridge(string(result), standin.ShownBody))
 	case !strings.Contains(v.Error, e.Error):
 		return fmt.Sprintf("an error with %q", e.Error)
 	}
@@ -308,7 +246,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		}
 		in.Payload = s.payload
 		in.Logger = log
-		outside := newStandIn(s.want.calls)
+		outside := standin.New(ExpectedFile, s.want.calls)
 		in.StandIn = outside
 		outbox := newRefusingOutbox(s.want.sends)
 		in.Outbox = outbox
@@ -322,7 +260,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		}
 		runs.add(s.name, in.Record, r)
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
-		t.Want = cmp.Or(outside.mismatch(), s.want.mismatch(t.Invocation, r.Output), sendsMismatch(s.want.sends, outbox, r))
+		t.Want = cmp.Or(outside.Mismatch(), s.want.mismatch(t.Invocation, r.Output), sendsMismatch(s.want.sends, outbox, r))
 		t.Passed = t.Want == ""
 		if !t.Passed {
 			t.Note = s.encodingNote()

@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -23,72 +22,53 @@ import (
 
 // deployFlags are the flags of deploy.
 type deployFlags struct {
-	job, label, sidecar, timeout string
-	plan, customer               string
-	secrets                      secretFlags
-	noSidecar                    bool
-	canary                       canaryFlags
+	UploadFlags
+	job, label, timeout string
+	canary              canaryFlags
 }
 
 // NewDeploy returns the command `deploy`.
-func NewDeploy(g *cli.Globals) *cobra.Command {
+func NewDeploy(g *cli.Globals, builder Builder) *cobra.Command {
 	var f deployFlags
 	c := &cobra.Command{
-		Use: "deploy m.wasm", Short: "Give a module to a running host, and wait until it serves",
+		Use: "deploy m.wasm", Short: "Give a module or its source to a running host, and wait until it serves",
 		Args: cobra.ExactArgs(1),
 		Long: "Give a module to a running host as the newest version of its job, and wait until it serves. The settings in\n" +
 			"m.toml go with it, if that file exists. With handlers = true under [store], the version reaches all hosts.\n" +
 			"The exit status is 1 if a host refuses the module; then the old version keeps serving there. A host elsewhere\n" +
 			"accepts modules only from a token with the role deploy, or with deploy = true under [admin].\n\n" +
+			"The file can also be source in JavaScript, TypeScript, Python or Go. It is then built first, as by guesthand build.\n\n" +
 			"With --canary, the version first gets a share of the messages. A message that fails there goes to the old\n" +
 			"version at once. The exit status is 0 when the canary has taken over, and 1 when it is rolled back.\n\n" +
 			"With --plan, the handler belongs to a customer, and m.toml may allow servers, within [plans.NAME] of the hosts.\n" +
 			"Later deploys keep its plan, its customer and the secrets that they do not replace.",
-		Example: `  guesthand deploy resize.wasm
+		Example: `  guesthand deploy resize.ts
   guesthand deploy resize.wasm --canary 10% --label v2.1
   guesthand deploy acme-sync.wasm --plan basic --customer acme --secret API_KEY
   guesthand deploy build/resize.wasm --host https://worker.example.com:7070`,
 		RunE: func(c *cobra.Command, args []string) error { return f.run(c, g, args[0]) },
 	}
 	flags := c.Flags()
-	flags.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
+	flags.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without its extension)")
 	flags.StringVar(&f.label, "label", "", "a `text` that names the version (default the git commit)")
-	flags.StringVar(&f.sidecar, "sidecar", "", "the `file` with the module's settings (default m.toml beside m.wasm)")
-	flags.BoolVar(&f.noSidecar, "no-sidecar", false, "send no settings, so that the job keeps the ones it has")
 	flags.StringVar(&f.timeout, "timeout", changeTimeout, "the longest `duration` to wait; a canary has "+canaryTimeout+" unless you set it")
-	flags.StringVar(&f.plan, "plan", "", "the `name` of the plan within which the handler runs")
-	flags.StringVar(&f.customer, "customer", "", "the `name` of the customer that a plan's new handler belongs to (default the token's, or else the job's name)")
-	f.secrets.add(c)
+	f.Add(c, builder)
 	f.canary.add(c)
 	return c
 }
 
 func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
-	u := shipping.Upload{Job: cmp.Or(f.job, jobOfFile(file)), Label: f.label, Plan: f.plan, Customer: f.customer}
-	for name, value := range map[string]string{"plan": f.plan, "customer": f.customer} {
-		if value == "" && c.Flags().Changed(name) { // probably a variable that is not set
-			return cli.Fail(cli.ExitUsage, "", fmt.Errorf("--%s is empty; name one, or leave the flag out", name))
-		}
-	}
-	var err error
-	if u.Secrets, err = f.secrets.read(c.InOrStdin()); err != nil {
-		return cli.Fail(cli.ExitUsage, "", err)
-	}
-	if u.Canary, err = f.canary.rules(c); err != nil {
-		return cli.Fail(cli.ExitUsage, "", err)
-	}
-	module, err := bounded.Module.Open(file)
+	canary, err := f.canary.rules(c)
 	if err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
-	defer module.Close() // only read from
-	sidecar, err := f.sidecarFile(g, file)
-	if err == nil && sidecar != "" {
-		u.Sidecar, err = sidecarLimit.Read(sidecar)
-	}
+	up, err := f.Open(c, g, f.job, file)
 	if err != nil {
-		return cli.Fail(cli.ExitUsage, "", err)
+		return err
 	}
+	defer up.Close()
+	u, sidecar := up.Upload, up.SidecarFile
+	u.Label, u.Canary = f.label, canary
 	if !c.Flags().Changed("label") {
 		u.Label = commitOf(c.Context(), file)
 	}
@@ -99,7 +79,7 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 		if sidecar != "" {
 			r.note("sending the settings in %s", sidecar)
 		}
-		change, err := r.send(ctx, u, module)
+		change, err := r.send(ctx, u, up.file)
 		r.warn(change)
 		switch {
 		case err != nil:

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,17 +12,96 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
-// This file finds what goes with a deployed module: its sidecar and its label.
+// This file finds a module, and what goes with it: its sidecar and its label.
+
+// Builder builds a handler's source for a command that gives it to a host.
+type Builder interface {
+	AddFlags(*cobra.Command)
+	// Builds reports whether a file is source, by its name.
+	Builds(file string) bool
+	// Build returns a temporary file with the module.
+	Build(c *cobra.Command, g *cli.Globals, file, job string) (module string, remove func(), err error)
+}
+
+// UploadFlags are the flags that deploy and try share.
+type UploadFlags struct {
+	builder                 Builder
+	sidecar, plan, customer string
+	noSidecar               bool
+	secrets                 secretFlags
+}
+
+// Add declares the flags.
+func (f *UploadFlags) Add(c *cobra.Command, builder Builder) {
+	flags := c.Flags()
+	flags.StringVar(&f.sidecar, "sidecar", "", "the `file` with the module's settings (default m.toml beside m.wasm)")
+	flags.BoolVar(&f.noSidecar, "no-sidecar", false, "send no settings, so that the job keeps the ones it has")
+	flags.StringVar(&f.plan, "plan", "", "the `name` of the plan within which the handler runs")
+	flags.StringVar(&f.customer, "customer", "", "the `name` of the customer that a plan's new handler belongs to (default the token's, or else the job's name)")
+	f.secrets.add(c)
+	f.builder = builder
+	builder.AddFlags(c)
+}
+
+// Opened is an upload whose module is an open file.
+type Opened struct {
+	shipping.Upload
+	SidecarFile string // "" if no sidecar is sent
+	file        *os.File
+	remove      func()
+}
+
+// Close closes the module, and removes it if it was built for the upload.
+func (o Opened) Close() {
+	o.file.Close() // only read from
+	o.remove()
+}
+
+// Open returns the upload of a module, or of source, which it builds first. job is "" for the file's.
+func (f UploadFlags) Open(c *cobra.Command, g *cli.Globals, job, file string) (o Opened, err error) {
+	module := file
+	if f.builder.Builds(file) {
+		module = strings.TrimSuffix(file, filepath.Ext(file)) + ".wasm"
+	}
+	o = Opened{Upload: shipping.Upload{Job: cmp.Or(job, jobOfFile(module)), Plan: f.plan, Customer: f.customer}, remove: func() {}}
+	for name, value := range map[string]string{"plan": f.plan, "customer": f.customer} {
+		if value == "" && c.Flags().Changed(name) { // probably a variable that is not set
+			return o, cli.Fail(cli.ExitUsage, "", fmt.Errorf("--%s is empty; name one, or leave the flag out", name))
+		}
+	}
+	if o.Secrets, err = f.secrets.read(c.InOrStdin()); err == nil {
+		o.SidecarFile, err = f.sidecarFile(c, g, module)
+	}
+	if err == nil && o.SidecarFile != "" {
+		o.Sidecar, err = sidecarLimit.Read(o.SidecarFile)
+	}
+	if err != nil {
+		return o, cli.Fail(cli.ExitUsage, "", err)
+	}
+	if module != file {
+		if module, o.remove, err = f.builder.Build(c, g, file, o.Job); err != nil {
+			return o, err
+		}
+	}
+	if o.file, err = bounded.Module.Open(module); err != nil {
+		o.remove()
+		return o, cli.Fail(cli.ExitUsage, "", err)
+	}
+	o.Module = o.file
+	return o, nil
+}
 
 var sidecarLimit = bounded.Limit{Bytes: shipping.MaxSidecar, Of: "the settings of a deployed module"}
 
 // sidecarFile returns the name of the sidecar that goes with a module, or "" if none does.
-func (f deployFlags) sidecarFile(g *cli.Globals, module string) (string, error) {
+func (f UploadFlags) sidecarFile(c *cobra.Command, g *cli.Globals, module string) (string, error) {
 	switch {
 	case f.noSidecar && f.sidecar != "":
 		return "", errors.New("--sidecar and --no-sidecar contradict each other; use one of them")
@@ -31,8 +111,14 @@ func (f deployFlags) sidecarFile(g *cli.Globals, module string) (string, error) 
 		return f.sidecar, nil
 	}
 	file := strings.TrimSuffix(module, ".wasm") + ".toml"
-	info, err := os.Stat(file)
+	stat := os.Stat
+	if c.Flags().Changed("root") { // in other people's source, a link could lead to a file of this machine
+		stat = os.Lstat
+	}
+	info, err := stat(file)
 	switch {
+	case err == nil && info.Mode()&fs.ModeSymlink != 0:
+		return "", fmt.Errorf("%s is a link; with --root, the sidecar must be a file", file)
 	case errors.Is(err, fs.ErrNotExist):
 		return "", nil
 	case err != nil:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/schedules"
+	"github.com/guesthand/guesthand/host/internal/shipping"
 )
 
 func newScheduleSet(g *cli.Globals) *cobra.Command {
@@ -64,7 +65,7 @@ func callSchedule(c *cobra.Command, g *cli.Globals, method, name, verb string, i
 	}
 	var d schedules.Detail
 	switch err := client.StoredSchedules().Call(c.Context(), method, name, verb, in, &d); {
-	case errors.Is(err, schedules.ErrBound):
+	case errors.Is(err, shipping.ErrRefused):
 		return cli.Fail(cli.ExitNotFine, "", err)
 	case err != nil:
 		return err

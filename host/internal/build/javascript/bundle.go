@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/evanw/esbuild/pkg/api"
 
@@ -194,7 +195,8 @@ func joinMessages(dir string, messages []api.Message) error {
 			if form != "" {
 				return fmt.Errorf("%s %s; save the file as UTF-8", l.File, form)
 			}
-			text = fmt.Sprintf("%s:%d:%d: %s", l.File, l.Line, l.Column+1, text)
+			column := utf8.RuneCountInString(l.LineText[:min(l.Column, len(l.LineText))]) // esbuild counts bytes, and editors letters
+			text = fmt.Sprintf("%s:%d:%d: %s", l.File, l.Line, column+1, text)
 		}
 		errs = append(errs, errors.New(text))
 	}

@@ -16,11 +16,12 @@ import (
 	"github.com/guesthand/guesthand/host/internal/quota"
 	"github.com/guesthand/guesthand/host/internal/schedules"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
+	"github.com/guesthand/guesthand/host/internal/shipping/drafts"
 	"github.com/guesthand/guesthand/host/internal/webhooks"
 )
 
 // All has the features in the order in which they are opened. A feature can use the earlier ones. deploys has the handlers, whose
-// worker instances use the others while they stop, so it is the last one, and is closed first.
+// worker instances use the others while they stop, so it comes after them. Only drafts, which uses its engine, is closed before it.
 var All = feature.List{
 	history.Feature,
 	deadroom.Feature,
@@ -36,4 +37,5 @@ var All = feature.List{
 	quota.Feature,
 	customers.Feature,
 	deploys.Feature,
+	drafts.Feature,
 }

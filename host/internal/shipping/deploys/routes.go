@@ -26,6 +26,11 @@ var routes = []api.Route{
 	{Pattern: "GET /v1/handlers/{job}/versions/{version}/sidecar", Roles: api.Deploy, Reach: api.ByJob,
 		Handle:    downloading((*shipping.Shipper).Sidecar, sidecarType),
 		Operation: api.Operation{ID: "downloadSidecar", Summary: "The sidecar of a version, unless it grants access", Answer: sidecarType}},
+	{Pattern: "GET /v1/handlers/{job}/sidecar", Roles: api.Deploy, Reach: api.ByJob, Handle: ForJob(showSidecar),
+		Operation: api.Operation{ID: "getSidecar", Summary: "The sidecar of the version that serves, unless it grants access", Answer: Sidecar{}}},
+	{Pattern: "PUT /v1/handlers/{job}/sidecar", Roles: api.Deploy, Reach: api.ByJob, Handle: changing(changeSidecar),
+		Operation: api.Operation{ID: "changeSidecar", Summary: "Deploy the module that serves with another sidecar or plan",
+			Answer: shipping.Change{}, Body: SidecarRequest{}}},
 	{Pattern: "PUT /v1/handlers/{job}", Roles: api.Deploy, Reach: api.ByJob, Handle: putModule,
 		Operation: api.Operation{ID: "deploy", Summary: "Deploy a module; the host loads it after the answer",
 			Answer: struct{}{}, Body: moduleType, Status: http.StatusAccepted}},
@@ -133,8 +138,8 @@ func beginChange(r *api.Request) (job string, err error) {
 	return job, nil
 }
 
-// downloading returns the handler of a route that answers with a file of a version. A caller may read what it may replace.
-func downloading(read func(*shipping.Shipper, context.Context, string, string) ([]byte, error), kind api.Media) func(*api.Request) (any, error) {
+// ForJob returns the handler of a route for which the caller needs the right to replace the handler of a job.
+func ForJob(handle func(r *api.Request, shipper *shipping.Shipper, job string) (any, error)) func(*api.Request) (any, error) {
 	return func(r *api.Request) (any, error) {
 		job, err := beginChange(r)
 		if err != nil {
@@ -144,9 +149,16 @@ func downloading(read func(*shipping.Shipper, context.Context, string, string) (
 		if err != nil {
 			return nil, err
 		}
+		return handle(r, shipper, job)
+	}
+}
+
+// downloading returns the handler of a route that answers with a file of a version. A caller may read what it may replace.
+func downloading(read func(*shipping.Shipper, context.Context, string, string) ([]byte, error), kind api.Media) func(*api.Request) (any, error) {
+	return ForJob(func(r *api.Request, shipper *shipping.Shipper, job string) (any, error) {
 		content, err := read(shipper, r.Context(), job, r.PathValue("version"))
 		return api.File{Type: kind, Content: content}, err
-	}
+	})
 }
 
 // changer carries out a request that changes the handler of a job.
@@ -154,22 +166,14 @@ type changer func(r *api.Request, shipper *shipping.Shipper, job string) (shippi
 
 // changing returns the handler of a route that changes a job's handler.
 func changing(change changer) func(*api.Request) (any, error) {
-	return func(r *api.Request) (any, error) {
-		job, err := beginChange(r)
-		if err != nil {
-			return nil, err
-		}
-		shipper, err := shipperOf(r)
-		if err != nil {
-			return nil, err
-		}
+	return ForJob(func(r *api.Request, shipper *shipping.Shipper, job string) (any, error) {
 		done, err := change(r, shipper, job)
 		if err != nil {
 			return nil, withStatus(err)
 		}
 		r.Audit = []any{"version", done.Version, "digest", done.Digest}
 		return done, nil
-	}
+	})
 }
 
 // withStatus gives the error of a change its status, if that differs from the one of other routes.

@@ -17,6 +17,7 @@ import (
 
 // The parts of the form with a new version, in their order.
 const (
+	MessagePart = "message" // only for a draft
 	SidecarPart = "sidecar"
 	SecretsPart = "secrets"
 	ModulePart  = "module"
@@ -32,40 +33,49 @@ const maxForm = maxModule + 2*shipping.MaxSidecar + maxSecretsText
 const formRule = "send multipart/form-data with the optional parts sidecar and secrets first, and the part module last"
 
 // addVersion is the changer of POST /v1/handlers/JOB/versions.
-func addVersion(r *api.Request, shipper *shipping.Shipper, job string) (shipping.Change, error) {
-	u, err := describeUpload(r, job)
+func addVersion(r *api.Request, shipper *shipping.Shipper, job string) (done shipping.Change, err error) {
+	u, err := DescribeUpload(r, job, "label", "canary", "successes", "failures", "patience_ms")
 	if err != nil {
-		return shipping.Change{}, err
+		return done, err
 	}
+	err = WithForm(r, &u, nil, func() (err error) {
+		done, err = shipper.Deploy(r.Context(), u)
+		return err
+	})
+	return done, err
+}
+
+// WithForm fills an upload from the form of a request, and calls use, which reads the module. If message is not nil, the form may
+// have that part too.
+func WithForm(r *api.Request, u *shipping.Upload, message func(io.Reader) error, use func() error) error {
 	kind, attributes, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil || kind != "multipart/form-data" || attributes["boundary"] == "" {
-		return shipping.Change{}, &api.BodyError{Err: errors.New("it is not a form; " + formRule)}
+		return &api.BodyError{Err: errors.New("it is not a form; " + formRule)}
 	}
 	body, arrived, err := r.Upload(maxForm)
 	if err != nil {
-		return shipping.Change{}, err
+		return err
 	}
 	defer arrived()
 	// A client that is still sending may miss the answer. An error here is the one that the answer reports, or the client is gone.
 	defer func() { _, _ = io.Copy(io.Discard, body) }()
 
-	form := &versionForm{parts: multipart.NewReader(body, attributes["boundary"]), arrived: arrived}
-	if err := form.readUntilModule(&u); err != nil {
-		return shipping.Change{}, &api.BodyError{Err: err}
+	form := &versionForm{parts: multipart.NewReader(body, attributes["boundary"]), arrived: arrived, message: message}
+	if err := form.readUntilModule(u); err != nil {
+		return &api.BodyError{Err: err}
 	}
 	module := &upload{body: form}
 	u.Module = module
-	done, err := shipper.Deploy(r.Context(), u)
-	if module.err != nil {
-		return shipping.Change{}, &api.BodyError{Err: module.err}
+	if err = use(); module.err != nil {
+		return &api.BodyError{Err: module.err}
 	}
-	return done, err
+	return err
 }
 
-// describeUpload returns what the query says about a new version.
-func describeUpload(r *api.Request, job string) (shipping.Upload, error) {
+// DescribeUpload returns what the query says about a new version. known are its names beside plan and customer.
+func DescribeUpload(r *api.Request, job string, known ...string) (shipping.Upload, error) {
 	u := shipping.Upload{Job: job, Token: r.Caller.Name}
-	q, err := strictQuery(r, "label", "canary", "successes", "failures", "patience_ms", "plan", "customer")
+	q, err := strictQuery(r, append(known, "plan", "customer")...)
 	if err != nil {
 		return u, err
 	}
@@ -100,7 +110,8 @@ func describeUpload(r *api.Request, job string) (shipping.Upload, error) {
 type versionForm struct {
 	parts   *multipart.Reader
 	module  io.Reader
-	arrived func() // is called at the end of the form
+	message func(io.Reader) error // nil unless that part may still come
+	arrived func()                // is called at the end of the form
 }
 
 // readUntilModule adds the sidecar and the secrets to u, if the form has them.
@@ -117,6 +128,8 @@ func (f *versionForm) readUntilModule(u *shipping.Upload) error {
 		case part.FormName() == SidecarPart && u.Sidecar == nil:
 			// The result of ReadAll is not nil for an empty part. Upload.Validate refuses the byte beyond the limit.
 			u.Sidecar, err = io.ReadAll(io.LimitReader(part, shipping.MaxSidecar+1))
+		case part.FormName() == MessagePart && f.message != nil:
+			err, f.message = f.message(part), nil
 		case part.FormName() == SecretsPart && u.Secrets == nil:
 			err = readSecrets(part, &u.Secrets, `{"API_KEY":"..."}`)
 		default:

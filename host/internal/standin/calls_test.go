@@ -1,4 +1,4 @@
-package author
+package standin
 
 import (
 	"encoding/json"
@@ -9,7 +9,7 @@ import (
 
 func TestSampleRequests(t *testing.T) {
 	const body = `{"z": "<", "a": 1.0}`
-	var requests []sampleCall
+	var requests []Call
 	if err := json.Unmarshal([]byte(`[{"url": "/orders", "body": "other"},
 		{"url": "/orders/7", "sent": {"n": [14, 9007199254740993]}, "body": `+body+`}]`), &requests); err != nil {
 		t.Fatal(err)
@@ -19,7 +19,7 @@ func TestSampleRequests(t *testing.T) {
 		`{"n":[14,9007199254740992]}`:   "other",
 		`{"n":["14",9007199254740993]}`: "other",
 	} {
-		s := newStandIn(map[string][]sampleCall{"http": requests})
+		s := New("the test", map[string][]Call{"http": requests})
 		got, err := s.Answer("http", &engine.OutsideCall{Target: "https://shop.example/orders/7", Body: []byte(sent)})
 		if err != nil || string(got.Body) != want {
 			t.Errorf("Answer(%s) = %q, %v; want %q", sent, got.Body, err, want)

@@ -1,0 +1,48 @@
+package shipping
+
+import (
+	"context"
+
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// Draft returns the settings that an upload would have after its deploy. It reads no module, and changes nothing.
+func (s *Shipper) Draft(ctx context.Context, u Upload) (config.Handler, engine.Config, error) {
+	resolved, err := s.resolveDraft(ctx, u)
+	if err != nil {
+		return config.Handler{}, engine.Config{}, err
+	}
+	c := plugindir.EngineConfig(resolved.Handler)
+	if resolved.AutoInstances {
+		c.Instances = ""
+	}
+	return resolved.Handler, c, nil
+}
+
+func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resolved, err error) {
+	if err := u.Validate(); err != nil {
+		return none, err
+	}
+	r, err := s.latestRecord(ctx, u.Job)
+	if err != nil {
+		return none, err
+	}
+	owner, err := s.ownership.ownerAfter(u, r, scopeIn(ctx))
+	if err != nil {
+		return none, err
+	}
+	if !owner.Exists() {
+		return none, fail(ErrRefused, "%s is not a handler of a plan, and the grants of other handlers write at once; "+
+			"name a plan for a new job, or use guesthand invoke", u.Job)
+	}
+	sidecar, err := s.ownership.sidecarInPlan(ctx, u, r, owner)
+	if err != nil {
+		return none, err
+	}
+	if owner, err = s.ownership.withSecrets(u.Job, owner, SecretChange{Set: u.Secrets}); err != nil {
+		return none, err
+	}
+	return resolverOf(u.Job, owner)(s.config(), sidecar)
+}
