@@ -7,7 +7,6 @@ SHELL       := /bin/bash
 # One build for every machine: no C compiler, no C library. Only the race detector needs both.
 export CGO_ENABLED = 0
 
-VERSION     := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 PACKAGES    := ./... ./.make/summary ./.make/loop ./.make/compat ./.make/compute ./.make/packages ./.make/portable ./.make/rules ./.make/standards
 E2E         := ./host/command/internal/e2e
@@ -35,7 +34,7 @@ run: plugins ## build, start the host on its embedded broker with ./config.toml,
 	@.make/run
 
 build: ## build bin/guesthand
-	go build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/guesthand ./cmd/guesthand
+	go build -ldflags '-s -w' -o bin/guesthand ./cmd/guesthand
 
 plugins: build ## build the sample handlers into plugins/
 	@.make/plugins

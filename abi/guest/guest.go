@@ -14,7 +14,7 @@ import (
 //
 //go:embed go all:python/lib/guesthand rust/guesthand.rs c/guesthand.h assemblyscript/guesthand.ts zig/guesthand.zig wat/handler.wat javascript/guesthand.d.ts
 //go:embed all:python/packages all:javascript/packages javascript/platforms all:javascript/stdlib/lib
-//go:embed python/native/*/*.zip
+//go:embed python/native/*/*.zip javascript/npm/client.cjs javascript/npm/client.d.ts javascript/npm/lib
 var Files embed.FS
 
 //go:embed javascript/engine/runtime.wasm

@@ -28,7 +28,8 @@ import (
 type Options struct {
 	// Drivers are added to the drivers that come with guesthand. A driver replaces one that has the same name.
 	Drivers []*drivers.Kind
-	// Version is what `guesthand version` prints. The default is the version that Go has recorded for the main module.
+	// Version is what `guesthand version` prints. The default is the version that Go has recorded for the main module, or else
+	// the number of guesthand's release.
 	Version string
 }
 

@@ -11,21 +11,24 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 )
 
-// buildVersion returns the tag of `make build`, the module's version, the commit, or "dev": the first one that is
-// known.
+// ownModule is the path of this module.
+const ownModule = "github.com/guesthand/guesthand"
+
+// buildVersion returns version, unless that is "".
 func buildVersion(version string) string {
 	if version != "" {
 		return version
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "dev"
+		return cli.Release
 	}
 	return versionOf(info)
 }
 
+// versionOf returns the version of another program's module, or else the number of the release with the commit, if Go knows that.
 func versionOf(info *debug.BuildInfo) string {
-	if v := info.Main.Version; v != "" && v != "(devel)" {
+	if v := info.Main.Version; info.Main.Path != ownModule && v != "" && v != "(devel)" {
 		return v
 	}
 	settings := map[string]string{}
@@ -33,13 +36,14 @@ func versionOf(info *debug.BuildInfo) string {
 		settings[s.Key] = s.Value
 	}
 	commit := settings["vcs.revision"]
-	switch {
-	case commit == "":
-		return "dev"
-	case settings["vcs.modified"] == "true":
-		return "dev-" + commit[:min(12, len(commit))] + "-dirty"
+	if commit == "" {
+		return cli.Release
 	}
-	return "dev-" + commit[:min(12, len(commit))]
+	version := cli.Release + "+" + commit[:min(8, len(commit))]
+	if settings["vcs.modified"] == "true" {
+		return version + ".dirty"
+	}
+	return version
 }
 
 func newVersion(g *cli.Globals) *cobra.Command {

@@ -3,7 +3,7 @@
 /**
  * An item of /v1/customers, and the answer of /v1/customers/NAME.
  * @typedef {{customer: string, handlers: string[], paused?: string, waiting_bytes: number, dead: number, runs: number, cpu_ms: number}} Customer
- * @typedef {{handlers: string[], secrets: number, values: number, waiting: number, dead: number, results: number, runs: number,
+ * @typedef {{handlers: string[], secrets: number, schedules: number, values: number, waiting: number, dead: number, results: number, runs: number,
  *   history: number, notes?: string[], silent?: string[]}} Holdings
  */
 
@@ -11,8 +11,8 @@
 async function eraseCustomer(name) {
   /** @type {Holdings} */
   const h = await api('/v1/customers/' + q(name), 'GET', undefined);
-  const parts = [many(h.handlers.length, 'handler'), many(h.secrets, 'secret'), many(h.values, 'stored value'), many(h.waiting, 'waiting message'),
-    many(h.dead, 'dead letter'), many(h.results, 'result'), many(Math.max(h.runs, h.history), 'run')];
+  const parts = [many(h.handlers.length, 'handler'), many(h.secrets, 'secret'), many(h.schedules, 'schedule'), many(h.values, 'stored value'),
+    many(h.waiting, 'waiting message'), many(h.dead, 'dead letter'), many(h.results, 'result'), many(Math.max(h.runs, h.history), 'run')];
   const answer = await sure(`Erase ${name}?`, `This deletes ${parts.join(', ')} and their logs, on all hosts. It cannot be undone. The usage stays.`,
     'Erase', 'danger', [], 'Type the name of the customer');
   if (!answer) return;

@@ -58,6 +58,26 @@ function resentFields(kept, headers) {
   return {headers: {...Object.fromEntries(own), ...link, ...headers}, ...(hasID && {id})};
 }
 
+/** @type {(name: string, label: string, value: string, more?: object) => unknown} */
+const formInput = (name, label, value, more) => el('label', {}, label, el('input', {name, value, autocomplete: 'off', ...more}));
+/** @type {(name: string, label: string, value: string, rows: number) => unknown} */
+const formArea = (name, label, value, rows) => el('label', {}, label, el('textarea', {name, rows, spellcheck: 'false', class: 'mono'}, document.createTextNode(value)));
+
+/**
+ * headersIn reads one header from each line of a text. It reports a wrong line, and then returns nothing.
+ * @param {string} text
+ */
+function headersIn(text) {
+  const headers = Object.create(null);
+  for (const line of text.split('\n').filter((l) => l.trim())) {
+    const at = line.indexOf(':');
+    const name = line.slice(0, at).trim();
+    if (at < 1) return note(`The header "${line}" has no colon.`, 'bad');
+    headers[name] = (headers[name] || []).concat(line.slice(at + 1).trim());
+  }
+  return headers;
+}
+
 // sendView shows the form to send a message. from is the queue and entry of a dead letter that fills it. The parameter rerun
 // is the id of a message that fills it from the ledger.
 async function sendView(show, from, params) {
@@ -66,20 +86,13 @@ async function sendView(show, from, params) {
   const kept = params.has('rerun') && await keptMessage(params);
   if (kept === null) return show(empty('The ledger has no payload of this message, or this token may not see it.'));
   const old = entry ? (await api(`/v1/queues/${q(queue)}/dead/${q(entry)}`)).items[0] : kept || lastSent;
-  const input = (name, label, value, more) => el('label', {}, label, el('input', {name, value, autocomplete: 'off', ...more}));
-  const area = (name, label, value, rows) => el('label', {}, label, el('textarea', {name, rows, spellcheck: 'false', class: 'mono'}, document.createTextNode(value)));
   let busy = false;
   const send = async (e) => {
     e.preventDefault();
     if (busy) return;
     const f = Object.fromEntries(new FormData(e.target));
-    const headers = Object.create(null);
-    for (const line of f.headers.split('\n').filter((l) => l.trim())) {
-      const at = line.indexOf(':');
-      const name = line.slice(0, at).trim();
-      if (at < 1) return note(`The header "${line}" has no colon.`, 'bad');
-      headers[name] = (headers[name] || []).concat(line.slice(at + 1).trim());
-    }
+    const headers = headersIn(f.headers);
+    if (!headers) return;
     if (f.payload === old?.payload?.replace(/\r\n?/g, '\n')) f.payload = old.payload;
     else if (old?.payload) f.payload = withLineEnds(f.payload, old.payload);
     const binary = old && old.payload == null && !f.payload;
@@ -102,9 +115,9 @@ async function sendView(show, from, params) {
   };
   show(heading('Send a message'), el('form', {class: 'panel form', onsubmit: send}, kept && resendNotes(kept),
     el('label', {}, 'Queue', el('select', {name: 'queue'}, overview.queues.map((s) => el('option', {selected: s.queue === (queue || params.get('queue') || old?.queue)}, s.queue)))),
-    input('job', 'Job', old ? old.job : params.get('job') || '', {required: true, list: 'jobs'}), el('datalist', {id: 'jobs'}, overview.handlers.map((h) => el('option', {value: h.job}))),
-    area('payload', old && old.payload == null ? 'Payload (empty: the same bytes as before, which are not text)' : 'Payload', old && old.payload || '', 10),
-    area('headers', 'Headers, one in each line, such as X-Customer: acme', old ? headerLines(old.headers) : '', 3),
-    input('key', 'Key (optional): the broker drops a second message with the same key', ''), input('at', 'Not before (optional)', '', {type: 'datetime-local', step: 1}),
+    formInput('job', 'Job', old ? old.job : params.get('job') || '', {required: true, list: 'jobs'}), el('datalist', {id: 'jobs'}, overview.handlers.map((h) => el('option', {value: h.job}))),
+    formArea('payload', old && old.payload == null ? 'Payload (empty: the same bytes as before, which are not text)' : 'Payload', old && old.payload || '', 10),
+    formArea('headers', 'Headers, one in each line, such as X-Customer: acme', old ? headerLines(old.headers) : '', 3),
+    formInput('key', 'Key (optional): the broker drops a second message with the same key', ''), formInput('at', 'Not before (optional)', '', {type: 'datetime-local', step: 1}),
     el('button', {class: 'strong'}, 'Send')));
 }

@@ -1,5 +1,6 @@
-// Package client lets an application send messages to guesthand hosts, and get their results. It uses the HTTP API and
-// only Go's standard library. Handlers do not need it: they send through their SDK.
+// Package client lets an application send messages to guesthand hosts, get their results, and manage schedules and its
+// customers' handlers. It uses the HTTP API and only Go's standard library.
+// Handlers do not need it: they send through their SDK.
 //
 //	jobs, err := client.New(client.Options{})
 //	sent, err := jobs.Send(ctx, "default", client.Message{Job: "resize", Payload: image})
@@ -34,7 +35,7 @@ type Options struct {
 	// URLs name hosts that share a broker. The client stays with one until it fails. The default is GUESTHAND_URL,
 	// separated by commas, or else http://127.0.0.1:7070.
 	URLs []string
-	// Token needs the role send. The default is GUESTHAND_TOKEN.
+	// Token needs the role send for messages and schedules. The default is GUESTHAND_TOKEN.
 	Token string
 	// Timeout bounds one request. The default is 10 seconds.
 	Timeout time.Duration
@@ -104,13 +105,14 @@ type request struct {
 	method, path string
 	body         any
 	wait         time.Duration // how long the host may hold the answer back
+	form         string        // the Content-Type of a body with a module
 }
 
 // answer is the JSON of a success. It is complete if it has the fields that every host sends.
 type answer interface{ complete() bool }
 
 func (c *Client) call(ctx context.Context, r request, out answer) error {
-	return c.repeat(ctx, 0, func(host string) error { return c.once(ctx, host, r, out) })
+	return c.repeat(ctx, r.wait, func(host string) error { return c.once(ctx, host, r, out) })
 }
 
 // repeat calls try with one host after the other, for as long as it returns ErrUnavailable. The first try may be held
@@ -162,7 +164,7 @@ func (c *Client) once(ctx context.Context, host string, r request, out answer) e
 	if err != nil {
 		return err
 	}
-	if len(body) > maxRequest {
+	if len(body) > maxRequest && r.form == "" {
 		return fail(ErrTooLarge, "the request has %d bytes, but a host takes at most %d", len(body), maxRequest)
 	}
 	status, text, err := c.exchange(ctx, host, r, body)
@@ -183,6 +185,9 @@ func (c *Client) exchange(ctx context.Context, host string, r request, body []by
 	req, err := http.NewRequestWithContext(ctx, r.method, host+r.path, bytes.NewReader(body))
 	if err != nil {
 		return 0, nil, err
+	}
+	if r.form != "" {
+		req.Header.Set("Content-Type", r.form)
 	}
 	if c.options.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.options.Token)

@@ -18,6 +18,7 @@ const (
 	ErrConflict     Code = "conflict"     // the message has ended, the cohort is sealed, or the host keeps no ledger
 	ErrTooLarge     Code = "too_large"    // a payload, request or cohort is over its limit
 	ErrUnsupported  Code = "unsupported"  // the broker cannot do this
+	ErrRefused      Code = "refused"      // a module does not start, or it or a schedule is beyond its plan
 	ErrUnavailable  Code = "unavailable"  // no confirmation came; the request may have been carried out
 	ErrBadAnswer    Code = "bad_answer"   // the answer is not that of a host
 	ErrTimeout      Code = "timeout"      // the context has ended; the request may have been carried out
@@ -69,6 +70,9 @@ func refusal(host string, status int, text []byte) error {
 	var body struct{ Error wireError }
 	if json.Unmarshal(text, &body) != nil || body.Error.Text == "" {
 		return foreignAnswer(code, host, status, text)
+	}
+	if body.Error.Code == ErrRefused {
+		code = ErrRefused
 	}
 	err := fail(code, "%s", body.Error.Text)
 	err.Status = status

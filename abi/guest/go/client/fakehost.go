@@ -47,6 +47,9 @@ func (h *fakeHost) answer(u *url.URL, body []byte) (status int, answer any) {
 	kind, rest, _ := strings.Cut(strings.TrimPrefix(u.Path, "/v1/"), "/")
 	name, verb, _ := strings.Cut(rest, "/")
 	query := u.Query()
+	if kind != "queues" && kind != "messages" && kind != "tree" && kind != "cohorts" {
+		return refuse(http.StatusUnprocessableEntity, "a Fake has only messages, signals and cohorts; test this call with a host")
+	}
 	if verb == "signals/-" {
 		h.signals = append(h.signals, RecordedSignal{name, query.Get("name"), body})
 		return http.StatusOK, signalAnswer{[]string{}}

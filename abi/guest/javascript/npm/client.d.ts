@@ -1,9 +1,9 @@
-// Lets an application send messages to guesthand hosts, and get their results. Times are in milliseconds.
+// Lets an application send messages to guesthand hosts, get their results, and manage schedules and handlers. Times are in milliseconds.
 
 export interface Options {
   /** Hosts that share a broker. The default is GUESTHAND_URL, with commas, or else http://127.0.0.1:7070. */
   urls?: string | readonly string[];
-  /** It needs the role send. The default is GUESTHAND_TOKEN. */
+  /** It needs the role send for messages and schedules. The default is GUESTHAND_TOKEN. */
   token?: string;
   /** Of one request. The default is 10 seconds. */
   timeout?: number;
@@ -138,9 +138,115 @@ export type Transaction =
   | { isTransaction?: boolean; raw(text: string, values: string[]): PromiseLike<unknown> }
   | ((text: string, values: string[]) => PromiseLike<number | { rowCount: number | null }>);
 
-/** After "unavailable", the request may have been carried out. "failed" is a message that ended without a result. */
+export interface ScheduleOptions {
+  /** Such as "0 6 * * 1-5". A schedule needs either cron or every. */
+  cron?: string;
+  /** Of cron. The default is UTC. */
+  timezone?: string;
+  /** Such as "10m", or milliseconds. */
+  every?: string | number;
+  headers?: Record<string, string>;
+  customer?: string;
+  missed?: "last" | "all" | "none";
+  overlap?: "allow" | "skip";
+  skipFor?: string | number;
+}
+
+/** The state of a schedule. Its times are in RFC 3339. */
+export interface Schedule {
+  schedule: string;
+  times: string;
+  queue: string;
+  job: string;
+  customer?: string;
+  /** Missing if the schedule is in the configuration. */
+  stored?: boolean;
+  next?: string;
+  last?: string;
+  paused?: string;
+  /** The id of the last message, and how that has ended. */
+  message?: string;
+  outcome?: string;
+  /** Why it sends nothing, although it is not paused. */
+  held?: string;
+  /** The next three times, and the doubts about a cron expression. A list has neither. */
+  upcoming?: string[];
+  warnings?: string[];
+}
+
+/** The job keeps its sidecar, its plan, its customer and the secrets that are not named here. */
+export interface DeployOptions {
+  /** The handler's settings in TOML. */
+  sidecar?: string;
+  secrets?: Record<string, string>;
+  plan?: string;
+  customer?: string;
+  label?: string;
+}
+
+/** The version of a handler that serves. */
+export interface Version { job: string; version: number; digest: string }
+
+export interface DraftOptions extends Omit<DeployOptions, "label"> {
+  headers?: Record<string, string>;
+  /** The default is the first one that can run the job. */
+  queue?: string;
+  /** They take the place of all servers. url is a part of a request's. Without them, the draft's requests are real. */
+  answers?: readonly { method?: string; url?: string; status?: number; headers?: Record<string, string>; body?: unknown }[];
+}
+
+/** What a draft has done. The fields in Base64 are set in place of a text that is not UTF-8. */
+export interface Trial {
+  outcome: string;
+  cause: string;
+  error: string;
+  stack: string;
+  result: string;
+  resultBase64: string;
+  durationMs: number;
+  log: { afterMs: number; level: string; text: string }[];
+  requests: { method: string; url: string; status: number; error: string; durationMs: number }[];
+  /** The follow-up messages, none of which was sent. */
+  sends: { queue: string; job: string; delayMs: number; headers: Record<string, string[]>; payload: string; payloadBase64: string }[];
+}
+
+export interface LogFilter { queue?: string; job?: string; id?: string; customer?: string; level?: string; since?: Date; lines?: number }
+
+/** The newest lines, the oldest first. silent and missing say why some may be missing. */
+export interface Logs {
+  items: { time: string; level: string; text: string; queue: string; job: string; id: string; attempt: number; customer?: string }[];
+  more: boolean;
+  silent?: string[];
+  missing?: string[];
+}
+
+export interface Use { day?: string; queue?: string; job?: string; customer?: string; runs: number; cpuMs: number }
+
+/** Processor time. Before you bill, check that the last three fields are missing. */
+export interface Usage {
+  since: string;
+  until: string;
+  items: Use[];
+  total: Use;
+  silent?: string[];
+  unshared?: string[];
+  cutShort?: { host: string; after: string }[];
+}
+
+export interface Customers {
+  items: { customer: string; handlers: string[]; paused?: string; waitingBytes: number; dead: number; runs: number; cpuMs: number }[];
+  silent?: string[];
+}
+
+/** notes say what stays, and silent names the hosts that erase their part only when they return. */
+export interface Erased { customer: string; handlers: string[]; notes?: string[]; silent?: string[] }
+
+/**
+ * After "unavailable", the request may have been carried out. "failed" is a message that ended without a result. "refused" is a module
+ * that does not start, or a module or schedule that is beyond its plan.
+ */
 export type Code = "invalid" | "unauthorized" | "forbidden" | "not_found" | "conflict" | "too_large" | "unsupported"
-  | "unavailable" | "bad_answer" | "timeout" | "failed";
+  | "unavailable" | "bad_answer" | "timeout" | "failed" | "refused";
 
 export class ClientError extends Error {
   constructor(code: Code, message: string, options?: { cause: unknown });
@@ -183,6 +289,41 @@ export class Client {
   /** Resolves when the cohort has ended in any way. */
   waitCohort(id: string, options?: { timeout?: number }): Promise<Cohort>;
   members(id: string, state?: MemberState): AsyncIterable<Member>;
+
+  /** Makes a schedule, or replaces it whole. */
+  setSchedule(name: string, queue: string, job: string, payload?: unknown, options?: ScheduleOptions): Promise<Schedule>;
+  schedule(name: string): Promise<Schedule>;
+  pauseSchedule(name: string): Promise<Schedule>;
+  resumeSchedule(name: string): Promise<Schedule>;
+  /** Resolves with whether it has found the schedule. After a lost answer, it may not. */
+  removeSchedule(name: string): Promise<boolean>;
+  /** It needs the role read. */
+  schedules(customer?: string): AsyncIterable<Schedule>;
+
+  /** Resolves when all hosts serve the module. This call and the next six need the role deploy. */
+  deploy(job: string, module: Uint8Array, options?: DeployOptions): Promise<Version>;
+  /** Runs a draft of a plan's handler once, with the job's settings, secrets and stored values, and changes none. It is never repeated. */
+  tryDraft(job: string, module: Uint8Array, payload?: unknown, options?: DraftOptions): Promise<Trial>;
+  /** Resolves with the settings of the version that serves. */
+  sidecar(job: string): Promise<string>;
+  /** Deploys the module that serves with other settings. */
+  setSidecar(job: string, sidecar: string): Promise<Version>;
+  /** Resolves with their names. */
+  secrets(job: string): Promise<string[]>;
+  /** Replaces some secrets of a plan's handler, and deletes others. */
+  setSecrets(job: string, secrets: Record<string, string>, remove?: readonly string[]): Promise<Version>;
+  removeHandler(job: string): Promise<void>;
+
+  /** It needs the role inspect or operate. */
+  logs(filter?: LogFilter): Promise<Logs>;
+  /** month is like "2026-01" or "last", and the default is this one. by is day, queue, job or customer. It needs the role read. */
+  usage(filter?: { month?: string; by?: string; job?: string; customer?: string }): Promise<Usage>;
+  customers(): Promise<Customers>;
+  /** Lets no message of a customer start. It needs the role operate. */
+  pauseCustomer(name: string): Promise<void>;
+  resumeCustomer(name: string): Promise<void>;
+  /** Deletes all that a customer has, except its usage. It needs the roles operate and deploy. */
+  eraseCustomer(name: string): Promise<Erased>;
 }
 
 /** A message that a FakeClient has taken. */

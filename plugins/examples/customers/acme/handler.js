@@ -10,5 +10,6 @@ export default async function (message) {
   });
   response.check();
   guesthand.kv.put("count", String(number));
+  console.log(`the server has event ${number}`);
   return `forwarded event ${number}`;
 }

@@ -2,6 +2,7 @@
 
 /** @import * as api from "../client" */
 
+const { Backend } = require("./backend.cjs");
 const { Batch } = require("./batch.cjs");
 const { ClientError, hasCode } = require("./errors.cjs");
 const { Hosts, segment, sleep } = require("./hosts.cjs");
@@ -31,7 +32,7 @@ function queryOf({ queue, id, job, ticket }) {
 }
 
 /** @implements {api.Client} */
-class Client {
+class Client extends Backend {
   #hosts;
   #trace;
   #autoKeys;
@@ -42,7 +43,9 @@ class Client {
   /** @param {api.Options} options */
   constructor(options = {}) {
     if (typeof options !== "object" || Array.isArray(options)) throw new ClientError("invalid", "write new Client({ urls, token })");
-    this.#hosts = new Hosts(options);
+    const hosts = new Hosts(options);
+    super(hosts);
+    this.#hosts = hosts;
     this.#trace = options.trace ?? currentTrace;
     this.#autoKeys = options.autoKeys ?? true;
     this.#schema = options.schema ?? "guesthand";

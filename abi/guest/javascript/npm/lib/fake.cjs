@@ -35,6 +35,9 @@ class FakeHost {
   async answer(url, bytes) {
     const [, , kind, name, verb] = url.pathname.split("/").map(decodeURIComponent);
     const query = Object.fromEntries(url.searchParams);
+    if (!["queues", "messages", "tree", "cohorts"].includes(kind)) {
+      return refuse(422, "a FakeClient has only messages, signals and cohorts; test this call with a host");
+    }
     if (verb === "signals") {
       this.signals.push({ queue: name, name: query.name, payload: resultOf(bytes) });
       return Response.json({ waited: [] });

@@ -2,7 +2,7 @@
 
 /** @import * as api from "../client" */
 /** @import { Answer } from "./wire.cjs" */
-/** @typedef {{method: string, path: string, body?: unknown, wait?: number}} Request */
+/** @typedef {{method: string, path: string, body?: unknown, wait?: number, form?: string}} Request */
 
 const { ClientError, codeOfStatus, hasCode } = require("./errors.cjs");
 const { encode } = require("./wire.cjs");
@@ -86,7 +86,7 @@ class Hosts {
    * @param {(answer: Answer) => T} read
    */
   ask(request, read) {
-    return this.repeat((host) => this.once(host, request, read));
+    return this.repeat((host) => this.once(host, request, read), Infinity, request.wait);
   }
 
   /**
@@ -100,7 +100,7 @@ class Hosts {
     const code = status >= 500 ? "unavailable" : (codeOfStatus[status] ?? "bad_answer");
     try {
       const answer = JSON.parse(text);
-      if (status >= 300) throw new ClientError(code, answer.error.text.toString());
+      if (status >= 300) throw new ClientError(answer.error.code === "refused" ? "refused" : code, answer.error.text.toString());
       return read(answer);
     } catch (cause) {
       if (cause instanceof ClientError) throw cause;
@@ -113,9 +113,9 @@ class Hosts {
    * @param {string} host
    * @param {Request} request
    */
-  async #exchange(host, { method, path, body, wait = 0 }) {
+  async #exchange(host, { method, path, body, wait = 0, form }) {
     const bytes = encode(body);
-    if (bytes.length > maxRequest) {
+    if (bytes.length > maxRequest && !form) {
       throw new ClientError("too_large", `the request has ${bytes.length} bytes, but a host takes at most ${maxRequest}`);
     }
     const { fetch = globalThis.fetch, timeout = 10_000 } = this.#options;
@@ -125,7 +125,7 @@ class Hosts {
       const response = await fetch(host + path, {
         method,
         body: method === "GET" ? undefined : bytes,
-        headers: this.#token ? { Authorization: `Bearer ${this.#token}` } : {},
+        headers: { ...(this.#token && { Authorization: `Bearer ${this.#token}` }), ...(form && { "Content-Type": form }) },
         redirect: "manual",
         signal: abort.signal,
       });

@@ -1,4 +1,4 @@
-"""Lets an application send messages to guesthand hosts, and get their results:
+"""Lets an application send messages to guesthand hosts, get their results, and manage schedules and handlers:
 
     from guesthand.client import Client
 
@@ -18,6 +18,7 @@ from ._errors import (
     Forbidden,
     Invalid,
     NotFound,
+    Refused,
     Timeout,
     TooLarge,
     Unauthorized,
@@ -29,6 +30,6 @@ from ._values import Cohort, Member, Message, Progress, Result, Sent, Status, Tr
 
 __all__ = [
     "BadAnswer", "Client", "ClientError", "Cohort", "Conflict", "Failed", "FakeClient", "Forbidden", "Invalid",
-    "Member", "Message", "NotFound", "Progress", "Recorded", "Result", "Sent", "Status", "Timeout", "TooLarge",
-    "Tree", "TreeFailure", "Unauthorized", "Unavailable", "Unsupported",
+    "Member", "Message", "NotFound", "Progress", "Recorded", "Refused", "Result", "Sent", "Status", "Timeout",
+    "TooLarge", "Tree", "TreeFailure", "Unauthorized", "Unavailable", "Unsupported",
 ]

@@ -14,6 +14,7 @@ from typing import Any, overload
 from urllib.parse import urlencode
 
 from . import _values
+from ._backend import Backend
 from ._batch import Batch
 from ._errors import ClientError, Conflict, Failed, Forbidden, Invalid, NotFound, Timeout
 from ._hosts import Host, Hosts, Request, segment
@@ -32,11 +33,11 @@ def current_trace() -> dict[str, str]:
     return headers
 
 
-class Client:
+class Client(Backend):
     """Sends messages through the HTTP API. Threads and forked processes can share one.
 
     urls:      hosts that share a broker. The default is GUESTHAND_URL, with commas, or else http://127.0.0.1:7070.
-    token:     needs the role send. The default is GUESTHAND_TOKEN.
+    token:     needs the role send for messages and schedules. The default is GUESTHAND_TOKEN.
     timeout:   how long a host may be silent.
     retry_for: how long a request without an answer is repeated.
     auto_keys: if False, messages without a key get none. The broker stores less, but a repeat can double them.

@@ -59,6 +59,12 @@ class Unsupported(ClientError):
     code = "unsupported"
 
 
+class Refused(ClientError):
+    """A module does not start, or it or a schedule is beyond its plan."""
+
+    code = "refused"
+
+
 class Unavailable(ClientError):
     """No confirmation came. The request may have been carried out."""
 

@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from ._client import Client
-from ._errors import Conflict, NotFound, Timeout
+from ._errors import Conflict, NotFound, Timeout, Unsupported
 from ._hosts import Host, Hosts, Request
 from ._transaction import is_async, refuse_pool
 from ._values import TICKET, Message, Result, Sent, Wire, encode, new_id
@@ -78,6 +78,8 @@ class FakeHost(Host):
         kind, _, rest = unquote(url.path).removeprefix("/v1/").partition("/")
         name, _, verb = rest.partition("/")
         answer: Wire
+        if kind not in ("queues", "messages", "tree", "cohorts"):
+            raise Unsupported("a FakeClient has only messages, signals and cohorts; test this call with a host")
         if verb == "signals/-":
             self.signals.append((name, query["name"], Result(body)))
             answer = {"waited": []}

@@ -13,7 +13,7 @@ from math import inf
 from typing import Any, TypeVar
 from urllib.parse import quote, urlsplit
 
-from ._errors import BY_STATUS, BadAnswer, Invalid, TooLarge, Unavailable
+from ._errors import BY_STATUS, BadAnswer, Invalid, Refused, TooLarge, Unavailable
 from ._values import Wire, encode
 
 T = TypeVar("T")
@@ -31,6 +31,7 @@ class Request:
     path: str
     body: Any = None
     wait: float = 0  # how long the host may hold the answer back
+    form: str = ""  # the Content-Type of a body with a module
 
 
 def segment(name: str) -> str:
@@ -59,26 +60,27 @@ class Host:
     def ask(self, request: Request, read: Callable[[Wire], T]) -> T:
         """Makes a request once, and returns what `read` makes of its JSON."""
         body = encode(request.body)
-        if len(body) > MAX_REQUEST:
+        if len(body) > MAX_REQUEST and not request.form:
             raise TooLarge(f"the request has {len(body)} bytes, but a host takes at most {MAX_REQUEST}")
         status, text = self.exchange(request, body)
         kind = Unavailable if status >= 500 else BY_STATUS.get(status, BadAnswer)
         try:
             answer = json.loads(text)
             if status >= 300:
-                raise kind(answer["error"]["text"])
+                raise (Refused if answer["error"].get("code") == Refused.code else kind)(answer["error"]["text"])
             return read(answer)
         except (ValueError, LookupError, TypeError, AttributeError) as e:
             raise kind(f"{self.url} did not answer like a guesthand host: status {status}, {text[:100]!r}") from e
 
     def exchange(self, request: Request, body: bytes) -> tuple[int, bytes]:
         connection = self._connection()
+        headers = {**self._headers, "Content-Type": request.form} if request.form else self._headers
         try:
             if connection.sock is None:
                 connection.connect()
             connection.sock.settimeout(self._timeout + request.wait)
             with suppress(BrokenPipeError, ConnectionResetError):  # a refusal can come before the body is sent
-                connection.request(request.method, self._parts.path + request.path, body, self._headers)
+                connection.request(request.method, self._parts.path + request.path, body, headers)
             with connection.getresponse() as response:
                 text = response.read(MAX_ANSWER)
                 if response.length:
@@ -137,4 +139,4 @@ class Hosts:
             pause = min(2 * pause, 1)
 
     def ask(self, request: Request, read: Callable[[Wire], T]) -> T:
-        return self.repeat(lambda host: host.ask(request, read))
+        return self.repeat(lambda host: host.ask(request, read), wait=request.wait)

@@ -1,0 +1,243 @@
+// The calls for a product's backend: schedules, handlers and customers. client.d.ts describes them.
+
+/** @import * as api from "../client" */
+/** @import { Hosts, Request } from "./hosts.cjs" */
+/** @import { Answer } from "./wire.cjs" */
+
+const { ClientError, hasCode } = require("./errors.cjs");
+const { segment, sleep } = require("./hosts.cjs");
+const { encode, newId, required } = require("./wire.cjs");
+
+const longChange = 900_000; // how long a host may take to compile and start a module, or to erase a customer
+const summing = 60_000; // how long it may take to add up the usage
+const poll = 100; // the interval of questions whether all hosts have a change
+
+/**
+ * Renames the keys of an answer from cpu_ms to cpuMs. The names of headers are not the host's.
+ * @param {any} value
+ * @returns {any}
+ */
+function inCamelCase(value) {
+  if (Array.isArray(value)) return value.map(inCamelCase);
+  if (value === null || typeof value !== "object") return value;
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) =>
+    [key.replace(/_(.)/g, (_, letter) => letter.toUpperCase()), key === "headers" ? inner : inCamelCase(inner)]));
+}
+
+/** @param {string} key */
+const having = (key) => (/** @type {Answer} */ answer) => {
+  required(answer, key);
+  return inCamelCase(answer);
+};
+
+/** @param {Record<string, string | number | undefined>} values */
+function queryOf(values) {
+  const text = String(new URLSearchParams(Object.entries(values).filter(([, value]) => value).map(([name, value]) => [name, String(value)])));
+  return text && `?${text}`;
+}
+
+/** @param {string | number} [value] */
+const duration = (value) => (typeof value === "number" ? `${Math.round(value)}ms` : value);
+
+/** @param {{payload?: unknown, headers?: Record<string, string>}} message */
+const contentOf = ({ payload, headers = {} }) => ({
+  payload_base64: encode(payload).toString("base64"),
+  headers: Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, [value]])),
+});
+
+/** @param {string} job */
+const handlerPath = (job) => `/v1/handlers/${segment(job)}`;
+
+/**
+ * @param {string} path
+ * @param {Uint8Array} module
+ * @param {api.DeployOptions} options
+ * @param {object} [message]
+ * @returns {Request}
+ */
+function upload(path, module, { sidecar, secrets, plan, customer, label }, message) {
+  if (!ArrayBuffer.isView(module)) {
+    throw new ClientError("invalid", "the module must be the bytes of a .wasm file, which guesthand build makes from source");
+  }
+  const boundary = newId();
+  const parts = Object.entries({ message, sidecar, secrets, module }).filter(([, value]) => value !== undefined && value !== null)
+    .flatMap(([name, value]) => [`--${boundary}\r\nContent-Disposition: form-data; name="${name}"\r\n\r\n`, value, "\r\n"]);
+  return {
+    method: "POST",
+    path: path + queryOf({ plan, customer, label }),
+    body: Buffer.concat([...parts, `--${boundary}--\r\n`].map(encode)),
+    wait: longChange,
+    form: `multipart/form-data; boundary=${boundary}`,
+  };
+}
+
+/** A part of Client. */
+class Backend {
+  #hosts;
+
+  /** @param {Hosts} hosts */
+  constructor(hosts) {
+    this.#hosts = hosts;
+  }
+
+  /**
+   * @param {string} method
+   * @param {string} name
+   * @param {object} [body]
+   */
+  #schedule(method, name, verb = "", body) {
+    return this.#hosts.ask({ method, path: `/v1/schedules/${segment(name)}${verb}`, body }, having("schedule"));
+  }
+
+  /** @type {api.Client["setSchedule"]} */
+  async setSchedule(name, queue, job, payload, { cron, timezone, every, headers, customer, missed, overlap, skipFor } = {}) {
+    return this.#schedule("PUT", name, "", {
+      queue, job, cron, timezone, customer, missed, overlap,
+      every: duration(every),
+      skip_for: duration(skipFor),
+      ...contentOf({ payload, headers }),
+    });
+  }
+
+  /** @type {api.Client["schedule"]} */
+  schedule(name) {
+    return this.#schedule("GET", name);
+  }
+
+  /** @type {api.Client["pauseSchedule"]} */
+  pauseSchedule(name) {
+    return this.#schedule("POST", name, "/pause");
+  }
+
+  /** @type {api.Client["resumeSchedule"]} */
+  resumeSchedule(name) {
+    return this.#schedule("POST", name, "/resume");
+  }
+
+  /** @type {api.Client["removeSchedule"]} */
+  async removeSchedule(name) {
+    try {
+      await this.#schedule("DELETE", name);
+      return true;
+    } catch (error) {
+      if (hasCode(error, "not_found")) return false;
+      throw error;
+    }
+  }
+
+  /** @type {api.Client["schedules"]} */
+  async *schedules(customer) {
+    for (let after = ""; ;) {
+      const page = await this.#hosts.ask({ method: "GET", path: `/v1/schedules${queryOf({ customer, after, limit: 1000 })}` }, having("items"));
+      yield* page.items;
+      if (!page.more || !page.items.length) return;
+      after = page.items.at(-1).schedule;
+    }
+  }
+
+  /**
+   * @param {string} job
+   * @returns {Promise<{serving: number, secrets?: string[], hosts: {worker: string, state: string, why: string}[]}>}
+   */
+  #versions(job) {
+    return this.#hosts.ask({ method: "GET", path: `${handlerPath(job)}/versions` }, having("hosts"));
+  }
+
+  /**
+   * Changes a handler, and waits until all hosts have followed.
+   * @param {Request} request
+   */
+  async #change(request) {
+    const done = await this.#hosts.ask({ ...request, wait: longChange }, having("version"));
+    for (const deadline = performance.now() + longChange; performance.now() < deadline; await sleep(poll)) {
+      const { serving, hosts } = await this.#versions(done.job);
+      if (serving !== done.version) return done;
+      const refusing = hosts.find((host) => host.state === "refused");
+      if (refusing) throw new ClientError("refused", `the change is stored, but host ${refusing.worker} refuses it: ${refusing.why}`);
+      if (hosts.every((host) => host.state !== "loading")) return done;
+    }
+    throw new ClientError("timeout", "the change is stored, but not all hosts have loaded it yet");
+  }
+
+  /** @type {api.Client["deploy"]} */
+  async deploy(job, module, options = {}) {
+    return this.#change(upload(`${handlerPath(job)}/versions`, module, options));
+  }
+
+  /** @type {api.Client["tryDraft"]} */
+  async tryDraft(job, module, payload, { headers, answers, queue, sidecar, secrets, plan, customer } = {}) {
+    const message = { queue, http: answers, ...contentOf({ payload, headers }) };
+    const request = upload(`${handlerPath(job)}/try`, module, { sidecar, secrets, plan, customer }, message);
+    const answering = await this.#hosts.repeat(async (host) => {
+      await this.#hosts.once(host, { method: "GET", path: "/v1/token" }, having("name"));
+      return host;
+    });
+    return this.#hosts.once(answering, request, having("outcome"));
+  }
+
+  /** @type {api.Client["sidecar"]} */
+  sidecar(job) {
+    return this.#hosts.ask({ method: "GET", path: `${handlerPath(job)}/sidecar` }, (answer) => required(answer, "sidecar"));
+  }
+
+  /** @type {api.Client["setSidecar"]} */
+  setSidecar(job, sidecar) {
+    return this.#change({ method: "PUT", path: `${handlerPath(job)}/sidecar`, body: { sidecar } });
+  }
+
+  /** @type {api.Client["secrets"]} */
+  async secrets(job) {
+    return (await this.#versions(job)).secrets ?? [];
+  }
+
+  /** @type {api.Client["setSecrets"]} */
+  setSecrets(job, secrets, remove) {
+    return this.#change({ method: "POST", path: `${handlerPath(job)}/secrets`, body: { set: secrets, delete: remove } });
+  }
+
+  /** @type {api.Client["removeHandler"]} */
+  async removeHandler(job) {
+    await this.#hosts.ask({ method: "DELETE", path: handlerPath(job), wait: longChange }, having("job"));
+  }
+
+  /** @type {api.Client["logs"]} */
+  async logs({ queue, job, id, customer, level, since, lines } = {}) {
+    const query = queryOf({ queue, job, id, customer, level, since: since?.toISOString(), lines });
+    return this.#hosts.ask({ method: "GET", path: `/v1/logs${query}` }, having("items"));
+  }
+
+  /** @type {api.Client["usage"]} */
+  usage({ month = "this", by, job, customer } = {}) {
+    return this.#hosts.ask({ method: "GET", path: `/v1/usage${queryOf({ month, by, job, customer })}`, wait: summing }, having("total"));
+  }
+
+  /** @type {api.Client["customers"]} */
+  customers() {
+    return this.#hosts.ask({ method: "GET", path: "/v1/customers", wait: summing }, having("items"));
+  }
+
+  /**
+   * @param {string} method
+   * @param {string} name
+   */
+  #customer(method, name, verb = "") {
+    return this.#hosts.ask({ method, path: `/v1/customers/${segment(name)}${verb}`, wait: longChange }, having("customer"));
+  }
+
+  /** @type {api.Client["pauseCustomer"]} */
+  async pauseCustomer(name) {
+    await this.#customer("POST", name, "/pause");
+  }
+
+  /** @type {api.Client["resumeCustomer"]} */
+  async resumeCustomer(name) {
+    await this.#customer("POST", name, "/resume");
+  }
+
+  /** @type {api.Client["eraseCustomer"]} */
+  eraseCustomer(name) {
+    return this.#customer("DELETE", name);
+  }
+}
+
+module.exports = { Backend };

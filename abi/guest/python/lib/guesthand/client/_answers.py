@@ -1,0 +1,134 @@
+"""The answers of the calls for a product's backend. They are the JSON of docs/reference/api.md, with times as text."""
+
+from __future__ import annotations
+
+from typing import TypedDict
+
+
+class Version(TypedDict):
+    """The version of a handler that serves."""
+
+    job: str
+    version: int
+    digest: str
+
+
+class Schedule(TypedDict, total=False):
+    """The state of a schedule. It lacks the keys that have no value, and in a list the last two."""
+
+    schedule: str
+    times: str
+    queue: str
+    job: str
+    customer: str
+    stored: bool
+    next: str
+    last: str
+    paused: str
+    message: str
+    outcome: str
+    held: str
+    upcoming: list[str]
+    warnings: list[str]
+
+
+class TrialLine(TypedDict):
+    after_ms: int
+    level: str
+    text: str
+
+
+class TrialRequest(TypedDict):
+    method: str
+    url: str
+    status: int
+    error: str
+    duration_ms: float
+
+
+class TrialSend(TypedDict):
+    queue: str
+    job: str
+    delay_ms: int
+    headers: dict[str, list[str]]
+    payload: str
+    payload_base64: str
+
+
+class Trial(TypedDict):
+    """What a draft has done. None of its sends was sent."""
+
+    outcome: str
+    cause: str
+    error: str
+    stack: str
+    result: str
+    result_base64: str  # in place of a result that is not UTF-8
+    duration_ms: float
+    log: list[TrialLine]
+    requests: list[TrialRequest]
+    sends: list[TrialSend]
+
+
+class LogLine(TypedDict):
+    time: str
+    level: str
+    text: str
+    queue: str
+    job: str
+    id: str
+    attempt: int
+
+
+class Logs(TypedDict, total=False):
+    """The newest lines, the oldest first. silent and missing say why some may be missing."""
+
+    items: list[LogLine]
+    more: bool
+    silent: list[str]
+    missing: list[str]
+
+
+class Use(TypedDict, total=False):
+    day: str
+    queue: str
+    job: str
+    customer: str
+    runs: int
+    cpu_ms: float
+
+
+class Usage(TypedDict, total=False):
+    """Processor time. Before you bill, check that it has none of the last three keys."""
+
+    since: str
+    until: str
+    items: list[Use]
+    total: Use
+    silent: list[str]
+    unshared: list[str]
+    cut_short: list[dict[str, str]]
+
+
+class Customer(TypedDict, total=False):
+    customer: str
+    handlers: list[str]
+    paused: str
+    waiting_bytes: int
+    dead: int
+    runs: int
+    cpu_ms: float
+
+
+class Customers(TypedDict, total=False):
+    items: list[Customer]
+    silent: list[str]
+
+
+class Erased(TypedDict, total=False):
+    """notes say what stays, and silent names the hosts that erase their part only when they return."""
+
+    customer: str
+    handlers: list[str]
+    notes: list[str]
+    silent: list[str]
