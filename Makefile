@@ -169,9 +169,9 @@ bench: ## compare with other programs and write docs/reference/benchmarks.md (70
 soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs on one queue, then N=1000000 messages; fails on a leak or a lost message
 	@.make/soak $(or $(T),30m) $(or $(N),1000000)
 
-soak-fleet: ## kill three hosts that share limits, a fair queue with 100,000 messages, and schedules; 25 minutes on an idle machine
+soak-fleet: ## kill three hosts that share limits, a fair queue with 100,000 messages, and schedules; 30 minutes on an idle machine
 	@found=$$(.make/brokers) && eval "$$found" && GUESTHAND_FLEET_SOAK=1 go test -count=1 -timeout 0 -p 1 \
-		-run '^Test(FairFleet|SchedulesUnderKill|FairShareOfARate|ManyGroups)$$' -v $(E2E)/fleet ./host ./host/limit
+		-run '^Test(FairFleet|(Stored)?SchedulesUnderKill|FairShareOfARate|ManyGroups)$$' -v $(E2E)/fleet ./host ./host/limit
 
 soak-cluster: ## let nodes, hosts and network of a NATS cluster fail under load, for T=30m, then three hosts that are their own broker; fails if a message is lost
 	@GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),30m) go test -count=1 -timeout 0 -run '^Test(Cluster|Trio)Soak$$' -v $(E2E)/brokers

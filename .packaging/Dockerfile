@@ -1,7 +1,7 @@
 # The host alone in an image: a static binary, certificates and licences, run by an
 # ordinary user. Build it from the repository's root:
 #
-#   docker build -f .packaging/Dockerfile --build-arg VERSION=$(git describe --tags --always) -t guesthand .
+#   docker build -f .packaging/Dockerfile -t guesthand .
 #
 # and run it with a read-only root; only /data is written to:
 #

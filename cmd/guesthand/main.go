@@ -8,7 +8,7 @@ package main
 
 import "github.com/guesthand/guesthand/host/command"
 
-// version is the tag of this build, which `make build` sets.
+// version takes the place of the release's number, if a build sets it with -ldflags "-X main.version=...".
 var version string
 
 func main() { command.Main(command.Options{Version: version}) }

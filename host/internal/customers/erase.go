@@ -112,9 +112,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	if len(h.Handlers) > 0 && !by.Has(api.Deploy) {
 		return h.Erased, fmt.Errorf("%w: erasing %s removes its handlers, which needs the role deploy", api.ErrForbidden, customer)
 	}
-	if _, err := c.eraseSchedules(ctx, customer, by, false); err != nil { // first, because a message after the mark would stay
-		return h.Erased, fmt.Errorf("remove the schedules of %s: %w", customer, err)
-	}
+	_, schedulesErr := c.eraseSchedules(ctx, customer, by, false) // first, because a message after the mark would stay
 	var removalErr error
 	if len(h.Handlers) > 0 {
 		// This first mark stops the runs, so that no waiting message becomes a dead letter for lack of a handler.
@@ -138,7 +136,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	c.forget(customer)
 	_, forgetErr := ask.Gather[any](ctx, c.site.Peers, ask.Question{Customers: &ask.Customers{Forget: customer}})
 	h.Notes, h.Silent = s.notes, silent
-	if err := errors.Join(removalErr, hostsErr, sharedErr, fileErr, historyErr, forgetErr); err != nil {
+	if err := errors.Join(schedulesErr, removalErr, hostsErr, sharedErr, fileErr, historyErr, forgetErr); err != nil {
 		if by.Limited() { // the errors name hosts, brokers and files
 			c.site.Log.Warn("could not erase all of a customer", "customer", customer, logkey.Error, err)
 			err = errors.New(api.HiddenReasons)

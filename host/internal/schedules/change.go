@@ -1,6 +1,7 @@
 package schedules
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -61,7 +62,9 @@ func errTaken(name string) error {
 func set(s *Schedules, r *api.Request) (any, error) {
 	name := r.PathValue("schedule")
 	var req SetRequest
-	if err := r.Decode(&req); err != nil {
+	if err := r.Decode(&req); errors.As(err, new(*json.UnmarshalTypeError)) {
+		return nil, invalid(`all values of a schedule are strings, also a payload in JSON; only headers is an object such as {"Name":["value"]}`)
+	} else if err != nil {
 		return nil, err
 	}
 	if req.Text != "" && len(req.Payload) > 0 {
@@ -84,16 +87,17 @@ func set(s *Schedules, r *api.Request) (any, error) {
 	if err := s.checkChangeable(r.Caller, name); err != nil {
 		return nil, err
 	}
-	e, err := s.store.change(r.Context(), name, false, func(old *entry) (*entry, error) {
+	e, err := s.store.change(r.Context(), name, func(old *entry) (*entry, error) {
 		if old != nil && !sees(r.Caller, old.Queue, old.Job, old.Customer) {
 			return nil, errTaken(name)
 		}
 		e := fresh
 		if e.Since = time.Now().UTC(); old != nil {
 			if old.parsed.Times.String() != e.parsed.Times.String() {
-				old.restart(e.Since)
+				old.restart(e.Since, s.whyHeld(old) != "")
 			}
-			e.Paused, e.Since, e.Owed, e.State, e.Notes, e.text = old.Paused, old.Since, old.Owed, old.State, old.Notes, old.text
+			e.Revision, e.Paused, e.Since, e.Owed = old.Revision, old.Paused, old.Since, old.Owed
+			e.State, e.Notes, e.text = old.State, old.Notes, old.text
 		}
 		return &e, s.checkRoom(r.Caller, old, &e)
 	})
@@ -103,30 +107,21 @@ func set(s *Schedules, r *api.Request) (any, error) {
 	return s.detailOf(e, true), nil
 }
 
-// edit changes a schedule that exists. It returns nil after a removal.
-func (s *Schedules) edit(r *api.Request, removes bool, change func(*entry)) (*entry, error) {
-	name := r.PathValue("schedule")
-	if _, err := s.find(r.Context(), r.Caller, name); errors.Is(err, drivers.ErrNotFound) {
-		if conflict := s.checkChangeable(r.Caller, name); conflict != nil && !errors.Is(conflict, api.ErrForbidden) {
-			return nil, conflict
-		}
-		return nil, err
+// checkExists refuses a name of which the store has no schedule for the caller. For a caller without a limit, one that this host
+// cannot read exists.
+func (s *Schedules) checkExists(r *api.Request, name string) error {
+	_, err := s.find(r.Context(), r.Caller, name)
+	if conflict := s.checkChangeable(r.Caller, name); errors.Is(err, drivers.ErrNotFound) && conflict != nil && !errors.Is(conflict, api.ErrForbidden) {
+		return conflict
 	}
-	e, err := s.store.change(r.Context(), name, removes && !r.Caller.Limited(), func(old *entry) (*entry, error) {
-		switch {
-		case old == nil || !sees(r.Caller, old.Queue, old.Job, old.Customer):
-			return nil, notFound(name)
-		case removes:
-			return nil, nil
-		}
-		change(old)
-		return old, nil
-	})
-	return e, withStatus(err)
+	if errors.Is(err, errUnreadable) && !r.Caller.Limited() {
+		return nil
+	}
+	return err
 }
 
 func withStatus(err error) error {
-	if errors.Is(err, drivers.ErrQuota) || errors.Is(err, drivers.ErrFull) {
+	if isFull(err) {
 		return api.WithStatus(http.StatusInsufficientStorage, fmt.Errorf("the store has no room for the change: %w", err))
 	}
 	return err
@@ -138,24 +133,34 @@ type Removed struct {
 }
 
 func remove(s *Schedules, r *api.Request) (any, error) {
-	_, err := s.edit(r, true, nil)
-	return Removed{r.PathValue("schedule")}, err
+	name := r.PathValue("schedule")
+	if err := s.checkExists(r, name); err != nil {
+		return nil, err
+	}
+	return Removed{name}, s.store.remove(r.Context(), name)
 }
 
 // pausing returns the handler that pauses or resumes a schedule. The times within a pause do not count as missed.
 func pausing(pause bool) func(*Schedules, *api.Request) (any, error) {
 	return func(s *Schedules, r *api.Request) (any, error) {
-		e, err := s.edit(r, false, func(e *entry) {
-			switch now := time.Now().UTC(); {
-			case pause && e.Paused.IsZero():
-				e.Paused = now
-			case !pause && !e.Paused.IsZero():
-				e.restart(now)
-				e.Paused = time.Time{}
+		name := r.PathValue("schedule")
+		if err := s.checkExists(r, name); err != nil {
+			return nil, err
+		}
+		e, err := s.store.change(r.Context(), name, func(e *entry) (*entry, error) {
+			if e == nil || !sees(r.Caller, e.Queue, e.Job, e.Customer) {
+				return nil, notFound(name)
 			}
+			if pause == e.Paused.IsZero() {
+				e.restart(time.Now().UTC(), s.whyHeld(e) != "")
+				if e.Paused = (time.Time{}); pause {
+					e.Paused = e.Since
+				}
+			}
+			return e, nil
 		})
 		if err != nil {
-			return nil, err
+			return nil, withStatus(err)
 		}
 		return s.detailOf(e, r.Caller.Has(api.Details)), nil
 	}

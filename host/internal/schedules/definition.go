@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/schedule"
 )
@@ -30,6 +32,8 @@ type Definition struct {
 
 const (
 	maxName = 128
+	// maxText bounds each text that describes the times.
+	maxText = 256
 	// MaxContent is the size of a stored schedule's payload and headers. Each message rewrites them in the store.
 	MaxContent = 32 << 10
 	// defaultSkipFor is the default of skip_for.
@@ -45,7 +49,7 @@ func (invalid) Unwrap() error   { return drivers.ErrInvalid }
 func invalidf(format string, args ...any) error { return invalid(fmt.Sprintf(format, args...)) }
 
 func (d *Definition) size() int {
-	n := len(d.Payload) + len(d.Cron) + len(d.Job)
+	n := len(d.Payload)
 	for name, values := range d.Headers {
 		for _, value := range values {
 			n += len(name) + len(value) + len(`"":[""],`)
@@ -61,6 +65,8 @@ func (d *Definition) parse(name string) (s schedule.Schedule, err error) {
 	switch {
 	case !config.ValidJob(name) || len(name) > maxName:
 		return s, invalidf("%.200q is not a name for a schedule; %s, with at most %d in all", name, config.JobNameRule, maxName)
+	case max(len(d.Cron), len(d.Every), len(d.Timezone), len(d.SkipFor), len(d.Job)) > maxText:
+		return s, invalidf("cron, every, timezone, skip_for and job may each have %d bytes", maxText)
 	case d.Queue == "" || d.Job == "":
 		return s, invalid("a schedule needs a queue and a job")
 	case !slices.Contains([]schedule.Missed{schedule.MissedLast, schedule.MissedNone, schedule.MissedAll}, s.Missed):
@@ -100,7 +106,7 @@ func (d *Definition) times(timezone string) (schedule.Times, error) {
 		every, err := wholeSeconds("every", d.Every)
 		return schedule.Every(every), err
 	}
-	zone, err := loadZone(cmp.Or(timezone, "UTC"))
+	zone, err := sharedZone(cmp.Or(timezone, "UTC"))
 	if err != nil {
 		return schedule.Times{}, invalidf("%.100q %v", timezone, err)
 	}
@@ -109,6 +115,26 @@ func (d *Definition) times(timezone string) (schedule.Times, error) {
 		return times, invalidf("%.100q %v", d.Cron, err)
 	}
 	return times, nil
+}
+
+var (
+	zones sync.Map // of *time.Location, by the names in small letters
+	// localZones are files beside the zones of some machines. They differ between hosts, or count leap seconds.
+	localZones = lazy.Regexp(`^(localtime|posixrules|posix/|right/)|\.|//`)
+)
+
+// sharedZone is loadZone for a zone that is the same on all hosts.
+func sharedZone(name string) (*time.Location, error) {
+	key := strings.ToLower(strings.TrimSpace(name))
+	if zone, ok := zones.Load(key); ok {
+		return zone.(*time.Location), nil
+	}
+	zone, err := loadZone(name)
+	if err != nil || localZones.MatchString(key) {
+		return nil, errZone
+	}
+	zones.Store(key, zone)
+	return zone, nil
 }
 
 // shortestGap returns the least time between two times of a valid schedule. It counts in UTC, so that a daily schedule has 24
@@ -128,7 +154,7 @@ func (d *Definition) shortestGap(now time.Time) time.Duration {
 }
 
 // onceOnly are the headers whose values cannot be the same in all messages of a schedule.
-var onceOnly = []string{abi.HeaderID, abi.HeaderKey, abi.HeaderJob, abi.HeaderTicket, abi.HeaderNotBefore}
+var onceOnly = []string{abi.HeaderID, abi.HeaderCEID, abi.HeaderKey, abi.HeaderJob, abi.HeaderTicket, abi.HeaderNotBefore}
 
 func (d *Definition) checkContent() error {
 	for name := range d.Headers {

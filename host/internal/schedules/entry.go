@@ -90,16 +90,15 @@ func (e *entry) owed(now time.Time) []time.Time {
 	return slices.DeleteFunc(slices.Clone(e.Owed), func(t time.Time) bool { return !t.After(e.State.Last) || now.Sub(t) >= lateness })
 }
 
-// restart ends the present times, so that others can begin now.
-func (e *entry) restart(now time.Time) {
+// restart ends the present times, so that others can begin now. Their last ones are owed, unless the schedule was not sending, or
+// may skip them.
+func (e *entry) restart(now time.Time, held bool) {
 	e.Owed = e.owed(now)
-	from := latest(e.State.Last, e.Since, now.Add(-lateness))
-	for t := e.parsed.Times.Next(from); !t.IsZero() && !t.After(now); t = e.parsed.Times.Next(t) {
+	from, owes := latest(e.State.Last, e.Since, now.Add(-lateness)), !held && e.Paused.IsZero() && !e.parsed.Skip
+	for t := e.parsed.Times.Next(from); owes && !t.IsZero() && !t.After(now); t = e.parsed.Times.Next(t) {
 		e.Owed = append(e.Owed, t)
 	}
-	if e.Since = now; !e.Paused.IsZero() {
-		e.Owed = nil
-	}
+	e.Since = now
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -16,6 +17,7 @@ const (
 	// restShare is how much longer than a search the pause after it lasts. A broker may have to read a long queue.
 	restShare = 20
 	maxLooks  = 1024
+	transit   = 200 * time.Millisecond
 )
 
 // search finds the end of a message whose host was killed at that moment, or that left its queue while no host ran. It asks the
@@ -61,6 +63,10 @@ func (s *search) ask(ctx context.Context, queue, id string) (gone bool, err erro
 	}
 	absent, err := s.isAbsent(ctx, finder, queue, id)
 	l.next = time.Now().Add(restShare * time.Since(began))
+	if absent { // a message on its way from the broker to a host is at neither
+		clock.Sleep(ctx, transit)
+		absent, err = s.isAbsent(ctx, finder, queue, id)
+	}
 	if !absent {
 		l.absent = time.Time{}
 		return false, err

@@ -69,16 +69,16 @@ func (s *Schedules) list(ctx context.Context, wanted func(Status) bool, most int
 		}
 	}
 	if s.store != nil {
-		// If the store is away, each item of the configuration and of a host's copy says so.
-		if _, err := s.store.refresh(ctx); err != nil && s.site.Host == nil && len(page.Items) == 0 {
-			return page, err
-		}
+		away := s.refreshForList(ctx)
 		s.store.entries(func(e *entry) bool {
 			if status := (Status{Schedule: e.parsed.Name, Queue: e.Queue, Job: e.Job, Customer: e.Customer, Stored: true}); wanted(status) {
 				page.Items = append(page.Items, status)
 			}
 			return false
 		})
+		if away != nil && len(page.Items) == 0 { // otherwise each item has the error
+			return page, away
+		}
 	}
 	slices.SortStableFunc(page.Items, func(a, b Status) int { return strings.Compare(a.Schedule, b.Schedule) })
 	if most > 0 && len(page.Items) > most {
@@ -93,6 +93,17 @@ func (s *Schedules) list(ctx context.Context, wanted func(Status) bool, most int
 	}
 	page.Items = slices.DeleteFunc(page.Items, func(status Status) bool { return status.Schedule == "" })
 	return page, err
+}
+
+// refreshForList does not wait long on a host, which has a copy.
+func (s *Schedules) refreshForList(ctx context.Context) error {
+	if s.site.Host != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, listBudget)
+		defer cancel()
+	}
+	_, err := s.store.refresh(ctx)
+	return err
 }
 
 // addStates fills in how schedules stand. It empties the ones that were removed meanwhile.

@@ -18,15 +18,22 @@ import (
 // This file tells a schedule with overlap = "skip" when the work of its last message has ended.
 
 // note calls write with each bucket that may have the schedule of a message. write leaves a schedule alone that has not sent it.
-func (s *Schedules) note(ctx context.Context, queue string, h drivers.Header, write func(drivers.Bucket) error) error {
-	if err := write(s.bucket(s.site.Config().BucketBroker(queue))); err != nil || s.store == nil {
-		return err
+// Any producer can set a schedule's headers, so a message for another job counts only if it has the id of the schedule's last one.
+func (s *Schedules) note(ctx context.Context, m ending, write func(drivers.Bucket) error) error {
+	c := s.site.Config()
+	name, _ := m.headers.Get(schedule.HeaderName)
+	if q := c.Queues[m.queue]; c.Schedules[name].Job == m.job || !s.site.Owners(q.Route(m.job)).Exists() {
+		if err := write(s.bucket(c.BucketBroker(m.queue))); err != nil {
+			return err
+		}
 	}
-	name, _ := h.Get(schedule.HeaderName)
+	if s.store == nil || len(name) > maxName {
+		return nil
+	}
 	e, err := readEntry(ctx, s.store.existing, name)
 	if errors.Is(err, errUnreadable) { // another try would not help
 		return nil
-	} else if e == nil {
+	} else if e == nil || (e.Queue != m.queue || e.Job != m.job) && e.State.Message != m.id {
 		return err
 	}
 	return write(&view{bucket: s.store.bucket, entry: e, shown: e.State})
@@ -42,7 +49,7 @@ func (s *Schedules) cohortsOpened(ctx context.Context, queue string, d *drivers.
 	if !schedule.Awaited(d.Headers) {
 		return nil
 	}
-	err := s.note(ctx, queue, d.Headers, func(b drivers.Bucket) error { return schedule.NoteCohorts(ctx, b, d.Headers, ids) })
+	err := s.note(ctx, endingOf(queue, d), func(b drivers.Bucket) error { return schedule.NoteCohorts(ctx, b, d.Headers, ids) })
 	if drivers.Refused(err) { // the run is not at fault
 		s.site.Log.Warn("could not note the cohorts of a scheduled message, so its schedule does not wait for them",
 			logkey.Queue, queue, logkey.ID, d.ID, logkey.Error, err)
@@ -65,9 +72,11 @@ func (s *Schedules) cohortsEnded(ctx context.Context, ids []string) (bool, error
 
 // ending is a message that has ended here, and that a schedule waits for.
 type ending struct {
-	queue, id string
-	headers   drivers.Header
+	queue, job, id string
+	headers        drivers.Header
 }
+
+func endingOf(queue string, d *drivers.Delivery) ending { return ending{queue, d.Job, d.ID, d.Headers} }
 
 // maxEnds is how many ends may wait for the broker. A schedule has only one message at a time.
 const maxEnds = 16 << 10
@@ -75,7 +84,7 @@ const maxEnds = 16 << 10
 // settled implements stage.Stage.Settled.
 func (s *Schedules) settled(a *stage.Attempt) {
 	if a.Finished && schedule.Awaited(a.Headers) {
-		s.ended(ending{queue: a.Queue.Name, id: a.ID, headers: a.Headers})
+		s.ended(endingOf(a.Queue.Name, a.Delivery))
 	}
 }
 
@@ -112,7 +121,7 @@ func (s *Schedules) noteEnds(ctx context.Context) error {
 func (s *Schedules) noteEnd(ctx context.Context, end ending, last bool) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, goneBudget)
 	defer cancel()
-	err := s.note(ctx, end.queue, end.headers, func(b drivers.Bucket) error { return schedule.NoteEnd(ctx, b, end.headers) })
+	err := s.note(ctx, end, func(b drivers.Bucket) error { return schedule.NoteEnd(ctx, b, end.headers) })
 	if err != nil && !last && !drivers.Refused(err) {
 		s.ended(end)
 		return false

@@ -20,7 +20,7 @@ import (
 // This file decides whose a stored schedule is, and how many there may be.
 
 const (
-	// The bounds of all stored schedules. Limited tokens leave a tenth of them to the operator.
+	// The bounds of all stored schedules. Limited tokens leave a tenth to the operator, and outside plans also room for these.
 	maxStored      = 50_000
 	maxStoredBytes = 64 << 20
 	// The defaults of [plans.NAME.customer].
@@ -141,22 +141,24 @@ func (s *Schedules) checkRoom(by api.Caller, old, e *entry) error {
 	s.store.entries(func(other *entry) bool {
 		if other.parsed.Name != e.parsed.Name {
 			count, size = count+1, size+other.size()
-			if other.OfPlan && other.Customer == e.Customer {
+			if other.Customer == e.Customer && other.OfPlan && s.site.Owners(s.handlerOf(other)).Customer == e.Customer {
 				ofCustomer++
 			}
 		}
 		return false
 	})
 	tenths := 10
-	if by.Limited() {
+	if by.Limited() && e.OfPlan {
 		tenths = 9
+	} else if by.Limited() {
+		tenths = 5
 	}
 	switch b := s.boundsOf(e); {
 	case e.OfPlan && ofCustomer > b.count && (old == nil || !old.OfPlan || old.Customer != e.Customer):
 		return shipping.Refuse("plan %s allows the customer %s %d schedules; remove one first", b.plan, e.Customer, b.count)
 	case old == nil && count > maxStored*tenths/10, (old == nil || e.size() > old.size()) && size > maxStoredBytes*tenths/10:
-		return shipping.Refuse("the store has room for %d schedules with %s in all, of which limited tokens may use nine tenths; remove some",
-			maxStored, config.FormatSize(maxStoredBytes))
+		return shipping.Refuse("the store has room for %d schedules with %s in all, and this token may fill %d%% of it; remove some",
+			maxStored, config.FormatSize(maxStoredBytes), 10*tenths)
 	}
 	return nil
 }
@@ -166,21 +168,12 @@ func (s *Schedules) Erase(ctx context.Context, customer string, covers func(queu
 	if s.store == nil {
 		return 0, nil
 	}
-	if _, err := s.store.refresh(ctx); err != nil {
-		return 0, err
-	}
-	meant := func(e *entry) bool { return e != nil && e.Customer == customer && covers(e.Queue, s.handlerOf(e)) }
-	all := s.store.entries(meant)
+	_, err := s.store.refresh(ctx) // if that fails, the host's copy still has most of them
+	all := s.store.entries(func(e *entry) bool { return e.Customer == customer && covers(e.Queue, s.handlerOf(e)) })
 	for i := 0; i < len(all) && !dryRun; i++ {
-		_, err := s.store.change(ctx, all[i].parsed.Name, false, func(old *entry) (*entry, error) {
-			if !meant(old) {
-				return nil, drivers.ErrNotFound
-			}
-			return nil, nil
-		})
-		if err != nil && !errors.Is(err, drivers.ErrNotFound) {
+		if err := s.store.remove(ctx, all[i].parsed.Name); err != nil {
 			return i, err
 		}
 	}
-	return len(all), nil
+	return len(all), err
 }

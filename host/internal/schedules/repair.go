@@ -11,7 +11,7 @@ import (
 )
 
 // repair is called when the store lacks the last change that this host has seen, as after a restore. It makes the lost changes
-// again: all that the host's copy shows, and the removals that the list had. A later change stays. The caller holds busy.
+// again: all that the host's copy shows, and the removals that it remembers. A later change stays. The caller holds busy.
 func (s *store) repair(ctx context.Context) error {
 	s.log.Warn("the store has lost changes of schedules, so this host writes them back")
 	s.mu.Lock()
@@ -19,26 +19,33 @@ func (s *store) repair(ctx context.Context) error {
 	for name, sl := range s.slots {
 		e := *sl.entry
 		e.State.Last, e.State.Claim = sl.last, nil
-		own[name] = e
+		if e.Revision > s.removed[name] {
+			own[name] = e
+		}
 	}
 	s.mu.Unlock()
 	err := each(ctx, slices.Collect(maps.Values(own)), s.writeBack)
 	if err != nil {
 		return err
 	}
-	err = each(ctx, s.seen, func(ctx context.Context, c change) error {
-		if _, exists := own[c.Name]; exists || !c.Removes {
-			return nil
-		}
-		return s.removeAgain(ctx, c)
-	})
-	if err != nil {
+	if err := each(ctx, slices.Collect(maps.Keys(s.removed)), s.removeAgain); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeBudget)
 	defer cancel()
 	_, err = s.announce(ctx, change{})
 	return err
+}
+
+// noteRemoval remembers a removal, and forgets another one if there are too many. The caller holds busy.
+func (s *store) noteRemoval(name string, at int64) {
+	s.removed[name] = max(at, s.removed[name])
+	for other := range s.removed {
+		if len(s.removed) <= maxStored {
+			break
+		}
+		delete(s.removed, other)
+	}
 }
 
 func (s *store) writeBack(ctx context.Context, own entry) error {
@@ -60,12 +67,12 @@ func (s *store) writeBack(ctx context.Context, own entry) error {
 	})
 }
 
-func (s *store) removeAgain(ctx context.Context, c change) error {
+func (s *store) removeAgain(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, storeBudget)
 	defer cancel()
-	there, err := readEntry(ctx, s.bucket, c.Name)
-	if there != nil && there.Revision < c.At {
-		err = s.bucket.Delete(ctx, keyOf(c.Name))
+	there, err := readEntry(ctx, s.bucket, name)
+	if there != nil && there.Revision < s.removed[name] {
+		err = s.bucket.Delete(ctx, keyOf(name))
 	}
 	if errors.Is(err, drivers.ErrNotFound) || errors.Is(err, errUnreadable) {
 		return nil

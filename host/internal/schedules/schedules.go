@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -32,9 +33,10 @@ type Schedules struct {
 	site *feature.Site
 	ends chan ending // that are not noted yet
 	// store is nil unless one broker keeps the values of all queues.
-	store    *store
-	broker   string
-	warnings rate.Sometimes
+	store     *store
+	broker    string
+	warnings  rate.Sometimes
+	searching atomic.Int32 // see isGone
 }
 
 func open(_ context.Context, site *feature.Site) (feature.Part, error) {
@@ -133,5 +135,5 @@ func (s *Schedules) find(ctx context.Context, by api.Caller, name string) (e *en
 }
 
 func notFound(name string) error {
-	return fmt.Errorf("there is no schedule %.200q: %w", name, drivers.ErrNotFound)
+	return fmt.Errorf("there is no [schedules.%.200s], and no such schedule in the store: %w", name, drivers.ErrNotFound)
 }

@@ -25,7 +25,8 @@ const (
 	// sendsAtOnce is how many schedules of a queue a host works on. So a broker that hangs delays only its own queues.
 	sendsAtOnce = 32
 	// longestRest is the most time between two tries of a schedule that fails.
-	longestRest = 30 * time.Second
+	longestRest    = 30 * time.Second
+	searchesAtOnce = 4
 )
 
 // serveStored looks for due schedules at each whole second, which is when they can be due.
@@ -63,10 +64,10 @@ func (s *store) takeDue(now time.Time) (due []*slot) {
 // nextLook returns when a host should first look at an entry.
 func (e *entry) nextLook(now time.Time) time.Time {
 	switch {
+	case len(e.owed(now)) > 0 || e.State.Claim != nil:
+		return now
 	case !e.Paused.IsZero():
 		return time.Time{}
-	case e.State.Claim != nil || len(e.owed(now)) > 0:
-		return now
 	}
 	return e.parsed.Times.Next(latest(e.State.Last, e.Since))
 }
@@ -77,7 +78,8 @@ func (s *Schedules) work(ctx context.Context, sl *slot) {
 	var err error
 	for again := true; again && err == nil && ctx.Err() == nil; {
 		var e *entry
-		if e, err = readEntry(ctx, s.store.existing, sl.parsed.Name); e == nil { // it is removed, or lost until the next poll
+		e, err = readEntry(ctx, s.store.existing, sl.parsed.Name)
+		if e == nil || e.Revision < sl.Revision { // it is removed, or a change is lost until the next poll
 			next = time.Now()
 			break
 		}
@@ -107,10 +109,11 @@ func (s *Schedules) step(ctx context.Context, v *view, sl *slot) (next time.Time
 	c, state, owed := e.parsed, e.State, e.owed(now)
 	claimed := state.Claim != nil && now.Sub(state.Claim.Due) < lateness
 	switch {
-	case !e.Paused.IsZero():
+	case !e.Paused.IsZero() && len(owed) == 0:
 		return time.Time{}, false, nil
 	case s.whyHeld(e) != "":
-		return c.Times.Next(now), false, nil
+		next, err = s.hold(e, now)
+		return next, false, err
 	case state.Claim != nil && now.Before(state.Claim.Until):
 		return now, false, nil
 	case len(owed) > 0: // a scheduler sends a claim that has run out, also if its schedule has no times
@@ -128,10 +131,12 @@ func (s *Schedules) step(ctx context.Context, v *view, sl *slot) (next time.Time
 	}
 	state.Times = c.Times.String() // or the scheduler would take the schedule for a new one
 	v.shown = state
-	if sl.search == nil {
-		sl.search = s.newSearch()
-	}
-	o := schedule.Options{Bucket: v, Gone: sl.search.isGone, CohortsEnded: s.cohortsEnded, Logger: s.site.Log,
+	o := schedule.Options{Bucket: v, Logger: s.site.Log,
+		Gone: func(ctx context.Context, queue, id string) bool { return s.isGone(ctx, &sl.search, queue, id) },
+		CohortsEnded: func(ctx context.Context, ids []string) (ended bool, _ error) {
+			ended, err = s.cohortsEnded(ctx, ids)
+			return ended, err
+		},
 		Send: func(ctx context.Context, _ string, m drivers.Message, key string) (id string, _ error) {
 			id, err = s.sendStored(ctx, e, m, key)
 			return id, err
@@ -143,6 +148,28 @@ func (s *Schedules) step(ctx context.Context, v *view, sl *slot) (next time.Time
 		next = e.parsed.Times.Next(now)
 	}
 	return next, len(owed) > 0 && len(v.entry.owed(now)) < len(owed), cmp.Or(err, v.failure)
+}
+
+// hold returns when to look again at a schedule that this host must not send. That is an error if no other host sends it either,
+// unless the schedule is one of a customer's handler.
+func (s *Schedules) hold(e *entry, now time.Time) (next time.Time, err error) {
+	due := e.parsed.Times.Next(latest(e.State.Last, e.Since))
+	if !e.OfPlan && !due.IsZero() && now.Sub(due) > lateness {
+		return now, errors.New(s.whyHeld(e))
+	}
+	return latest(due, now.Add(longestRest)), nil
+}
+
+// isGone lets only a few of the stored schedules search at once. The others skip a time.
+func (s *Schedules) isGone(ctx context.Context, own *search, queue, id string) bool {
+	defer s.searching.Add(-1)
+	if s.searching.Add(1) > searchesAtOnce {
+		return false
+	}
+	if own.looks[[2]string{queue, id}] == nil {
+		*own = *s.newSearch()
+	}
+	return own.isGone(ctx, queue, id)
 }
 
 func (s *Schedules) sendStored(ctx context.Context, e *entry, m drivers.Message, key string) (id string, err error) {

@@ -96,8 +96,10 @@ func loadZone(name string) (*time.Location, error) {
 			return zone, nil
 		}
 	}
-	return nil, errors.New(`is not a time zone; write a name such as "Europe/Paris" or "UTC"`)
+	return nil, errZone
 }
+
+var errZone = errors.New(`is not a time zone; write a name such as "Europe/Paris" or "UTC"`)
 
 var (
 	word = lazy.Regexp(`[a-z]+`)

@@ -34,6 +34,7 @@ const (
 	// Hosts poll more often while there are changes, so that the list seldom overtakes them.
 	idlePoll, busyPoll = 2 * time.Second, 100 * time.Millisecond
 	readsAtOnce        = 16
+	countEvery         = 20 * time.Second
 )
 
 // change is an item of the list.
@@ -52,11 +53,14 @@ type store struct {
 	log              *slog.Logger
 	bucket, existing feature.Bucket // the latter is not created
 
-	// busy holds a token during a refresh or a change. It guards the next three fields.
+	// busy holds a token during a refresh or a change. It guards the fields until mu.
 	busy    chan struct{}
-	text    []byte   // of the list
-	seen    []change // the same, decoded
+	text    []byte // of the list
+	last    change // the newest one in it; zero if there is none
 	awaited map[change]time.Time
+	removed map[string]int64 // when, for repair
+	counted time.Time
+	keys    int // how many the bucket had then
 
 	mu         sync.Mutex
 	slots      map[string]*slot
@@ -73,12 +77,12 @@ type slot struct {
 	running  bool
 	failures int // in a row
 	failure  error
-	search   *search
+	search   search
 }
 
 func newStore(log *slog.Logger, bucket, existing feature.Bucket) *store {
 	return &store{log: log, bucket: bucket, existing: existing, busy: make(chan struct{}, 1), awaited: map[change]time.Time{},
-		slots: map[string]*slot{}, unreadable: map[string]error{}}
+		removed: map[string]int64{}, slots: map[string]*slot{}, unreadable: map[string]error{}}
 }
 
 func (s *store) lock(ctx context.Context) (unlock func(), err error) {
@@ -143,6 +147,9 @@ func (s *store) refreshLocked(ctx context.Context) (changing bool, err error) {
 	if err == nil && !bytes.Equal(text, s.text) {
 		err = s.takeList(ctx, text)
 	}
+	if err == nil && len(s.awaited) == 0 && time.Since(s.counted) >= countEvery {
+		err = s.count(ctx)
+	}
 	if err != nil || len(s.awaited) == 0 {
 		return false, err
 	}
@@ -156,6 +163,26 @@ func (s *store) refreshLocked(ctx context.Context) (changing bool, err error) {
 	})
 	maps.DeleteFunc(s.awaited, func(c change, _ time.Time) bool { is, _ := done.Load(c); return is == true })
 	return true, err
+}
+
+// count finds the entries that have come or gone without the list, as in `cluster import`.
+func (s *store) count(ctx context.Context) error {
+	counting, cancel := context.WithTimeout(ctx, storeBudget)
+	defer cancel()
+	size, err := s.existing.Size(counting)
+	if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrUnsupported) {
+		return err
+	}
+	s.mu.Lock()
+	known := len(s.slots) + len(s.unreadable) + min(1, len(s.text))
+	s.mu.Unlock()
+	if size.Keys != known && size.Keys != s.keys {
+		if err := s.readAll(ctx); err != nil {
+			return err
+		}
+	}
+	s.counted, s.keys = time.Now(), size.Keys
+	return nil
 }
 
 // read brings the copy of one schedule up to date.
@@ -207,9 +234,14 @@ func decodeList(text []byte) []change {
 // takeList finds out from a new list what to read.
 func (s *store) takeList(ctx context.Context, text []byte) error {
 	list, known := decodeList(text), -1
-	if n := len(s.seen); n > 0 {
-		known = slices.Index(list, s.seen[n-1])
-		overtaken := len(list) == maxChanges && list[0].At > s.seen[n-1].At
+	for _, c := range list {
+		if c.Removes {
+			s.noteRemoval(c.Name, c.At)
+		}
+	}
+	if s.last.At != 0 {
+		known = slices.Index(list, s.last)
+		overtaken := len(list) == maxChanges && list[0].At > s.last.At
 		if known < 0 && !overtaken {
 			if err := s.repair(ctx); err != nil {
 				return fmt.Errorf("write back the schedules that the store has lost: %w", err)
@@ -227,7 +259,9 @@ func (s *store) takeList(ctx context.Context, text []byte) error {
 			s.awaited[c] = time.Now().Add(2 * storeBudget)
 		}
 	}
-	s.text, s.seen = text, list
+	if s.text, s.last = text, (change{}); len(list) > 0 {
+		s.last = list[len(list)-1]
+	}
 	return nil
 }
 
@@ -252,64 +286,4 @@ func (s *store) readAll(ctx context.Context) error {
 		_, err := s.read(ctx, name)
 		return err
 	})
-}
-
-// announce adds a change to the list, and returns its time.
-func (s *store) announce(ctx context.Context, c change) (at int64, err error) {
-	err = cas.Retry(cas.Jitter(ctx), func() error {
-		old, err := s.readList(ctx, s.bucket)
-		if err != nil {
-			return err
-		}
-		list := decodeList(old)
-		if c.At = time.Now().UnixMicro(); len(list) > 0 {
-			c.At = max(c.At, list[len(list)-1].At+1)
-		}
-		text, err := json.Marshal(changeList{append(list[max(0, len(list)+1-maxChanges):], c)})
-		if err != nil {
-			return err
-		}
-		return cas.Swap(ctx, s.bucket, []byte(changesKey), old, text, 0)
-	})
-	return c.At, err
-}
-
-// change replaces a schedule by the result of edit, which may be called several times. nil stands for no schedule. An entry that
-// this host cannot read is an error, unless force is true.
-func (s *store) change(ctx context.Context, name string, force bool, edit func(old *entry) (*entry, error)) (next *entry, err error) {
-	unlock, err := s.lock(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
-	if _, err := s.refreshLocked(ctx); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeBudget)
-	defer cancel()
-	err = cas.Retry(cas.Jitter(ctx), func() error {
-		old, err := readEntry(ctx, s.existing, name)
-		if force && errors.Is(err, errUnreadable) {
-			old, err = &entry{}, nil
-		}
-		if err == nil {
-			next, err = edit(old)
-		}
-		if err != nil {
-			return err
-		}
-		at, err := s.announce(ctx, change{Name: name, Removes: next == nil})
-		switch {
-		case err != nil:
-			return err
-		case next == nil:
-			return s.bucket.Delete(ctx, keyOf(name))
-		}
-		next.Revision = at
-		return next.write(ctx, s.bucket)
-	})
-	if err == nil {
-		s.take(name, next)
-	}
-	return next, err
 }

@@ -2,9 +2,11 @@ package shipping
 
 import (
 	"context"
+	"slices"
 
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -44,5 +46,13 @@ func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resol
 	if owner, err = s.ownership.withSecrets(u.Job, owner, SecretChange{Set: u.Secrets}); err != nil {
 		return none, err
 	}
-	return resolverOf(u.Job, owner)(s.config(), sidecar)
+	resolved, err := resolverOf(u.Job, owner)(s.config(), sidecar)
+	if r.Serving == 0 { // the name is not the customer's yet, so it must neither have limits of its own, nor spend those of its next owner
+		limits, shared := slices.Clone(resolved.Handler.Limits), len(s.config().Plans[owner.Plan].Customer.Limits)
+		for i := range len(limits) - shared {
+			runtag.Of(&limits[i]).Pool = "drafts:" + owner.Plan + "/" + owner.Customer
+		}
+		resolved.Handler.Limits = limits
+	}
+	return resolved, err
 }

@@ -27,6 +27,7 @@ var (
 		"check this host's clock"}
 	tooLarge = &refusal{"too_large", http.StatusRequestEntityTooLarge, "the body is too large",
 		"raise max_size, if the broker takes larger messages"}
+	invalid   = &refusal{"invalid", http.StatusBadRequest, "the request is not valid as a message", "the host's log has the cause"}
 	overRate  = &refusal{"over_rate", http.StatusTooManyRequests, "there are too many requests", "raise rate"}
 	notStored = &refusal{"not_stored", http.StatusServiceUnavailable, "the broker has not confirmed the message",
 		"the host's log has the cause"}

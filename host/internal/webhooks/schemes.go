@@ -38,6 +38,7 @@ const (
 	plain    = "hmac"
 
 	shopifyTopic = "X-Shopify-Topic"
+	shopifyEvent = "X-Shopify-Event-Id"
 )
 
 var schemes = map[string]scheme{
@@ -61,8 +62,8 @@ var schemes = map[string]scheme{
 			at := header.Get("X-Slack-Request-Timestamp")
 			return signed{"v0:" + at + ":", at, after("v0=", header.Get("X-Slack-Signature"))}
 		}},
-	"shopify": {ids: []limit.Key{"header:X-Shopify-Event-Id", "header:X-Shopify-Webhook-Id"},
-		headers: []string{"X-Shopify-Hmac-Sha256", shopifyTopic, "X-Shopify-Shop-Domain", "X-Shopify-API-Version", "X-Shopify-Event-Id",
+	"shopify": {ids: []limit.Key{"header:X-Shopify-Webhook-Id", "header:" + shopifyEvent},
+		headers: []string{"X-Shopify-Hmac-Sha256", shopifyTopic, "X-Shopify-Shop-Domain", "X-Shopify-API-Version", shopifyEvent,
 			"X-Shopify-Webhook-Id", "X-Shopify-Triggered-At", "X-Shopify-Test"},
 		read: func(_ *hook, header http.Header) signed {
 			return signed{signatures: after("", header.Get("X-Shopify-Hmac-Sha256"))}
@@ -92,8 +93,8 @@ func after(prefix string, texts ...string) (all []string) {
 	return all
 }
 
-// keyOf returns the key of the HMAC.
-func keyOf(verify string, secret config.Secret) ([]byte, error) {
+// macKey returns the key of the HMAC.
+func macKey(verify string, secret config.Secret) ([]byte, error) {
 	if verify != standard {
 		return []byte(secret), nil
 	}
@@ -124,7 +125,7 @@ func (h *hook) verify(header http.Header, body []byte, now time.Time) *refusal {
 }
 
 func (h *hook) signedWith(secret config.Secret, s signed, body []byte) bool {
-	key, err := keyOf(h.Verify, secret)
+	key, err := macKey(h.Verify, secret)
 	if err != nil || len(key) == 0 {
 		return false
 	}

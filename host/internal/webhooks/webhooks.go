@@ -104,6 +104,8 @@ func (w *Webhooks) receive(r *api.Request) (any, error) {
 	switch {
 	case errors.Is(err, drivers.ErrTooLarge):
 		return nil, w.refuse(h, tooLarge, err)
+	case errors.Is(err, drivers.ErrInvalid):
+		return nil, w.refuse(h, invalid, err)
 	case err != nil:
 		return nil, w.refuse(h, notStored, err)
 	case sent.Duplicate:
@@ -143,15 +145,25 @@ func (h *hook) message(header drivers.Header, body []byte) drivers.Message {
 	for i := 0; i < len(h.IDs) && event == ""; i++ {
 		event = h.IDs[i].Of(header, body)
 	}
-	if event == "" {
-		return m
-	}
-	topic, _ := m.Headers.Get(shopifyTopic) // the topics of one action in a shop have the same id
-	m.Key = fmt.Sprintf("webhook/%s/%.16x", h.Name, sha256.Sum256([]byte(topic+"\n"+event)))
 	if len(event) <= drivers.MaxName && plainID.MatchString(event) {
 		m.ID = event
 	}
+	switch action, _ := m.Headers.Get(shopifyEvent); {
+	case len(h.IDs) == 0:
+	case action != "": // two subscriptions can deliver the same, and one action in a shop can have several topics and bodies
+		topic, _ := m.Headers.Get(shopifyTopic)
+		m.Key = h.keyOf(action+"\n"+topic, body)
+	case event != "":
+		m.Key = h.keyOf(event, nil)
+	case schemes[h.Verify].timed: // such as a command in Slack, which must not run again if its request is repeated
+		m.Key = h.keyOf(schemes[h.Verify].read(h, http.Header(header)).before, body)
+	}
 	return m
+}
+
+// keyOf returns the idempotency key for what identifies an event.
+func (h *hook) keyOf(text string, body []byte) string {
+	return fmt.Sprintf("webhook/%s/%.16x", h.Name, sha256.Sum256(append([]byte(text+"\n"), body...)))
 }
 
 // sendBudget is how long the broker may take for a message.

@@ -94,9 +94,8 @@ def leave(customer: str) -> None:
     print("erased:", *hosts.erase_customer(customer)["handlers"])
 
 
-ACTIONS: dict[str, Callable[..., None]] = {
-    "draft": draft, "publish": publish, "event": event, "daily": daily, "rotate": rotate, "report": report, "leave": leave,
-}
+STEPS: list[Callable[..., None]] = [draft, publish, event, daily, rotate, report, leave]
+ACTIONS = {step.__name__: step for step in STEPS}
 
 if __name__ == "__main__":
     if len(sys.argv) < 3 or sys.argv[1] not in ACTIONS:

@@ -76,6 +76,9 @@ type versions struct {
 	Serving int
 	Secrets []string
 	Hosts   []struct{ Worker, State, Why string }
+	// A shared job has more hosts than the list while Incomplete is set.
+	Shared     bool
+	Incomplete string
 }
 
 func (v *versions) complete() bool { return v.Job != "" }
@@ -95,10 +98,13 @@ func (c *Client) change(ctx context.Context, r request) (v Version, err error) {
 	defer cancel()
 	for {
 		now, err := c.versions(ctx, v.Job)
-		if err != nil || now.Serving != v.Number {
+		if err != nil {
 			return v, err
 		}
-		loading := false
+		loading := now.Shared && now.Incomplete != ""
+		if now.Serving != v.Number && !loading {
+			return v, fail(ErrConflict, "a later change has replaced version %d of %s", v.Number, v.Job)
+		}
 		for _, h := range now.Hosts {
 			if loading = loading || h.State == "loading"; h.State == "refused" {
 				return v, fail(ErrRefused, "the change is stored, but host %s refuses it: %s", h.Worker, h.Why)
@@ -184,6 +190,7 @@ type Trial struct {
 		Method, URL, Error string
 		Status             int
 	}
+	MoreRequests int `json:"more_requests"` // that the list leaves out
 	// Sends are the follow-up messages, none of which was sent.
 	Sends []struct {
 		Queue, Job, Payload string

@@ -206,6 +206,8 @@ export interface Trial {
   durationMs: number;
   log: { afterMs: number; level: string; text: string }[];
   requests: { method: string; url: string; status: number; error: string; durationMs: number }[];
+  /** How many requests the list leaves out. */
+  moreRequests: number;
   /** The follow-up messages, none of which was sent. */
   sends: { queue: string; job: string; delayMs: number; headers: Record<string, string[]>; payload: string; payloadBase64: string }[];
 }

@@ -80,7 +80,7 @@ type built struct {
 	Config string `json:"config,omitempty"`
 	Error  string `json:"error,omitempty"`
 	// Errors has the causes of Error with their places.
-	Errors []build.Mistake `json:"errors,omitempty"`
+	Errors []report.Mistake `json:"errors,omitempty"`
 }
 
 // buildModule runs the build pipeline, and prints the report. The module starts with the settings that a host would give the

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -25,6 +26,9 @@ var _ operate.Builder = (*Source)(nil)
 
 // AddFlags implements operate.Builder.
 func (s *Source) AddFlags(c *cobra.Command) { addBuildFlags(c, &s.request) }
+
+// HasFlags implements operate.Builder.
+func (s *Source) HasFlags() bool { return !reflect.ValueOf(s.request).IsZero() }
 
 // Builds implements operate.Builder.
 func (s *Source) Builds(file string) bool {

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/operate"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
@@ -89,11 +87,10 @@ func (f tryFlags) run(c *cobra.Command, g *cli.Globals, job, file string) error 
 	}
 	defer up.Close()
 	report, err := client.Shipping().Try(c.Context(), up.Upload, message)
-	remote, _ := errors.AsType[*admin.RemoteError](err)
 	switch {
 	case errors.Is(err, deploys.ErrNoShipping):
 		return cli.Fail(cli.ExitNotFine, "upgrade it", errors.New("the host is an older version, which runs no drafts"))
-	case errors.Is(err, shipping.ErrRefused), remote != nil && remote.Status == http.StatusTooManyRequests:
+	case errors.Is(err, shipping.ErrRefused):
 		return cli.Fail(cli.ExitNotFine, "", err)
 	case err != nil:
 		return err

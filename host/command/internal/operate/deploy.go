@@ -50,7 +50,7 @@ func NewDeploy(g *cli.Globals, builder Builder) *cobra.Command {
 	}
 	flags := c.Flags()
 	flags.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without its extension)")
-	flags.StringVar(&f.label, "label", "", "a `text` that names the version (default the git commit)")
+	flags.StringVar(&f.label, "label", "", "a `text` that names the version (default the git commit, except with --root)")
 	flags.StringVar(&f.timeout, "timeout", changeTimeout, "the longest `duration` to wait; a canary has "+canaryTimeout+" unless you set it")
 	f.Add(c, builder)
 	f.canary.add(c)
@@ -69,7 +69,7 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 	defer up.Close()
 	u, sidecar := up.Upload, up.SidecarFile
 	u.Label, u.Canary = f.label, canary
-	if !c.Flags().Changed("label") {
+	if !c.Flags().Changed("label") && !c.Flags().Changed("root") { // git would run the filters that other people's source names
 		u.Label = commitOf(c.Context(), file)
 	}
 	if u.Canary != nil && !c.Flags().Changed("timeout") {

@@ -24,6 +24,8 @@ import (
 // Builder builds a handler's source for a command that gives it to a host.
 type Builder interface {
 	AddFlags(*cobra.Command)
+	// HasFlags reports whether one of them is set.
+	HasFlags() bool
 	// Builds reports whether a file is source, by its name.
 	Builds(file string) bool
 	// Build returns a temporary file with the module.
@@ -89,6 +91,8 @@ func (f UploadFlags) Open(c *cobra.Command, g *cli.Globals, job, file string) (o
 		if module, o.remove, err = f.builder.Build(c, g, file, o.Job); err != nil {
 			return o, err
 		}
+	} else if f.builder.HasFlags() {
+		return o, cli.Fail(cli.ExitUsage, "", fmt.Errorf("%s is not source, so the flags of a build have no effect; leave them out", file))
 	}
 	if o.file, err = bounded.Module.Open(module); err != nil {
 		o.remove()

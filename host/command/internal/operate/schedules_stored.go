@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/schedules"
 	"github.com/guesthand/guesthand/host/internal/shipping"
@@ -67,6 +68,8 @@ func callSchedule(c *cobra.Command, g *cli.Globals, method, name, verb string, i
 	switch err := client.StoredSchedules().Call(c.Context(), method, name, verb, in, &d); {
 	case errors.Is(err, shipping.ErrRefused):
 		return cli.Fail(cli.ExitNotFine, "", err)
+	case errors.Is(err, drivers.ErrInvalid):
+		return cli.Fail(cli.ExitUsage, "", err)
 	case err != nil:
 		return err
 	case method == http.MethodDelete && g.JSON:

@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
@@ -29,7 +32,7 @@ func NewSidecar(g *cli.Globals) *cobra.Command {
 				}
 			}
 			return withRollout(c.Context(), g, args[0], timeout, func(ctx context.Context, r *rollout) error {
-				if req.Sidecar == nil && !c.Flags().Changed("plan") {
+				if req.Sidecar == nil && !c.Flags().Changed("plan") && req.Label == "" {
 					return r.printSidecar(ctx, g, c.OutOrStdout())
 				}
 				change, err := r.client.Shipping().ChangeSidecar(ctx, r.job, req)
@@ -70,6 +73,9 @@ func (r *rollout) printSidecar(ctx context.Context, g *cli.Globals, out io.Write
 	if g.JSON {
 		return cli.JSONLine(out, found)
 	}
-	_, err = io.WriteString(out, cli.PrintableLines(found.Sidecar))
+	if f, isFile := out.(*os.File); isFile && term.IsTerminal(int(f.Fd())) { // a file must get the very text
+		found.Sidecar = cli.PrintableLines(strings.ReplaceAll(found.Sidecar, "\r\n", "\n"))
+	}
+	_, err = io.WriteString(out, found.Sidecar)
 	return err
 }

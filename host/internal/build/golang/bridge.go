@@ -105,7 +105,11 @@ func (r *bridge) repair(ctx context.Context, p *pkg) error {
 		if r.followsFromImport(f) {
 			inherited = true
 		} else if !r.fix(p, f) {
-			left = append(left, f.place+": "+f.text)
+			left = append(left, fmt.Sprintf("%s:%d: %s", f.name, f.line, f.text))
+			if folder, err := filepath.Rel(r.dir, p.Dir); err == nil && r.isOwn(p) {
+				r.report.Mistakes = append(r.report.Mistakes,
+					report.Mistake{File: filepath.Join(folder, f.name), Line: f.line, Column: f.column, Message: f.text})
+			}
 		}
 	}
 	if inherited || len(left) > 0 {
@@ -148,9 +152,10 @@ func (r *bridge) takeLinuxFiles(ctx context.Context, p *pkg) (changed bool, _ er
 
 // compileError is one error message of the compiler.
 type compileError struct {
-	file        *source // nil if the error is not in one of the package's Go files
-	pos         token.Pos
-	place, text string
+	file         *source // nil if the error is not in one of the package's Go files
+	pos          token.Pos
+	name, text   string
+	line, column int
 }
 
 var compileErrorLine = lazy.Regexp(`(?m)^(\S.*?\.go):(\d{1,9}):(\d{1,9}): (.*)`)
@@ -160,7 +165,7 @@ func compileErrorsOf(p *pkg, files []*source) (compileErrors []compileError) {
 		name := filepath.Base(m[1])
 		line, _ := strconv.Atoi(m[2]) // the pattern allows only digits
 		column, _ := strconv.Atoi(m[3])
-		f := compileError{place: strings.Replace(name, linuxSuffix, ".go", 1) + ":" + m[2], text: m[4]}
+		f := compileError{name: strings.Replace(name, linuxSuffix, ".go", 1), line: line, column: column, text: m[4]}
 		i := slices.Index(p.GoFiles, name)
 		if i >= 0 && line <= files[i].positions.LineCount() {
 			f.file = files[i]

@@ -17,11 +17,21 @@ type Report struct {
 	Jobs      []Job      `json:"jobs,omitempty"`
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 	Parts     []Part     `json:"parts,omitempty"` // the largest first
+	// Mistakes has the errors of a compiler, if a fatal obstacle only quotes them.
+	Mistakes []Mistake `json:"-"`
 
 	tables  []table
 	limits  []string
 	sends   []string
 	lacking declared.Program
+}
+
+// Mistake is one cause of a failed build, for an editor. Lines and columns count from 1, and are 0 if they are not known.
+type Mistake struct {
+	File    string `json:"file"` // "" if the cause has no place
+	Line    int    `json:"line"`
+	Column  int    `json:"column"`
+	Message string `json:"message"`
 }
 
 // Job is a task, a processor or a worker of the project.
@@ -77,6 +87,7 @@ func (r *Report) Suggest(name string, lines ...string) { r.tables = extend(r.tab
 func (r *Report) Merge(other Report) {
 	r.Jobs = add(r.Jobs, other.Jobs...)
 	r.Parts = add(r.Parts, other.Parts...)
+	r.Mistakes = add(r.Mistakes, other.Mistakes...)
 	r.AllowSends(other.sends...)
 	r.lacking = add(r.lacking, other.lacking...)
 	for _, o := range other.Obstacles {

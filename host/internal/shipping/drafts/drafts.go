@@ -33,24 +33,39 @@ var Feature = feature.Feature{Open: open, Routes: []api.Route{
 		Body:       api.FileForm{deploys.MessagePart, deploys.SidecarPart, deploys.SecretsPart, deploys.ModulePart},
 		Parameters: "plan customer", Own: map[string]api.Parameter{"plan": api.Query("string", "The plan of a job that is not deployed yet")}}}}}
 
-// The most drafts that a host runs at once.
-const mostOfCustomer, mostInAll = 2, 8
+const (
+	// The most drafts that a host runs at once.
+	mostOfCustomer, mostInAll = 2, 8
+	maxAnswers                = 1000
+	// A draft has a place while its module arrives, and while it waits for the handler's limits.
+	uploadBudget, limitsBudget = time.Minute, 2 * time.Second
+	// sizeShare is how much larger compile_memory must be than a module, as in the plug-in directory.
+	sizeShare = 8
+)
 
 // Drafts runs the drafts of one host.
 type Drafts struct {
 	site *feature.Site
 	// life ends when the host closes, which ends all drafts.
 	life context.Context
+	// loads has a token for each draft that is being compiled.
+	loads chan struct{}
 
 	mu      sync.Mutex
-	running map[string]int // by customer
+	running map[string]*place // by customer
 	total   int
 	ended   sync.WaitGroup
 }
 
+// place counts the drafts of one customer, which are compiled one after the other.
+type place struct {
+	drafts int
+	load   chan struct{}
+}
+
 func open(ctx context.Context, site *feature.Site) (feature.Part, error) {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	d := &Drafts{site: site, life: life, running: map[string]int{}}
+	d := &Drafts{site: site, life: life, loads: make(chan struct{}, 2), running: map[string]*place{}}
 	return feature.Part{Value: d, Close: func(context.Context) error {
 		d.mu.Lock()
 		end()
@@ -78,7 +93,13 @@ func (m *Message) read(from io.Reader) error {
 		return errors.New("a message has either payload or payload_base64")
 	}
 	m.Payload = append(m.Payload, m.Text...)
+	if len(m.HTTP) > maxAnswers {
+		return fmt.Errorf("http may have %d answers", maxAnswers)
+	}
 	for i := range m.HTTP {
+		if m.HTTP[i].Sent.Set { // nothing would bound the time of the comparisons
+			return errors.New("http: an answer for a draft cannot have sent; choose it by method and url")
+		}
 		if err := m.HTTP[i].Check(engine.Capabilities()[httpCapability]); err != nil {
 			return fmt.Errorf("http: %w", err)
 		}
@@ -102,15 +123,16 @@ func (d *Drafts) try(r *api.Request, shipper *shipping.Shipper, job string) (any
 		if t.handler, t.settings, err = shipper.Draft(ctx, u); err != nil {
 			return err
 		}
-		if err := d.admit(ctx, r.Caller, &t); err != nil {
+		if err := d.admit(r.Caller, &t); err != nil {
 			return err
 		}
-		leave, err := d.enter(t.handler.Customer)
+		own, leave, err := d.enter(t.handler.Customer)
 		if err != nil {
 			return err
 		}
 		defer leave()
-		module, err := io.ReadAll(u.Module)
+		t.turns = []chan struct{}{own.load, d.loads}
+		module, err := readModule(r, u.Module, t.handler.CompileMemory/sizeShare)
 		if err == nil {
 			report, err = t.run(ctx, module)
 		}
@@ -120,8 +142,8 @@ func (d *Drafts) try(r *api.Request, shipper *shipping.Shipper, job string) (any
 	return report, err
 }
 
-// admit completes the message of a trial, and refuses the trial where a host would not run that message now.
-func (d *Drafts) admit(ctx context.Context, by api.Caller, t *trial) error {
+// admit completes the message of a trial, and refuses the trial where a host would not run that message.
+func (d *Drafts) admit(by api.Caller, t *trial) error {
 	c, h, m := d.site.Config(), &t.handler, &t.message
 	queues := slices.DeleteFunc(slices.Sorted(maps.Keys(c.Queues)), func(name string) bool {
 		q := c.Queues[name]
@@ -145,33 +167,48 @@ func (d *Drafts) admit(ctx context.Context, by api.Caller, t *trial) error {
 	if feature.Of[customers.Customers](d.site.Parts).Paused(h.Customer, h.Plan, m.Queue, h.Job) {
 		return api.WithStatus(http.StatusConflict, fmt.Errorf("the customer %s is paused", h.Customer))
 	}
-	if limiter := d.site.Host.Limits(m.Queue); limiter != nil {
-		if _, until := limiter.OverBudget(ctx, h.Job, h.Limits, t.delivery()); !until.IsZero() {
-			return api.WithStatus(http.StatusTooManyRequests, fmt.Errorf("the processor time of %s is spent; try again at %s",
-				h.Customer, until.UTC().Add(time.Second).Format(time.RFC3339)))
-		}
-	}
 	return nil
 }
 
+func readModule(r *api.Request, from io.Reader, most uint64) ([]byte, error) {
+	// This fails only if the connection is closed or has no deadlines.
+	deadline := http.NewResponseController(r.Writer).SetReadDeadline
+	_ = deadline(time.Now().Add(uploadBudget))
+	module, err := io.ReadAll(io.LimitReader(from, int64(most)+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case uint64(len(module)) > most:
+		return nil, shipping.Refuse("a module may have %s, an eighth of the plan's compile_memory", config.FormatSize(most))
+	}
+	_ = deadline(time.Time{}) // or it would end the request
+	return module, nil
+}
+
+// later is the error for a draft that has not run, but may do so later.
+func later(format string, args ...any) error {
+	return api.WithStatus(http.StatusTooManyRequests, shipping.Refuse(format, args...))
+}
+
 // enter takes one of the places for drafts.
-func (d *Drafts) enter(customer string) (leave func(), err error) {
+func (d *Drafts) enter(customer string) (own *place, leave func(), err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	own = cmp.Or(d.running[customer], &place{load: make(chan struct{}, 1)})
 	switch {
 	case d.life.Err() != nil:
-		return nil, api.WithStatus(http.StatusServiceUnavailable, errors.New("the host is stopping"))
-	case d.running[customer] >= mostOfCustomer || d.total >= mostInAll:
-		return nil, api.WithStatus(http.StatusTooManyRequests,
-			fmt.Errorf("a host runs at most %d drafts at once, and %d of one customer; try again later", mostInAll, mostOfCustomer))
+		return nil, nil, later("the host is stopping")
+	case own.drafts >= mostOfCustomer || d.total >= mostInAll:
+		return nil, nil, later("a host runs at most %d drafts at once, and %d of one customer; try again later", mostInAll, mostOfCustomer)
 	}
-	d.running[customer]++
+	d.running[customer] = own
+	own.drafts++
 	d.total++
 	d.ended.Add(1)
-	return func() {
+	return own, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.running[customer]--; d.running[customer] == 0 {
+		if own.drafts--; own.drafts == 0 {
 			delete(d.running, customer)
 		}
 		d.total--

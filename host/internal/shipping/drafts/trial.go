@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"fmt"
 	"log/slog"
+	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +17,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/logtext"
 	"github.com/guesthand/guesthand/host/internal/capability/kv/kvstage"
@@ -53,7 +57,7 @@ type Report struct {
 
 	Requests []Request `json:"requests"`
 	// MoreRequests is how many requests the list leaves out.
-	MoreRequests int `json:"more_requests,omitempty"`
+	MoreRequests int `json:"more_requests"`
 	// Sends are the follow-up messages, none of which was sent.
 	Sends []standin.Send `json:"sends"`
 }
@@ -81,6 +85,7 @@ type trial struct {
 	handler  config.Handler
 	settings engine.Config
 	message  Message
+	turns    []chan struct{} // it needs room in each while it is compiled
 
 	mu       sync.Mutex
 	requests []Request
@@ -88,16 +93,23 @@ type trial struct {
 }
 
 func (t *trial) delivery() *drivers.Delivery {
-	return &drivers.Delivery{Job: t.handler.Job, Headers: t.message.Headers, Payload: t.message.Payload}
+	return &drivers.Delivery{Job: t.handler.Job, Headers: t.message.Headers, Payload: t.message.Payload, EnqueuedAt: time.Now()}
 }
 
 // run starts the module, and gives it the message. The customer pays for both.
 func (t *trial) run(ctx context.Context, module []byte) (Report, error) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	leave, err := t.enterLimits(ctx, stop)
+	if err != nil {
+		return Report{}, err
+	}
+	defer leave()
 	meter := feature.Of[usage.Usage](t.site.Parts).Meter
 	granted, closeHTTP := plugindir.WithHTTP(t.settings, t.handler, t.site.Host.Plugins.OnHTTP)
 	defer closeHTTP()
 	granted.OnCPU = func(used time.Duration) { meter.Outside(&t.handler, used) }
-	m, err := t.engine.Load(ctx, module, granted)
+	m, err := t.load(ctx, module, granted)
 	if err != nil {
 		return Report{}, shipping.Refuse("the host refuses the draft: %v", err)
 	}
@@ -112,6 +124,42 @@ func (t *trial) run(ctx context.Context, module []byte) (Report, error) {
 	return t.report(r, m.Info().Digest), nil
 }
 
+// enterLimits takes from the shared limits what a message would. lost is called if another host may have taken the slot.
+func (t *trial) enterLimits(ctx context.Context, lost func()) (leave func(), err error) {
+	limiter, h := t.site.Host.Limits(t.message.Queue), &t.handler
+	if limiter == nil || len(h.Limits) == 0 {
+		return func() {}, nil
+	}
+	if _, until := limiter.OverBudget(ctx, h.Job, h.Limits, t.delivery()); !until.IsZero() {
+		return nil, later("the processor time of %s is spent; try again at %s", h.Customer, until.UTC().Add(time.Second).Format(time.RFC3339))
+	}
+	ctx, cancel := context.WithTimeout(ctx, limitsBudget)
+	defer cancel()
+	claim := limiter.Claim(h.Job, h.Limits, t.delivery(), lost)
+	defer claim.Quit()
+	for {
+		full, ok := claim.Enter(ctx)
+		if ok {
+			return claim.Leave, nil
+		}
+		if !claim.Wait(ctx, full) {
+			return nil, later("a limit of %s has no room for another run; try again later", h.Customer)
+		}
+	}
+}
+
+func (t *trial) load(ctx context.Context, module []byte, c engine.Config) (*engine.Module, error) {
+	for _, turn := range t.turns {
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return t.engine.Load(ctx, module, c)
+}
+
 func (t *trial) input() engine.Input {
 	c, h, m := t.site.Config(), &t.handler, &t.message
 	in := engine.Input{ID: uuid.NewString(), Job: h.Job, Queue: m.Queue, EnqueuedAt: time.Now(), MaxAttempts: c.Policy(m.Queue, *h).MaxAttempts,
@@ -121,18 +169,41 @@ func (t *trial) input() engine.Input {
 		in.Bucket = &kvstage.Bucket{Bucket: &overlay{stored: stored, quota: *h.KV, written: map[string]*written{}}}
 	}
 	if m.HTTP != nil {
-		in.StandIn = standin.New("the list of answers", map[string][]standin.Call{httpCapability: m.HTTP})
+		in.StandIn = answers{standin.New("the list of answers", map[string][]standin.Call{httpCapability: m.HTTP}), h.HTTP}
 	}
 	return in
 }
 
-// Check implements engine.Outbox with the rules for the deployed handler.
-func (t *trial) Check(queue string, m *drivers.Message) error {
-	if m.Job == t.handler.Job && t.site.Owners(m.Job).Customer != t.handler.Customer { // its deploy will give the job to the customer
-		return nil
+// answers answers only the requests that the deployed handler may make.
+type answers struct {
+	*standin.StandIn
+	grant *config.HTTP
+}
+
+// Answer implements engine.StandIn.
+func (a answers) Answer(capability string, c *engine.OutsideCall) (engine.Answer, error) {
+	address, err := url.Parse(c.Target)
+	var server egress.Target
+	if err == nil {
+		server, err = egress.ParseTarget(address.Scheme + "://" + address.Host)
 	}
-	a := &stage.Attempt{Queue: t.site.Host.Worker().StageQueues()[t.message.Queue], Handler: &t.handler, Delivery: t.delivery()}
-	return followup.Checker(a).Check(queue, m)
+	if err != nil || a.grant == nil || !slices.ContainsFunc(a.grant.Allow, func(t egress.Target) bool { return t.Allows(server) }) {
+		return engine.Answer{}, fmt.Errorf("%w: http.allow in the sidecar does not have this server", egress.ErrNotGranted)
+	}
+	return a.StandIn.Answer(capability, c)
+}
+
+// Check implements engine.Outbox with the rules for the deployed handler, whose job may not belong to the customer yet.
+func (t *trial) Check(queue string, m *drivers.Message) error {
+	from := *t.site.Host.Worker().StageQueues()[t.message.Queue]
+	from.Host = new(*from.Host)
+	from.Host.Customers = func(job string) string {
+		if job == t.handler.Job {
+			return t.handler.Customer
+		}
+		return t.site.Owners(job).Customer
+	}
+	return followup.Checker(&stage.Attempt{Queue: &from, Handler: &t.handler, Delivery: t.delivery()}).Check(queue, m)
 }
 
 // Called implements engine.Observer.

@@ -32,8 +32,27 @@ const having = (key) => (/** @type {Answer} */ answer) => {
 
 /** @param {Record<string, string | number | undefined>} values */
 function queryOf(values) {
-  const text = String(new URLSearchParams(Object.entries(values).filter(([, value]) => value).map(([name, value]) => [name, String(value)])));
-  return text && `?${text}`;
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(values)) if (value) query.set(name, String(value));
+  return String(query) && `?${query}`;
+}
+
+/**
+ * Refuses a misspelt option. Without its answers, for example, a draft would make real requests.
+ * @param {object} others
+ */
+function refuseOthers(others) {
+  const [unknown] = Object.keys(others);
+  if (unknown) throw new ClientError("invalid", `this call has no option ${unknown}`);
+}
+
+/**
+ * JSON would leave out the secret of a variable that is not set.
+ * @param {Record<string, string>} [secrets]
+ */
+function checkSecrets(secrets) {
+  const [name] = Object.entries(secrets ?? {}).find(([, value]) => typeof value !== "string") ?? [];
+  if (name) throw new ClientError("invalid", `the secret ${name} is not a string`);
 }
 
 /** @param {string | number} [value] */
@@ -55,7 +74,9 @@ const handlerPath = (job) => `/v1/handlers/${segment(job)}`;
  * @param {object} [message]
  * @returns {Request}
  */
-function upload(path, module, { sidecar, secrets, plan, customer, label }, message) {
+function upload(path, module, { sidecar, secrets, plan, customer, label, ...others }, message) {
+  refuseOthers(others);
+  checkSecrets(secrets);
   if (!ArrayBuffer.isView(module)) {
     throw new ClientError("invalid", "the module must be the bytes of a .wasm file, which guesthand build makes from source");
   }
@@ -90,7 +111,8 @@ class Backend {
   }
 
   /** @type {api.Client["setSchedule"]} */
-  async setSchedule(name, queue, job, payload, { cron, timezone, every, headers, customer, missed, overlap, skipFor } = {}) {
+  async setSchedule(name, queue, job, payload, { cron, timezone, every, headers, customer, missed, overlap, skipFor, ...others } = {}) {
+    refuseOthers(others);
     return this.#schedule("PUT", name, "", {
       queue, job, cron, timezone, customer, missed, overlap,
       every: duration(every),
@@ -137,7 +159,7 @@ class Backend {
 
   /**
    * @param {string} job
-   * @returns {Promise<{serving: number, secrets?: string[], hosts: {worker: string, state: string, why: string}[]}>}
+   * @returns {Promise<{serving: number, shared: boolean, incomplete: string, secrets?: string[], hosts: {worker: string, state: string, why: string}[]}>}
    */
   #versions(job) {
     return this.#hosts.ask({ method: "GET", path: `${handlerPath(job)}/versions` }, having("hosts"));
@@ -150,8 +172,9 @@ class Backend {
   async #change(request) {
     const done = await this.#hosts.ask({ ...request, wait: longChange }, having("version"));
     for (const deadline = performance.now() + longChange; performance.now() < deadline; await sleep(poll)) {
-      const { serving, hosts } = await this.#versions(done.job);
-      if (serving !== done.version) return done;
+      const { serving, hosts, shared, incomplete } = await this.#versions(done.job);
+      if (shared && incomplete) continue; // the list lacks hosts
+      if (serving !== done.version) throw new ClientError("conflict", `a later change has replaced version ${done.version} of ${done.job}`);
       const refusing = hosts.find((host) => host.state === "refused");
       if (refusing) throw new ClientError("refused", `the change is stored, but host ${refusing.worker} refuses it: ${refusing.why}`);
       if (hosts.every((host) => host.state !== "loading")) return done;
@@ -165,9 +188,9 @@ class Backend {
   }
 
   /** @type {api.Client["tryDraft"]} */
-  async tryDraft(job, module, payload, { headers, answers, queue, sidecar, secrets, plan, customer } = {}) {
+  async tryDraft(job, module, payload, { headers, answers, queue, ...options } = {}) {
     const message = { queue, http: answers, ...contentOf({ payload, headers }) };
-    const request = upload(`${handlerPath(job)}/try`, module, { sidecar, secrets, plan, customer }, message);
+    const request = upload(`${handlerPath(job)}/try`, module, options, message);
     const answering = await this.#hosts.repeat(async (host) => {
       await this.#hosts.once(host, { method: "GET", path: "/v1/token" }, having("name"));
       return host;
@@ -191,7 +214,8 @@ class Backend {
   }
 
   /** @type {api.Client["setSecrets"]} */
-  setSecrets(job, secrets, remove) {
+  async setSecrets(job, secrets, remove) {
+    checkSecrets(secrets);
     return this.#change({ method: "POST", path: `${handlerPath(job)}/secrets`, body: { set: secrets, delete: remove } });
   }
 
@@ -201,13 +225,15 @@ class Backend {
   }
 
   /** @type {api.Client["logs"]} */
-  async logs({ queue, job, id, customer, level, since, lines } = {}) {
+  async logs({ queue, job, id, customer, level, since, lines, ...others } = {}) {
+    refuseOthers(others);
     const query = queryOf({ queue, job, id, customer, level, since: since?.toISOString(), lines });
     return this.#hosts.ask({ method: "GET", path: `/v1/logs${query}` }, having("items"));
   }
 
   /** @type {api.Client["usage"]} */
-  usage({ month = "this", by, job, customer } = {}) {
+  async usage({ month = "this", by, job, customer, ...others } = {}) {
+    refuseOthers(others);
     return this.#hosts.ask({ method: "GET", path: `/v1/usage${queryOf({ month, by, job, customer })}`, wait: summing }, having("total"));
   }
 

@@ -47,6 +47,29 @@ func TestPageOfSchedules(t *testing.T) {
 	b.Click("Run now")
 	confirm(b, "Run report now?")
 	b.Sees("Attempt 1: succeeded")
+
+	fill := func(values string) {
+		b.Until(`(() => { const form = document.querySelector('form.panel');
+			return !!form && Object.entries(` + values + `).every(([name, value]) => form.elements[name].value = value); })()`)
+		b.Click("Save")
+	}
+	b.Follow("Schedules")
+	b.Follow("New schedule")
+	fill(`{schedule: 'sync.a', cron: '0 6 29 2', job: 'orders', customer: 'acme', payload: '<b>é', headers: 'Kind: full'}`)
+	b.Sees("it has 4 of 5 fields")
+	b.Inspect("#/schedules/new")
+	fill(`{schedule: 'sync.a', cron: '0 6 29 2 *', job: 'orders', customer: 'acme', payload: '<b>é', headers: 'Kind: full'}`)
+	b.Sees("Its next times are", "orders on default for acme")
+	b.Inspect("#/schedules?narrow")
+	b.Follow("Edit")
+	fill(`{timezone: 'Asia/Tokyo'}`)
+	b.Sees("0 6 29 2 * Asia/Tokyo")
+	b.Click("Pause")
+	b.Sees("paused", "Resume")
+	s.Says("schedules show sync.a", 0, "<b>é", "Kind=full", "paused")
+	b.Click("Remove")
+	confirm(b, "Remove sync.a?")
+	b.Until("!document.querySelector('tbody').innerText.includes('sync.a')")
 }
 
 // Send this signal. Its name is the producer's text.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -19,6 +20,9 @@ import (
 
 func TestExampleOfAProduct(t *testing.T) {
 	t.Parallel()
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip("no python3 here")
+	}
 	requests := make(chan string, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -35,15 +39,16 @@ func TestExampleOfAProduct(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(s.Dir, "acme"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"product.sh", "acme/handler.js", "acme/handler.toml"} {
+	for _, name := range []string{"product.py", "acme/handler.js", "acme/handler.toml"} {
 		s.Write(name, file(name))
 	}
 	s.Write(".env", "STORE_KEY=the-key-of-this-test\nGUESTHAND_TOKEN=product")
 	s.Start()
+	s.Must("sdk", "--lang", "python")
 	product := func(env, args, want string) {
 		t.Helper()
-		if got := s.Shell(env+" bash product.sh "+args, "GUESTHAND_TOKEN=product"); !strings.Contains(got, want) {
-			t.Fatalf("product.sh %s printed %q, want %q in it", args, got, want)
+		if got := s.Shell(env+" python3 product.py "+args, "GUESTHAND_TOKEN=product", "GUESTHAND_URL=http://"+address); !strings.Contains(got, want) {
+			t.Fatalf("product.py %s printed %q, want %q in it", args, got, want)
 		}
 	}
 	event := func(number int, key string) {
@@ -53,11 +58,12 @@ func TestExampleOfAProduct(t *testing.T) {
 			t.Errorf("the customer's server got %q, want %q", got, want)
 		}
 	}
+	product("API_KEY=first", "draft acme ./acme", "success forwarded event 1\nPOST "+server.URL)
 	product("API_KEY=first", "publish acme ./acme", "hook-acme serves")
 	event(1, "first")
 	product("API_KEY=second", "rotate acme", "API_KEY")
 	event(2, "second")
-	product("", "runs acme", "success")
+	product("", "report acme", "the server has event 2\nthis month: 2 runs")
 	s.Says("versions hook-acme", 0, "plan basic, customer acme, secrets: API_KEY")
 	s.Says("check", 0, "plans.basic", "hook-acme (deployed)")
 
@@ -69,7 +75,9 @@ func TestExampleOfAProduct(t *testing.T) {
 	s.Must("reload")
 	event(3, "second")
 
-	product("", "leave acme", "is removed")
+	product("", "daily acme Asia/Tokyo", "T06:00:00+09:00")
+	product("", "leave acme", "erased: hook-acme")
+	s.Says("schedules show daily-acme", sitetest.ExitNotFine, "no such schedule")
 	product("API_KEY=third", "publish acme ./acme", "hook-acme serves")
 	event(1, "third")
 }

@@ -67,6 +67,7 @@ class Trial(TypedDict):
     duration_ms: float
     log: list[TrialLine]
     requests: list[TrialRequest]
+    more_requests: int  # that the list leaves out
     sends: list[TrialSend]
 
 

@@ -10,7 +10,7 @@ from typing import Any, Literal
 from urllib.parse import urlencode
 
 from ._answers import Customers, Erased, Logs, Schedule, Trial, Usage, Version
-from ._errors import Invalid, NotFound, Refused, Timeout
+from ._errors import Conflict, Invalid, NotFound, Refused, Timeout
 from ._hosts import Host, Hosts, Request, segment
 from ._values import Wire, encode, new_id, seconds
 
@@ -125,16 +125,18 @@ class Backend:
         """Changes a handler, and waits until all hosts have followed."""
         done: Version = self._hosts.ask(request, _having("version"))
         deadline = time.monotonic() + LONG_CHANGE
-        while (now := self._versions(done["job"]))["serving"] == done["version"]:
+        while time.monotonic() < deadline:
+            now = self._versions(done["job"])
+            certain = not (now["shared"] and now["incomplete"])  # otherwise the list lacks hosts
+            if certain and now["serving"] != done["version"]:
+                raise Conflict(f"a later change has replaced version {done['version']} of {done['job']}")
             for host in now["hosts"]:
                 if host["state"] == "refused":
                     raise Refused(f"the change is stored, but host {host['worker']} refuses it: {host['why']}")
-            if all(host["state"] != "loading" for host in now["hosts"]):
-                break
-            if time.monotonic() > deadline:
-                raise Timeout("the change is stored, but not all hosts have loaded it yet")
+            if certain and all(host["state"] != "loading" for host in now["hosts"]):
+                return done
             time.sleep(POLL)
-        return done
+        raise Timeout("the change is stored, but not all hosts have loaded it yet")
 
     def deploy(
         self, job: str, module: bytes, *, sidecar: str | None = None, secrets: Mapping[str, str] | None = None,
@@ -183,7 +185,7 @@ class Backend:
 
     def set_secrets(self, job: str, secrets: Mapping[str, str], delete: Iterable[str] = ()) -> Version:
         """Replaces some secrets of a plan's handler, and deletes others."""
-        body = {"set": dict(secrets), "delete": list(delete)}
+        body = {"set": dict(secrets), "delete": [delete] if isinstance(delete, str) else list(delete)}
         return self._change(Request("POST", _handler(job) + "/secrets", body, LONG_CHANGE))
 
     def remove_handler(self, job: str) -> None:

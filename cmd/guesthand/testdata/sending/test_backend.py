@@ -1,0 +1,51 @@
+"""The same steps as in the other languages. The Go test starts the host, and builds backend.wasm."""
+
+import unittest
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from guesthand import client
+from guesthand.client import Client, FakeClient
+
+
+class Backend(unittest.TestCase):
+    def test_from_draft_to_erasure(self):
+        hosts, job, module = Client(), "py-job", Path("backend.wasm").read_bytes()
+        sidecar = "config = { region = 'eu' }\nhttp = { allow = ['shop.invalid'] }"
+        new = {"plan": "basic", "customer": "py", "secrets": {"KEY": "one"}, "sidecar": sidecar}
+        trial = hosts.try_draft(job, module, "ask", answers=[{"url": "/orders", "body": {"id": 7}}], **new)
+        self.assertEqual(trial["result"], '{"id":7}')
+        self.assertEqual([trial["log"][0]["text"], trial["requests"][0]["status"]], ["run 1", 200])
+        self.assertEqual(trial["sends"][0]["payload"], "later")
+        self.assertRaises(client.Refused, hosts.deploy, job, module, plan="basic", sidecar="timeout = '1h'")
+        self.assertRaises(client.Invalid, hosts.deploy, job, "backend.wasm")
+
+        self.assertEqual(hosts.deploy(job, module, **new)["version"], 1)
+        hosts.set_secrets(job, {"KEY": "two"})
+        self.assertEqual(hosts.set_sidecar(job, hosts.sidecar(job).replace("eu", "us"))["version"], 2)
+        self.assertEqual(hosts.secrets(job), ["KEY"])
+        self.assertEqual(hosts.wait(hosts.send("q", job)).text, "1 two us")
+        self.assertEqual(hosts.try_draft(job, module)["result"], "2 two us")
+
+        made = hosts.set_schedule("py", "q", job, {"a": 1}, cron="0 6 1 1 *", timezone="Asia/Tokyo", headers={"A": "b"})
+        self.assertEqual([t[4:] for t in made["upcoming"]], ["-01-01T06:00:00+09:00"] * 3)
+        self.assertRaises(client.Refused, hosts.set_schedule, "py", "q", job, every=timedelta(seconds=5))
+        self.assertIn("paused", hosts.pause_schedule("py"))
+        self.assertNotIn("paused", hosts.resume_schedule("py"))
+        hosts.set_schedule("py-2", "q", job, every="1000d")
+        self.assertEqual([s["schedule"] for s in hosts.schedules("py")], ["py", "py-2"])
+        self.assertEqual([hosts.remove_schedule("py-2"), hosts.remove_schedule("py-2")], [True, False])
+
+        lines = hosts.logs(job=job, since=datetime.now() - timedelta(hours=1))["items"]
+        self.assertEqual([line["text"] for line in lines], ["run 1"])
+        self.assertEqual(hosts.usage(customer="py")["total"]["runs"], 1)
+        hosts.pause_customer("py")
+        self.assertIn("paused", next(c for c in hosts.customers()["items"] if c["customer"] == "py"))
+        hosts.resume_customer("py")
+        hosts.deploy("py-other", module, **new)
+        hosts.remove_handler("py-other")
+        self.assertEqual(hosts.erase_customer("py")["handlers"], [job])
+        self.assertRaises(client.NotFound, hosts.schedule, "py")
+
+    def test_fake_says_what_it_lacks(self):
+        self.assertRaises(client.Unsupported, FakeClient().customers)
