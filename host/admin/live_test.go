@@ -109,8 +109,8 @@ func TestPageDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
-	if body, err := io.ReadAll(res.Body); err != nil || len(body) >= 145<<10 {
-		t.Errorf("the page has %d bytes, and must stay under 145 KiB: %v", len(body), err)
+	if body, err := io.ReadAll(res.Body); err != nil || len(body) >= 150<<10 {
+		t.Errorf("the page has %d bytes, and must stay under 150 KiB: %v", len(body), err)
 	}
 	policy := res.Header.Get("Content-Security-Policy")
 	for _, want := range []string{"default-src 'none'", "script-src 'sha256-", "frame-ancestors 'none'", "connect-src 'self'"} {

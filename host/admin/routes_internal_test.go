@@ -52,7 +52,8 @@ func TestEveryRouteDeclaresItsRoles(t *testing.T) {
 		if rt.Roles == 0 || rt.Reach == 0 {
 			t.Errorf("%s lacks its roles or its reach", rt.Pattern)
 		}
-		if !strings.HasPrefix(rt.Pattern, "GET ") && rt.Roles&(api.Read|api.Public) != 0 {
+		signed := rt.Pattern == "POST /webhooks/{webhook}" // it checks a signature in place of a token
+		if !strings.HasPrefix(rt.Pattern, "GET ") && !signed && rt.Roles&(api.Read|api.Public) != 0 {
 			t.Errorf("%s changes something, but a reader may use it", rt.Pattern)
 		}
 	}

@@ -1,8 +1,13 @@
 package command
 
 import (
+	"os"
+	"regexp"
 	"runtime/debug"
+	"strings"
 	"testing"
+
+	"github.com/guesthand/guesthand/host/command/internal/cli"
 )
 
 func TestVersionOf(t *testing.T) {
@@ -13,14 +18,33 @@ func TestVersionOf(t *testing.T) {
 		info debug.BuildInfo
 		want string
 	}{
-		{debug.BuildInfo{}, "dev"},
+		{debug.BuildInfo{}, cli.Release},
 		{debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}, Settings: vcs("true")}, "v1.2.3"},
-		{debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, "dev"},
-		{debug.BuildInfo{Main: debug.Module{Version: "(devel)"}, Settings: vcs("false")}, "dev-0123456789ab"},
-		{debug.BuildInfo{Settings: vcs("true")}, "dev-0123456789ab-dirty"},
+		{debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, cli.Release},
+		{debug.BuildInfo{Main: debug.Module{Version: "(devel)"}, Settings: vcs("false")}, cli.Release + "+01234567"},
+		{debug.BuildInfo{Settings: vcs("true")}, cli.Release + "+01234567.dirty"},
+		{debug.BuildInfo{Main: debug.Module{Path: ownModule, Version: "v0.0.0-20270101000000-0123456789ab"}}, cli.Release},
 	} {
 		if got := versionOf(&tc.info); got != tc.want {
 			t.Errorf("%+v: %s, want %s", tc.info, got, tc.want)
+		}
+	}
+}
+
+// The changelog begins with this release. Each section has a number, and begins with at most ten lines on what is new.
+func TestChangelogHasNumbers(t *testing.T) {
+	text, err := os.ReadFile("../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections := strings.Split(string(text), "\n## ")[1:]
+	if !strings.HasPrefix(sections[0], cli.Release+" ") {
+		t.Errorf("the first section is not %s", cli.Release)
+	}
+	begin := regexp.MustCompile(`^\d+\.\d+\.\d+ \((not released yet|[0-9a-f]{7,8}, \d{4}-\d\d-\d\d)\)\n\n(.+\n){1,10}(\n### |$)`)
+	for _, section := range sections {
+		if !begin.MatchString(section) {
+			t.Errorf("a section begins with %.200q", section)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (s *Schedules) complete(e *entry, m drivers.Message) (drivers.Message, erro
 // admit gives a new definition its customer, and refuses it unless the caller could send its message now.
 func (s *Schedules) admit(ctx context.Context, r *api.Request, e *entry) error {
 	c, by := s.site.Config(), r.Caller
-	if shipper := feature.Of[shipping.Shipper](s.site.Parts); len(c.Plans) > 0 && config.ValidJob(s.handlerOf(e)) {
+	if shipper := feature.Of[shipping.Shipper](s.site.Parts); shipper != nil && len(c.Plans) > 0 && config.ValidJob(s.handlerOf(e)) {
 		if err := shipper.ReadOwner(ctx, s.handlerOf(e)); err != nil { // another host may just have deployed the handler
 			return err
 		}

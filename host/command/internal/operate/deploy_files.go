@@ -70,7 +70,11 @@ func (o Opened) Close() {
 func (f UploadFlags) Open(c *cobra.Command, g *cli.Globals, job, file string) (o Opened, err error) {
 	module := file
 	if f.builder.Builds(file) {
-		module = strings.TrimSuffix(file, filepath.Ext(file)) + ".wasm"
+		stem := strings.TrimSuffix(file, filepath.Ext(file))
+		module = stem + ".wasm"
+		if _, err := os.Lstat(stem + ".toml"); err != nil && job != "" { // a project of `guesthand new` has JOB.toml
+			module = filepath.Join(filepath.Dir(file), filepath.Base(job)+".wasm")
+		}
 	}
 	o = Opened{Upload: shipping.Upload{Job: cmp.Or(job, jobOfFile(module)), Plan: f.plan, Customer: f.customer}, remove: func() {}}
 	for name, value := range map[string]string{"plan": f.plan, "customer": f.customer} {

@@ -21,7 +21,7 @@ var (
 // The README's first example runs as it stands, on a free port.
 func TestReadmeExample(t *testing.T) {
 	t.Parallel()
-	sitetest.Provided(t, "GUESTHAND_TEST_MOVING") // so Python and pip are here
+	sitetest.Provided(t, "GUESTHAND_TEST_MOVING") // so Python is here
 	readme := string(sitetest.Testdata(t, "README.md"))
 	address := drivertest.FreeAddress(t)
 	clone := sitetest.New(t, "")
@@ -38,8 +38,8 @@ func TestReadmeExample(t *testing.T) {
 	if block == nil {
 		t.Fatal("README.md has no commands with their output in a comment")
 	}
-	const prepare = `TARGETS= "$ROOT/.make/release" "$PWD/dist"; cd demo; trap '[ $? = 0 ] || kill $!; wait' EXIT` + "\n"
-	out := clone.Shell(prepare+block[1], "ROOT="+hosttest.Root(), "GUESTHAND_URL=http://"+address, "PIP_NO_INDEX=1")
+	const prepare = `cd demo; trap '[ $? = 0 ] || kill $!; wait' EXIT` + "\n"
+	out := clone.Shell(prepare+block[1], "GUESTHAND_URL=http://"+address)
 	if !strings.Contains(out, block[2]) {
 		t.Errorf("the commands print\n%s\nbut README.md shows %s", out, block[2])
 	}
