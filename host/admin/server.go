@@ -280,8 +280,8 @@ func (s *Server) runs(w http.ResponseWriter, r *http.Request) {
 }
 
 // enqueue sends the body as the payload of a message, whatever its content type is, so that curl works. The
-// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, those that sign a webhook, and
-// any that names its customer.
+// message gets the headers Guesthand-*, ce-*, x-*, traceparent, tracestate and Content-Type, the headers that sign a webhook,
+// and any that names its customer.
 func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxBody))
 	if err != nil {

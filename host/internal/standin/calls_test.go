@@ -2,10 +2,14 @@ package standin
 
 import (
 	"encoding/json"
+	"os"
 	"testing"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 func TestSampleRequests(t *testing.T) {
 	const body = `{"z": "<", "a": 1.0}`

@@ -106,16 +106,27 @@ func (r *bridge) repair(ctx context.Context, p *pkg) error {
 			inherited = true
 		} else if !r.fix(p, f) {
 			left = append(left, fmt.Sprintf("%s:%d: %s", f.name, f.line, f.text))
-			if folder, err := filepath.Rel(r.dir, p.Dir); err == nil && r.isOwn(p) {
-				r.report.Mistakes = append(r.report.Mistakes,
-					report.Mistake{File: filepath.Join(folder, f.name), Line: f.line, Column: f.column, Message: f.text})
-			}
+			r.noteMistake(p, f)
 		}
 	}
 	if inherited || len(left) > 0 {
 		return r.giveUp(p, strings.Join(left, "; "))
 	}
 	return errors.Join(r.addRefusal(p), r.save(files))
+}
+
+// noteMistake reports an error in the author's own code with its place, counted from the handler's folder.
+func (r *bridge) noteMistake(p *pkg, f compileError) {
+	if !r.isOwn(p) {
+		return
+	}
+	file := filepath.Join(p.Dir, f.name)
+	if from, err := filepath.Abs(r.dir); err == nil {
+		if short, err := filepath.Rel(from, file); err == nil {
+			file = short
+		}
+	}
+	r.report.Mistakes = append(r.report.Mistakes, report.Mistake{File: file, Line: f.line, Column: f.column, Message: f.text})
 }
 
 var constraintLine = lazy.Regexp(`(?m)^//(go:build| \+build) .*`)

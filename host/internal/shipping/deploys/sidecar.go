@@ -29,7 +29,7 @@ func showSidecar(r *api.Request, shipper *shipping.Shipper, job string) (any, er
 	return Sidecar{job, version, string(text)}, err
 }
 
-// SidecarRequest is the body of a change of settings. What it leaves out stays as it is.
+// SidecarRequest is the body of a change of settings. A field that it leaves out keeps its value.
 type SidecarRequest struct {
 	Sidecar *string `json:"sidecar,omitempty"`
 	Plan    string  `json:"plan,omitempty"`

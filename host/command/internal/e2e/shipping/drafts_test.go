@@ -155,6 +155,10 @@ func TestDeploySource(t *testing.T) {
 		s.Must("deploy", file)
 		s.Says("send q hello --wait", 0, file[:2])
 	}
+	s.Write("order/handler.js", "export default () => 1")
+	s.Write("order/order.toml", "timeout = '7s'")
+	s.Must("deploy", "order/handler.js", "--job", "order")
+	s.Says("sidecar order", 0, "7s")
 	s.Write("throws.js", "throw new Error('no start'); export default () => 1")
 	s.Says("deploy throws.js", sitetest.ExitNotFine, "no start")
 	s.Write("up/.gitattributes", "* filter=x")
