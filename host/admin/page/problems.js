@@ -117,7 +117,7 @@ function problemActions(p) {
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
   if (['refused', 'interrupted', 'starting'].includes(p.kind)) return link('See the runs', address('#/runs', {job: p.job}));
   if (p.kind === 'deploy' || p.kind === 'versions') return p.job ? link('Versions', '#/handlers/' + q(p.job)) : link('Handlers', '#/handlers');
-  if (p.kind === 'full' || p.kind === 'journal') return false;
+  if (['full', 'journal', 'webhook', 'schedule'].includes(p.kind)) return false;
   if (p.kind === 'stuck') return false; // the messages are at the broker, where no list has them
   if (p.kind === 'database') return p.count > 0 && link('List', address('#/waiting', {why: 'database'}));
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
@@ -134,7 +134,7 @@ const problemTitle = (p) => el('span', {}, badge(problemNames[p.kind] || p.kind,
 
 // briefItem shows a problem in two lines.
 const briefItem = (p) => el('li', {key: p.id + p.queue, class: 'brief'},
-  el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run', refused: 'run', starting: 'start', interrupted: 'message', journal: 'message', full: 'time'}[p.kind] || 'waiting message')),
+  el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run', refused: 'run', starting: 'start', interrupted: 'message', journal: 'message', full: 'time', webhook: 'request', schedule: 'schedule'}[p.kind] || 'waiting message')),
     known(p.first) && muted('since ', when(p.first)), hostsOf(p) && muted(hostsOf(p))), el('p', {}, p.text)),
   el('div', {class: 'actions'}, p.kind === 'dead' ? link('Open', lettersOf(p)) : problemActions(p)));
 

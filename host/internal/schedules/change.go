@@ -93,8 +93,8 @@ func set(s *Schedules, r *api.Request) (any, error) {
 		}
 		e := fresh
 		if e.Since = time.Now().UTC(); old != nil {
-			if old.parsed.Times.String() != e.parsed.Times.String() {
-				old.restart(e.Since, s.whyHeld(old) != "")
+			if held := s.whyHeld(old) != ""; old.parsed.Times.String() != e.parsed.Times.String() || held && s.whyHeld(&e) == "" {
+				old.restart(e.Since, held)
 			}
 			e.Revision, e.Paused, e.Since, e.Owed = old.Revision, old.Paused, old.Since, old.Owed
 			e.State, e.Notes, e.text = old.State, old.Notes, old.text
@@ -137,7 +137,7 @@ func remove(s *Schedules, r *api.Request) (any, error) {
 	if err := s.checkExists(r, name); err != nil {
 		return nil, err
 	}
-	return Removed{name}, s.store.remove(r.Context(), name)
+	return Removed{name}, s.store.remove(r.Context(), name, func(e *entry) bool { return sees(r.Caller, e.Queue, e.Job, e.Customer) })
 }
 
 // pausing returns the handler that pauses or resumes a schedule. The times within a pause do not count as missed.

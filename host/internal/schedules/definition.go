@@ -118,23 +118,22 @@ func (d *Definition) times(timezone string) (schedule.Times, error) {
 }
 
 var (
-	zones sync.Map // of *time.Location, by the names in small letters
+	zones sync.Map // of *time.Location, by their own names
 	// localZones are files beside the zones of some machines. They differ between hosts, or count leap seconds.
 	localZones = lazy.Regexp(`^(localtime|posixrules|posix/|right/)|\.|//`)
 )
 
 // sharedZone is loadZone for a zone that is the same on all hosts.
 func sharedZone(name string) (*time.Location, error) {
-	key := strings.ToLower(strings.TrimSpace(name))
-	if zone, ok := zones.Load(key); ok {
+	if zone, ok := zones.Load(name); ok {
 		return zone.(*time.Location), nil
 	}
 	zone, err := loadZone(name)
-	if err != nil || localZones.MatchString(key) {
+	if err != nil || localZones.MatchString(strings.ToLower(strings.TrimSpace(name))) {
 		return nil, errZone
 	}
-	zones.Store(key, zone)
-	return zone, nil
+	shared, _ := zones.LoadOrStore(zone.String(), zone)
+	return shared.(*time.Location), nil
 }
 
 // shortestGap returns the least time between two times of a valid schedule. It counts in UTC, so that a daily schedule has 24
@@ -157,7 +156,10 @@ func (d *Definition) shortestGap(now time.Time) time.Duration {
 var onceOnly = []string{abi.HeaderID, abi.HeaderCEID, abi.HeaderKey, abi.HeaderJob, abi.HeaderTicket, abi.HeaderNotBefore}
 
 func (d *Definition) checkContent() error {
-	for name := range d.Headers {
+	for name, values := range d.Headers {
+		if len(values) == 0 {
+			return invalidf("the header %.100s has no value; give it one, or leave it out", name)
+		}
 		is := func(other string) bool { return strings.EqualFold(name, other) }
 		if strings.HasPrefix(strings.ToLower(name), "schedule-") || slices.ContainsFunc(onceOnly, is) {
 			return invalidf("a schedule cannot have the header %.100s, because the host sets that for each message", name)

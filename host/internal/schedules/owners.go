@@ -106,6 +106,9 @@ func (s *Schedules) admit(ctx context.Context, r *api.Request, e *entry) error {
 		return invalidf("%.100q is not a job name; %s", e.Job, config.JobNameRule)
 	case named != "" && cmp.Or(e.Customer, named) != named:
 		return invalidf("the job or the message belongs to the customer %.100s, not to %s", named, e.Customer)
+	case named == "" && e.Customer != "" && cmp.Or(c.Customer, settings.Fair) == "": // a pause or an erasure would miss its messages
+		return invalid(`the hosts do not know where a message names its customer; add customer = "header:Customer" ` +
+			"at the top of the configuration, and reload")
 	case named == "" && e.Customer != "" && strings.HasPrefix(string(cmp.Or(c.Customer, settings.Fair)), "json:"):
 		return invalidf("messages name their customer at %s, so the payload must have %s there", cmp.Or(c.Customer, settings.Fair), e.Customer)
 	}
@@ -137,11 +140,18 @@ func (s *Schedules) checkMessage(ctx context.Context, r *api.Request, e *entry) 
 // checkRoom refuses a schedule for which there is no room. old is the one that it replaces, or nil. Changes through several
 // hosts at the same moment can exceed a bound.
 func (s *Schedules) checkRoom(by api.Caller, old, e *entry) error {
-	count, size, ofCustomer := 1, e.size(), 1
+	count, size, ofCustomer, b := 1, e.size(), 1, s.boundsOf(e)
+	sameShare := func(other *entry) bool {
+		if other == nil || !other.OfPlan || other.Customer != e.Customer {
+			return false
+		}
+		owner := s.site.Owners(s.handlerOf(other))
+		return owner.Customer == e.Customer && owner.Plan == b.plan
+	}
 	s.store.entries(func(other *entry) bool {
 		if other.parsed.Name != e.parsed.Name {
 			count, size = count+1, size+other.size()
-			if other.Customer == e.Customer && other.OfPlan && s.site.Owners(s.handlerOf(other)).Customer == e.Customer {
+			if sameShare(other) {
 				ofCustomer++
 			}
 		}
@@ -153,8 +163,8 @@ func (s *Schedules) checkRoom(by api.Caller, old, e *entry) error {
 	} else if by.Limited() {
 		tenths = 5
 	}
-	switch b := s.boundsOf(e); {
-	case e.OfPlan && ofCustomer > b.count && (old == nil || !old.OfPlan || old.Customer != e.Customer):
+	switch {
+	case e.OfPlan && ofCustomer > b.count && !sameShare(old):
 		return shipping.Refuse("plan %s allows the customer %s %d schedules; remove one first", b.plan, e.Customer, b.count)
 	case old == nil && count > maxStored*tenths/10, (old == nil || e.size() > old.size()) && size > maxStoredBytes*tenths/10:
 		return shipping.Refuse("the store has room for %d schedules with %s in all, and this token may fill %d%% of it; remove some",
@@ -169,9 +179,10 @@ func (s *Schedules) Erase(ctx context.Context, customer string, covers func(queu
 		return 0, nil
 	}
 	_, err := s.store.refresh(ctx) // if that fails, the host's copy still has most of them
-	all := s.store.entries(func(e *entry) bool { return e.Customer == customer && covers(e.Queue, s.handlerOf(e)) })
+	meant := func(e *entry) bool { return e.Customer == customer && covers(e.Queue, s.handlerOf(e)) }
+	all := s.store.entries(meant)
 	for i := 0; i < len(all) && !dryRun; i++ {
-		if err := s.store.remove(ctx, all[i].parsed.Name); err != nil {
+		if err := s.store.remove(ctx, all[i].parsed.Name, meant); err != nil {
 			return i, err
 		}
 	}

@@ -55,8 +55,9 @@ type store struct {
 
 	// busy holds a token during a refresh or a change. It guards the fields until mu.
 	busy    chan struct{}
-	text    []byte // of the list
-	last    change // the newest one in it; zero if there is none
+	text    []byte   // of the list
+	last    change   // the newest one in it; zero if there is none
+	own     []change // listed by this host since it has last read the list
 	awaited map[change]time.Time
 	removed map[string]int64 // when, for repair
 	counted time.Time
@@ -144,7 +145,7 @@ func (s *store) refresh(ctx context.Context) (changing bool, err error) {
 
 func (s *store) refreshLocked(ctx context.Context) (changing bool, err error) {
 	text, err := s.readList(ctx, s.existing)
-	if err == nil && !bytes.Equal(text, s.text) {
+	if err == nil && (!bytes.Equal(text, s.text) || len(s.own) > 0) {
 		err = s.takeList(ctx, text)
 	}
 	if err == nil && len(s.awaited) == 0 && time.Since(s.counted) >= countEvery {
@@ -233,21 +234,23 @@ func decodeList(text []byte) []change {
 
 // takeList finds out from a new list what to read.
 func (s *store) takeList(ctx context.Context, text []byte) error {
-	list, known := decodeList(text), -1
+	list := decodeList(text)
 	for _, c := range list {
 		if c.Removes {
 			s.noteRemoval(c.Name, c.At)
 		}
 	}
-	if s.last.At != 0 {
-		known = slices.Index(list, s.last)
-		overtaken := len(list) == maxChanges && list[0].At > s.last.At
-		if known < 0 && !overtaken {
-			if err := s.repair(ctx); err != nil {
-				return fmt.Errorf("write back the schedules that the store has lost: %w", err)
-			}
+	lost := func(c change) bool {
+		overtaken := len(list) == maxChanges && list[0].At > c.At
+		return c.At != 0 && !overtaken && !slices.Contains(list, c)
+	}
+	if lost(s.last) || slices.ContainsFunc(s.own, lost) {
+		if err := s.repair(ctx); err != nil {
+			return fmt.Errorf("write back the schedules that the store has lost: %w", err)
 		}
 	}
+	s.own = nil
+	known := slices.Index(list, s.last)
 	news := list[known+1:]
 	if known < 0 || slices.ContainsFunc(news, func(c change) bool { return c.Name == "" }) {
 		if err := s.readAll(ctx); err != nil {

@@ -296,6 +296,65 @@ func TestRestoredStore(t *testing.T) {
 	}
 }
 
+// The store loses a change before the host that has made it polls again.
+func TestStoreLosesTheLastChange(t *testing.T) {
+	for want, handle := range map[string]func(*Schedules, *api.Request) (any, error){"10new 20new": set, "": remove} {
+		inWorld(t, func(w *world) {
+			s, stop := w.start()
+			w.do(s, set, "s", `"every":"10s","payload":"old"`)
+			w.until(4.05)
+			backup := map[string][]byte{}
+			for _, key := range []string{changesKey, entryPrefix + "s"} {
+				backup[key], _ = w.bucket.Get(w.t.Context(), []byte(key))
+			}
+			w.do(s, handle, "s", `"every":"10s","payload":"new"`)
+			for key, value := range backup {
+				w.check(w.bucket.Put(w.t.Context(), []byte(key), value, 0))
+			}
+			w.until(15)
+			stop()
+			w.start()
+			w.until(21)
+			w.hasSent("s", want)
+		})
+	}
+}
+
+func TestScheduleThatIsNoLongerHeldBeginsWithItsNextTime(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.do(w.idle(), set, "s", `"every":"10s","missed":"all"`)
+		w.owners["j"] = record.Owner{ID: "1", Plan: "p", Customer: "acme"}
+		s, _ := w.start()
+		w.until(45)
+		w.do(s, set, "s", `"every":"10s","missed":"all","job":"other"`)
+		w.until(61)
+		w.hasSent("s", "50 60")
+	})
+}
+
+func TestErasureLeavesTheNextHolderOfAName(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.config.Customer = "header:Customer"
+		behind := w.idle()
+		w.do(behind, set, "s", `"every":"10s","customer":"acme"`)
+		w.do(w.idle(), set, "s", `"every":"10s","customer":"bolt"`)
+		w.check(behind.store.remove(w.t.Context(), "s", func(e *entry) bool { return e.Customer == "acme" }))
+		w.start()
+		w.until(11)
+		w.hasSent("s", "10")
+	})
+}
+
+func TestZoneIsSpelledAsOnAllHosts(t *testing.T) {
+	if _, err := sharedZone("Mexico/BajaSur"); err != nil {
+		t.Fatal(err)
+	}
+	_, elsewhere := loadZone("mexico/bajasur")
+	if _, here := sharedZone("mexico/bajasur"); here != elsewhere {
+		t.Errorf("%v here, but %v on a host that has not used the zone", here, elsewhere)
+	}
+}
+
 // A host that the list has overtaken reads everything, and does not bring back what was removed meanwhile.
 func TestHostFarBehind(t *testing.T) {
 	inWorld(t, func(w *world) {
@@ -323,7 +382,9 @@ func TestPlansAndTokens(t *testing.T) {
 		w.config.Customer = "header:Customer"
 		w.owners["a"], w.owners["b"] = record.Owner{ID: "1", Plan: "p", Customer: "acme"}, record.Owner{ID: "2", Plan: "p", Customer: "bolt"}
 		w.config.Plans = map[string]config.Plan{"p": {Customer: config.CustomerLimits{Schedules: new(2), ScheduleInterval: 24 * time.Hour}}}
+		w.owners["c"], w.config.Plans["q"] = record.Owner{ID: "3", Plan: "q", Customer: "acme"}, w.config.Plans["p"]
 		s := w.idle()
+		w.do(s, set, "elsewhere", `"job":"c","cron":"@yearly"`) // counts only in its own plan
 		tokenOf := func(customer string) api.Caller {
 			return api.Caller{Places: []string{"q/*"}, Scope: shipping.Scope{Token: "t", Plans: []string{"p"}, Customer: customer}, OwnerOf: s.site.Owners}
 		}
@@ -360,7 +421,7 @@ func TestPlansAndTokens(t *testing.T) {
 		}
 		w.hasSent("two", "")
 		w.hasSent("three", "86400 259200")
-		if n, err := s.Erase(w.t.Context(), "acme", func(string, string) bool { return true }, false); n != 2 || err != nil || len(s.store.slots) != 1 {
+		if n, err := s.Erase(w.t.Context(), "acme", func(string, string) bool { return true }, false); n != 3 || err != nil || len(s.store.slots) != 1 {
 			t.Errorf("erased %d, %v, and left %v", n, err, s.store.slots)
 		}
 	})
@@ -426,6 +487,8 @@ func TestWrongDefinitions(t *testing.T) {
 			`"every":"1m","timezone":"Asia/Tokyo"`:                               "use cron",
 			`"every":"1m","missed":"some"`:                                       "last, none or all",
 			`"every":"1m","evry":"1m"`:                                           "unknown field",
+			`"every":"1m","headers":{"A":[]}`:                                    "has no value",
+			`"every":"1m","customer":"acme"`:                                     `add customer = "header:Customer"`,
 			`"every":"1m","overlap":"skip","missed":"all"`:                       "contradicts",
 			`"every":"1m","headers":{"guesthand-key":["k"]}`:                     "for each message",
 			`"every":"1m","payload":"` + strings.Repeat("x", MaxContent+1) + `"`: "32768 bytes",

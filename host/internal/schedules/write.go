@@ -17,7 +17,7 @@ func isFull(err error) bool {
 	return errors.Is(err, drivers.ErrQuota) || errors.Is(err, drivers.ErrFull)
 }
 
-// announce adds a change to the list, and returns its time.
+// announce adds a change to the list, and returns its time. The caller holds busy.
 func (s *store) announce(ctx context.Context, c change) (at int64, err error) {
 	err = cas.Retry(cas.Jitter(ctx), func() error {
 		old, err := s.readList(ctx, s.bucket)
@@ -34,6 +34,9 @@ func (s *store) announce(ctx context.Context, c change) (at int64, err error) {
 		}
 		return cas.Swap(ctx, s.bucket, []byte(changesKey), old, text, 0)
 	})
+	if err == nil {
+		s.own = append(s.own, c)
+	}
 	return c.At, err
 }
 
@@ -71,8 +74,9 @@ func (s *store) change(ctx context.Context, name string, edit func(old *entry) (
 	return next, err
 }
 
-// remove deletes a schedule, also from a store that is too full for a longer list.
-func (s *store) remove(ctx context.Context, name string) error {
+// remove deletes a schedule, also from a store that is too full for a longer list. It leaves a schedule that has taken the name
+// meanwhile, for which meant returns false.
+func (s *store) remove(ctx context.Context, name string, meant func(*entry) bool) error {
 	unlock, err := s.lock(ctx)
 	if err != nil {
 		return err
@@ -80,6 +84,13 @@ func (s *store) remove(ctx context.Context, name string) error {
 	defer unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeBudget)
 	defer cancel()
+	e, err := readEntry(ctx, s.existing, name)
+	if err != nil && !errors.Is(err, errUnreadable) {
+		return err
+	}
+	if e != nil && !meant(e) {
+		return nil
+	}
 	at, err := s.announce(ctx, change{Name: name, Removes: true})
 	if err != nil && !isFull(err) {
 		return err

@@ -31,7 +31,11 @@ func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resol
 	if err != nil {
 		return none, err
 	}
-	owner, err := s.ownership.ownerAfter(u, r, scopeIn(ctx))
+	asked := u
+	if u.Plan == "" && !r.Owner.Exists() { // the advice for a deploy with these would not help
+		asked.Customer, asked.Secrets = "", nil
+	}
+	owner, err := s.ownership.ownerAfter(asked, r, scopeIn(ctx))
 	if err != nil {
 		return none, err
 	}

@@ -103,6 +103,10 @@ func numbers(p host.Problem) string {
 		parts = append(parts, counted(p.Count, "message"))
 	case p.Kind == problems.Full:
 		parts = append(parts, counted(p.Count, "time"))
+	case p.Kind == "webhook":
+		parts = append(parts, counted(p.Count, "request"))
+	case p.Kind == "schedule":
+		parts = append(parts, counted(p.Count, "schedule"))
 	default:
 		parts = append(parts, counted(p.Count, "message")+" waiting")
 	}

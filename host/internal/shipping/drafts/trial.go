@@ -100,11 +100,9 @@ func (t *trial) delivery() *drivers.Delivery {
 func (t *trial) run(ctx context.Context, module []byte) (Report, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	leave, err := t.enterLimits(ctx, stop)
-	if err != nil {
+	if err := t.checkBudget(ctx); err != nil {
 		return Report{}, err
 	}
-	defer leave()
 	meter := feature.Of[usage.Usage](t.site.Parts).Meter
 	granted, closeHTTP := plugindir.WithHTTP(t.settings, t.handler, t.site.Host.Plugins.OnHTTP)
 	defer closeHTTP()
@@ -114,6 +112,11 @@ func (t *trial) run(ctx context.Context, module []byte) (Report, error) {
 		return Report{}, shipping.Refuse("the host refuses the draft: %v", err)
 	}
 	defer m.Close()
+	leave, err := t.enterLimits(ctx, stop) // only now, so that no real message waits for a compilation
+	if err != nil {
+		return Report{}, err
+	}
+	defer leave()
 	if err := m.Start(ctx); err != nil {
 		return Report{}, shipping.Refuse("the host refuses the draft: %v", err)
 	}
@@ -124,14 +127,22 @@ func (t *trial) run(ctx context.Context, module []byte) (Report, error) {
 	return t.report(r, m.Info().Digest), nil
 }
 
+func (t *trial) checkBudget(ctx context.Context) error {
+	limiter, h := t.site.Host.Limits(t.message.Queue), &t.handler
+	if limiter == nil || len(h.Limits) == 0 {
+		return nil
+	}
+	if _, until := limiter.OverBudget(ctx, h.Job, h.Limits, t.delivery()); !until.IsZero() {
+		return later("the processor time of %s is spent; try again at %s", h.Customer, until.UTC().Add(time.Second).Format(time.RFC3339))
+	}
+	return nil
+}
+
 // enterLimits takes from the shared limits what a message would. lost is called if another host may have taken the slot.
 func (t *trial) enterLimits(ctx context.Context, lost func()) (leave func(), err error) {
 	limiter, h := t.site.Host.Limits(t.message.Queue), &t.handler
 	if limiter == nil || len(h.Limits) == 0 {
 		return func() {}, nil
-	}
-	if _, until := limiter.OverBudget(ctx, h.Job, h.Limits, t.delivery()); !until.IsZero() {
-		return nil, later("the processor time of %s is spent; try again at %s", h.Customer, until.UTC().Add(time.Second).Format(time.RFC3339))
 	}
 	ctx, cancel := context.WithTimeout(ctx, limitsBudget)
 	defer cancel()

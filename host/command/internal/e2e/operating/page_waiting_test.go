@@ -31,7 +31,7 @@ func lists(b *sitetest.Tab, table string, n int) {
 func TestPageOfSchedules(t *testing.T) {
 	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
-	s := sitetest.New(t, fmt.Sprintf(pageConfig, address)+
+	s := sitetest.New(t, "customer = 'header:Customer'\n"+fmt.Sprintf(pageConfig, address)+
 		"[schedules.report]\ncron = '0 6 29 2 *'\nqueue = 'default'\njob = 'orders'\npayload = '0'\n")
 	s.Puppet("orders")
 	s.Start()

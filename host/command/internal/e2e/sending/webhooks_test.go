@@ -105,7 +105,7 @@ func TestWebhooks(t *testing.T) {
 	post("slow", "wrong", "", 401, "wrong") // does not use up the rate
 	post("slow", "first", "", 200, "id")
 	post("slow", "first", "", 429, "too many")
-	s.Says("status", sitetest.ExitNotFine, "webhook shop has refused requests: the signature is wrong", "raise max_size", "raise rate")
+	s.Says("status", sitetest.ExitNotFine, "webhook shop has refused requests: the signature is wrong", "raise max_size", "raise rate", "1 request")
 	if n := s.Metric(`guesthand_webhook_requests_total{result="wrong_signature",webhook="shop"}`); n != 1 {
 		t.Errorf("the metrics count %v wrong signatures, want 1", n)
 	}
