@@ -57,7 +57,7 @@ func TestPageOfSchedules(t *testing.T) {
 	b.Follow("New schedule")
 	fill(`{schedule: 'sync.a', cron: '0 6 29 2', job: 'orders', customer: 'acme', payload: '<b>é', headers: 'Kind: full'}`)
 	b.Sees("it has 4 of 5 fields")
-	b.Inspect("#/schedules/new")
+	b.Inspect("#/schedules/new?narrow")
 	fill(`{schedule: 'sync.a', cron: '0 6 29 2 *', job: 'orders', customer: 'acme', payload: '<b>é', headers: 'Kind: full'}`)
 	b.Sees("Its next times are", "orders on default for acme")
 	b.Inspect("#/schedules?narrow")
