@@ -215,7 +215,7 @@ func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *
 		if claim.By != s.id && now.Before(claim.Until) {
 			return errBusy
 		}
-		if now.Sub(claim.Due) <= lateness { // else the time was missed, and c.due decides
+		if now.Sub(claim.Due) <= lateness || c.Missed == MissedAll { // else the time was missed, and c.due decides
 			if err := s.send(ctx, now, c, &state, claim.Due); err != nil {
 				return err
 			}

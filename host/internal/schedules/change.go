@@ -97,7 +97,7 @@ func set(s *Schedules, r *api.Request) (any, error) {
 				old.restart(e.Since, held)
 			}
 			e.Revision, e.Paused, e.Since, e.Owed = old.Revision, old.Paused, old.Since, old.Owed
-			e.State, e.Notes, e.text = old.State, old.Notes, old.text
+			e.State, e.Claimed, e.Notes, e.text = old.State, old.Claimed, old.Notes, old.text
 		}
 		return &e, s.checkRoom(r.Caller, old, &e)
 	})

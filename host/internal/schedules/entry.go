@@ -33,6 +33,8 @@ type entry struct {
 	// Since is when the present times began. Owed are earlier times that did not have their messages then.
 	Since time.Time   `json:"since"`
 	Owed  []time.Time `json:"owed,omitempty"`
+	// Claimed is when a host has last begun to send a message, unless that send has failed.
+	Claimed time.Time `json:"claimed,omitzero"`
 
 	State schedule.State `json:"state"`
 	// Notes has what package schedule would keep under the keys NAME/NOTE.
@@ -85,16 +87,32 @@ func (e *entry) write(ctx context.Context, b cas.Bucket) error {
 // lateness is how long package schedule sends a time that was claimed. An older time is missed.
 const lateness = time.Minute
 
+// missedUntil returns the last moment whose time is missed if it has no message yet. A time that has only waited for the claims of
+// hosts that died is not missed, however many died in a row.
+func (e *entry) missedUntil(now time.Time) time.Time {
+	late := now.Add(-lateness)
+	switch claim := e.State.Claim; {
+	case e.Claimed.Before(late) || e.parsed.Skip:
+		return late
+	case claim == nil:
+		return e.State.Last
+	case claim.Due.After(late):
+		return late
+	default:
+		return claim.Due.Add(-1)
+	}
+}
+
 // owed returns the times before Since that can still get their messages.
 func (e *entry) owed(now time.Time) []time.Time {
-	return slices.DeleteFunc(slices.Clone(e.Owed), func(t time.Time) bool { return !t.After(e.State.Last) || now.Sub(t) >= lateness })
+	return slices.DeleteFunc(slices.Clone(e.Owed), func(t time.Time) bool { return !t.After(latest(e.State.Last, e.missedUntil(now))) })
 }
 
 // restart ends the present times, so that others can begin now. Their last ones are owed, unless the schedule was not sending, or
 // may skip them.
 func (e *entry) restart(now time.Time, held bool) {
 	e.Owed = e.owed(now)
-	from, owes := latest(e.State.Last, e.Since, now.Add(-lateness)), !held && e.Paused.IsZero() && !e.parsed.Skip
+	from, owes := latest(e.State.Last, e.Since, e.missedUntil(now)), !held && e.Paused.IsZero() && !e.parsed.Skip
 	for t := e.parsed.Times.Next(from); owes && !t.IsZero() && !t.After(now); t = e.parsed.Times.Next(t) {
 		e.Owed = append(e.Owed, t)
 	}
@@ -152,7 +170,11 @@ func (v *view) Replace(ctx context.Context, _, _, value []byte, _ time.Duration)
 	err := v.update(ctx, func(e *entry) bool {
 		changed = e.Revision != revision
 		allowed := sameState(e.State, before) && !(claims && changed)
-		e.State = state
+		if e.State = state; claims && !sameClaim(state.Claim, before.Claim) {
+			e.Claimed = time.Now().UTC()
+		} else if state.Claim != nil && !claims {
+			e.Claimed = time.Time{}
+		}
 		return allowed
 	})
 	if err == nil && changed { // the scheduler still has the old definition, and must not go on
@@ -160,6 +182,8 @@ func (v *view) Replace(ctx context.Context, _, _, value []byte, _ time.Duration)
 	}
 	return err
 }
+
+func sameClaim(a, b *schedule.Claim) bool { return b != nil && a.Until.Equal(b.Until) }
 
 func sameState(a, b schedule.State) bool {
 	x, _ := json.Marshal(a) // both have been JSON

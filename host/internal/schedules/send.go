@@ -107,7 +107,8 @@ func (s *Schedules) work(ctx context.Context, sl *slot) {
 func (s *Schedules) step(ctx context.Context, v *view, sl *slot) (next time.Time, again bool, err error) {
 	e, now := v.entry, time.Now()
 	c, state, owed := e.parsed, e.State, e.owed(now)
-	claimed := state.Claim != nil && now.Sub(state.Claim.Due) < lateness
+	missedUntil := e.missedUntil(now)
+	claimed := state.Claim != nil && state.Claim.Due.After(missedUntil)
 	switch {
 	case !e.Paused.IsZero() && len(owed) == 0:
 		return time.Time{}, false, nil
@@ -117,11 +118,14 @@ func (s *Schedules) step(ctx context.Context, v *view, sl *slot) (next time.Time
 	case state.Claim != nil && now.Before(state.Claim.Until):
 		return now, false, nil
 	case len(owed) > 0: // a scheduler sends a claim that has run out, also if its schedule has no times
-		if c.Times = (schedule.Times{}); !claimed {
+		if c.Times, c.Missed = (schedule.Times{}), schedule.MissedAll; !claimed {
 			state.Claim = &schedule.Claim{Due: owed[0]}
 		}
 	default:
 		state.Last = latest(state.Last, e.Since)
+		if from := latest(state.Last, missedUntil); now.Sub(c.Times.Next(from)) >= lateness && e.Claimed.After(now.Add(-lateness)) && !c.Skip {
+			state.Last, c.Missed = from, schedule.MissedAll
+		}
 		if least := s.boundsOf(e).interval; e.Shortest < least { // the plan was lowered
 			state.Last = latest(state.Last, state.Sent.Add(least-1))
 		}

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -207,6 +208,33 @@ func TestChangeOfTimesLosesNoTime(t *testing.T) {
 		w.until(61)
 		w.hasSent("s", "5 12 19 26 32 36 40 60")
 	})
+}
+
+// Three hosts die in a row while they send, so the schedule waits for their claims for 90 seconds. This broker drops no repeats.
+func TestDeathsInARowLoseNoTime(t *testing.T) {
+	for every, want := range map[string]string{"20s": "20 20 20 20 40 60 80 100 120", "7s": "20 20 20 20 40 60 80 89 96 103 110 117"} {
+		inWorld(t, func(w *world) {
+			w.do(w.idle(), set, "s", `"every":"20s"`)
+			deaths := 0
+			var die func()
+			die = func() {
+				w.locked(func() {
+					if deaths++; deaths < 3 {
+						w.onSend = die
+					}
+				})
+				runtime.Goexit()
+			}
+			w.onSend = die
+			for range 4 {
+				w.start()
+			}
+			w.until(85)
+			w.do(w.idle(), set, "s", `"every":"`+every+`"`)
+			w.until(121)
+			w.hasSent("s", want)
+		})
+	}
 }
 
 func TestMissedTimesOfStoredSchedules(t *testing.T) {

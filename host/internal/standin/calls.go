@@ -41,7 +41,7 @@ func (x Call) Called() string { return cmp.Or(x.Name, x.Method) }
 func (x Call) Aim() string    { return cmp.Or(x.Target, x.URL) }
 
 func (x Call) matches(c *engine.OutsideCall) bool {
-	return cmp.Or(x.Called(), c.Name) == c.Name && strings.Contains(c.Target, x.Aim()) && x.Sent.Matches(c.Body)
+	return strings.EqualFold(cmp.Or(x.Called(), c.Name), c.Name) && strings.Contains(c.Target, x.Aim()) && x.Sent.Matches(c.Body)
 }
 
 func (x Call) answer() engine.Answer {
