@@ -442,8 +442,12 @@ func TestPlansAndTokens(t *testing.T) {
 			}
 		}
 		w.config.Plans["p"] = config.Plan{Customer: config.CustomerLimits{ScheduleInterval: 48 * time.Hour}}
-		w.start()
-		w.until(4.5 * 86400)
+		for day := 1.0; day <= 4; day++ {
+			w.until(day*86400 - 5)
+			_, stop := w.start()
+			w.until(day*86400 + 5)
+			stop()
+		}
 		if customer, _ := w.sent[0].Headers.Get("Customer"); customer != "bolt" {
 			t.Errorf("the message names the customer %q", customer)
 		}

@@ -57,7 +57,7 @@ func TestStoredSchedules(t *testing.T) {
 // a tenth of the schedules get other times or payloads. Each due time has exactly one message.
 func TestStoredSchedulesUnderKill(t *testing.T) {
 	if !fleetSoak {
-		t.Skip("takes six minutes: make soak-fleet")
+		t.Skip("takes five minutes: make soak-fleet")
 	}
 	const count, kills, interval = 1000, 10, 5 * time.Second
 	for _, driver := range []string{"nats", "redis", "postgres"} {
