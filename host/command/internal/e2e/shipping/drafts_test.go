@@ -28,7 +28,7 @@ kv = {}
 send = ["q"]
 http = { allow = [%q], allow_private = ["127.0.0.1"] }
 [plans.tight]
-timeout = "300ms"
+cpu = "500ms"
 limits = [{ cpu = "1s/d" }]
 [plans.rare]
 limits = [{ rate = "1/d" }]
@@ -105,7 +105,7 @@ func TestTry(t *testing.T) {
 			t.Errorf("token %s: %s, want %q", token, out, want)
 		}
 	}
-	s.Says("try loop own.js --plan tight", sitetest.ExitNotFine, "deadline of 300ms", "own.js:1")
+	s.Says("try loop own.js --plan tight", sitetest.ExitNotFine, "500ms", "own.js:1")
 	hosttest.Eventually(t, sitetest.Patience, "drafts to spend the budget", func() bool {
 		_, talk, _ := s.Do("try", "j"+strings.ToLower(rand.Text()), "own.js", "--plan", "tight", "--customer", "loop") // a new name has no new budget
 		return strings.Contains(talk, "processor time of loop is spent")
