@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -17,7 +16,6 @@ const (
 	// restShare is how much longer than a search the pause after it lasts. A broker may have to read a long queue.
 	restShare = 20
 	maxLooks  = 1024
-	transit   = 200 * time.Millisecond
 )
 
 // search finds the end of a message whose host was killed at that moment, or that left its queue while no host ran. It asks the
@@ -56,6 +54,10 @@ func (s *search) ask(ctx context.Context, queue, id string) (gone bool, err erro
 	if err != nil || counts.Depth == 0 {
 		return err == nil, err
 	}
+	// In a fair queue, a message that a host has put back can stay ready for long, and such a broker's search misses it.
+	if !q.Info().Caps.FindReady && s.site.Config().Queues[queue].Fair != "" && counts.InFlight > 0 {
+		return false, nil
+	}
 	finder, ok := q.(drivers.Finder)
 	l, began := s.lookAt(queue, id), time.Now()
 	if !ok || id == "" || began.Before(l.next) {
@@ -63,10 +65,6 @@ func (s *search) ask(ctx context.Context, queue, id string) (gone bool, err erro
 	}
 	absent, err := s.isAbsent(ctx, finder, queue, id)
 	l.next = time.Now().Add(restShare * time.Since(began))
-	if absent { // a message on its way from the broker to a host is at neither
-		clock.Sleep(ctx, transit)
-		absent, err = s.isAbsent(ctx, finder, queue, id)
-	}
 	if !absent {
 		l.absent = time.Time{}
 		return false, err

@@ -53,6 +53,23 @@ func TestStoredSchedules(t *testing.T) {
 	}
 }
 
+// The message of a paused job in a fair queue has not ended, although neither the broker's search nor a host has it.
+func TestScheduleSkipsInAFairQueue(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, "[brokers.b]\ndriver = 'embedded'\n[queues.q]\nbroker = 'b'\nfair = 'header:Customer'\n[admin]\nlisten = 'none'\n")
+	s.Puppet("puppet")
+	s.Start()
+	s.Must("pause", "q/puppet")
+	s.Must("schedules", "set", "tick", "--every", "1s", "--queue", "q", "--job", "puppet", "--customer", "acme", "--overlap", "skip")
+	hosttest.Eventually(t, sitetest.Patience, "twelve skipped times", func() bool {
+		all, err := s.Client().Schedules(t.Context())
+		return err == nil && all[0].Skipped >= 12
+	})
+	if n := s.Depth("q"); n != 1 {
+		t.Errorf("the schedule has sent %d messages", n)
+	}
+}
+
 // Three hosts send the messages of 1,000 schedules every 5 seconds. One host is killed while they do, ten times. Before each kill,
 // a tenth of the schedules get other times or payloads. Each due time has exactly one message.
 func TestStoredSchedulesUnderKill(t *testing.T) {
