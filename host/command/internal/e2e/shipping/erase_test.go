@@ -605,7 +605,7 @@ func TestPageOfCustomers(t *testing.T) {
 	b.Sees("no such value")
 	b.Open("#/customers")
 	b.Click("Erase")
-	b.Sees("1 handler, 1 secret, 1 stored value")
+	b.Sees("1 handler, 1 secret, 0 schedules, 1 stored value")
 	b.Until(`Boolean(document.querySelector('#confirm-typed').value = 'eve')`)
 	b.Press("#confirm-yes")
 	b.Sees("eve is erased", "There is no such customer")
