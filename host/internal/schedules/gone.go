@@ -55,7 +55,7 @@ func (s *search) ask(ctx context.Context, queue, id string) (gone bool, err erro
 		return err == nil, err
 	}
 	// In a fair queue, a message that a host has put back can stay ready for long, and such a broker's search misses it.
-	if !q.Info().Caps.FindReady && s.site.Config().Queues[queue].Fair != "" && counts.InFlight > 0 {
+	if !q.Info().Caps.FindReady && s.site.Config().Queues[queue].Fair != "" {
 		return false, nil
 	}
 	finder, ok := q.(drivers.Finder)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -115,7 +116,7 @@ func strictQuery(r *api.Request, known ...string) (url.Values, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the query cannot be read (%v): %w", err, drivers.ErrInvalid)
 	}
-	for name := range q {
+	for _, name := range slices.Sorted(maps.Keys(q)) {
 		if !slices.Contains(known, name) {
 			return nil, fmt.Errorf("the query has %.100q, but this route takes only %s: %w", name, strings.Join(known, ", "), drivers.ErrInvalid)
 		}
