@@ -92,6 +92,7 @@
   }
 
   function send(message) {
+    if (message?.queue === undefined) throw new TypeError("send takes one object that names a queue: send({ queue, job, payload })");
     const doing = `send to ${message.queue}`;
     worker?.tellSide();
     check(doing, host.messageSend(headOf(doing, message), data(message.payload)));

@@ -104,8 +104,8 @@ func newCustomerErase(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "erase NAME", Short: "Delete all that a customer has, except its usage", Args: cobra.ExactArgs(1),
 		Long: "Delete a customer's handlers with their secrets and stored values, and its schedules, waiting messages, dead letters,\n" +
-			"results, runs and logs, on all hosts and in the history. This cannot be undone. Without --yes, the command only\n" +
-			"shows what it would delete, and the exit status is 2. If it fails, repeat it.\nA host that is away erases its part when it returns.",
+			"results, runs and logs, on all hosts and in the history. This cannot be undone. Without --yes, the command lists\n" +
+			"the customer's data, deletes nothing, and exits with status 2. Repeat an erasure that has failed.\nA host that is away erases its part when it returns.",
 		Example: "  guesthand customers erase acme\n  guesthand customers erase acme --yes",
 		RunE: func(c *cobra.Command, args []string) error {
 			held, err := askCustomer[customers.Holdings](c, g, http.MethodGet, args[0], "")

@@ -170,9 +170,10 @@ func TestTutorial(t *testing.T) {
 	// The runner's checkout has no .env. Its version returns what the samples expect.
 	r.typeIn("mkdir ../runner && cp -r config.toml order *.sh ../runner", "")
 	r.typeIn("cd ../runner", "")
-	r.typeIn("(cat order/handler.js.good; echo // changed) > order/handler.js && sh test.sh", "")
+	r.typeIn("(cat order/handler.js.good; echo 'globalThis.changed = true;') > order/handler.js && sh test.sh", "")
 	r.env = append(r.env, "GUESTHAND_TOKEN="+token, "HOST=http://127.0.0.1:"+r.ports.Replace("7070"))
 	const traffic = "guesthand send -c ../shop/config.toml default order --payload @order/payloads/tea.json --count 100"
-	r.typeIn("(sh ship.sh; echo $? > status) & until [ -s status ]; do "+traffic+" --wait > /dev/null; done; exit $(cat status)", "")
+	r.typeIn("(sh ship.sh; echo $? > status) & until [ -s status ]; do "+traffic+" > /dev/null || exit; done; echo status $(cat status)",
+		"... was accepted ... status 0")
 	r.typeIn(`guesthand rollback order --host "$HOST"`, "")
 }

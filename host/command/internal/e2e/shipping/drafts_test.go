@@ -43,6 +43,7 @@ const counter = `export default async (m) => {
   const count = Number(guesthand.kv.getText("count") ?? 0) + 1;
   guesthand.kv.put("count", String(count));
   if (m.text === "foreign") guesthand.send({ queue: "q", job: "own", payload: "" });
+  if (m.text === "apart") guesthand.send("q", "job", "");
   if (m.text === "all") {
     console.warn("the key is " + guesthand.secret("KEY"));
     await fetch(guesthand.config("url"));
@@ -91,6 +92,7 @@ func TestTry(t *testing.T) {
 	s.Write("closed.toml", "config = { url = 'https://shop.invalid' }")
 	s.Says("try job draft.js --payload all --answers answers.json --sidecar closed.toml", sitetest.ExitNotFine, "http.allow")
 	s.Says("try job draft.js --payload foreign", sitetest.ExitNotFine, "not a handler of the customer acme")
+	s.Says("try job draft.js --payload apart", sitetest.ExitNotFine, "send({ queue, job, payload })")
 	runs("2 11 acme")
 	if n := len(s.Runs()); n != 2 || requests.Load() != 1 || s.Depth("q") != 0 {
 		t.Errorf("the drafts have left %d runs, %d requests or messages", n-2, requests.Load())
