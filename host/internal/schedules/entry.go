@@ -33,7 +33,7 @@ type entry struct {
 	// Since is when the present times began. Owed are earlier times that did not have their messages then.
 	Since time.Time   `json:"since"`
 	Owed  []time.Time `json:"owed,omitempty"`
-	// Claimed is when a host has last begun to send a message, unless that send has failed.
+	// Claimed is when a host has last begun to send a time that was not missed, unless that send has failed.
 	Claimed time.Time `json:"claimed,omitzero"`
 
 	State schedule.State `json:"state"`
@@ -170,11 +170,13 @@ func (v *view) Replace(ctx context.Context, _, _, value []byte, _ time.Duration)
 	err := v.update(ctx, func(e *entry) bool {
 		changed = e.Revision != revision
 		allowed := sameState(e.State, before) && !(claims && changed)
-		if e.State = state; claims && !sameClaim(state.Claim, before.Claim) {
-			e.Claimed = time.Now().UTC()
-		} else if state.Claim != nil && !claims {
+		switch now := time.Now().UTC(); {
+		case claims && !sameClaim(state.Claim, before.Claim) && state.Claim.Due.After(e.missedUntil(now)):
+			e.Claimed = now
+		case !claims && state.Claim != nil && before.Claim != nil: // the send has failed
 			e.Claimed = time.Time{}
 		}
+		e.State = state
 		return allowed
 	})
 	if err == nil && changed { // the scheduler still has the old definition, and must not go on

@@ -18,7 +18,7 @@ func (s *store) repair(ctx context.Context) error {
 	own := map[string]entry{}
 	for name, sl := range s.slots {
 		e := *sl.entry
-		e.State.Last, e.State.Claim = sl.last, nil
+		e.State.Last, e.State.Claim, e.State.Awaited = sl.last, nil, false // the copy lacks the end of that message
 		if e.Revision > s.removed[name] {
 			own[name] = e
 		}
@@ -28,7 +28,7 @@ func (s *store) repair(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := each(ctx, slices.Collect(maps.Keys(s.removed)), s.removeAgain); err != nil {
+	if err := s.removeAllAgain(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeBudget)
@@ -65,6 +65,11 @@ func (s *store) writeBack(ctx context.Context, own entry) error {
 		}
 		return own.write(ctx, s.bucket)
 	})
+}
+
+// removeAllAgain repeats the removals that this host remembers. The caller holds busy.
+func (s *store) removeAllAgain(ctx context.Context) error {
+	return each(ctx, slices.Collect(maps.Keys(s.removed)), s.removeAgain)
 }
 
 func (s *store) removeAgain(ctx context.Context, name string) error {

@@ -244,15 +244,21 @@ func (s *store) takeList(ctx context.Context, text []byte) error {
 		overtaken := len(list) == maxChanges && list[0].At > c.At
 		return c.At != 0 && !overtaken && !slices.Contains(list, c)
 	}
+	checked := len(s.own) // a repair adds a change, which can be lost too
 	if lost(s.last) || slices.ContainsFunc(s.own, lost) {
 		if err := s.repair(ctx); err != nil {
 			return fmt.Errorf("write back the schedules that the store has lost: %w", err)
 		}
 	}
-	s.own = nil
 	known := slices.Index(list, s.last)
 	news := list[known+1:]
-	if known < 0 || slices.ContainsFunc(news, func(c change) bool { return c.Name == "" }) {
+	repaired := slices.ContainsFunc(news, func(c change) bool { return c.Name == "" })
+	if repaired && (known >= 0 || checked > 0) { // the host that has repaired may have missed a removal
+		if err := s.removeAllAgain(ctx); err != nil {
+			return err
+		}
+	}
+	if known < 0 || repaired {
 		if err := s.readAll(ctx); err != nil {
 			return err
 		}
@@ -262,6 +268,7 @@ func (s *store) takeList(ctx context.Context, text []byte) error {
 			s.awaited[c] = time.Now().Add(2 * storeBudget)
 		}
 	}
+	s.own = s.own[checked:]
 	if s.text, s.last = text, (change{}); len(list) > 0 {
 		s.last = list[len(list)-1]
 	}

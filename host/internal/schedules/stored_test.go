@@ -251,6 +251,18 @@ func TestMissedTimesOfStoredSchedules(t *testing.T) {
 	})
 }
 
+// A pause ends the messages for missed times. Only the times of the last minute are still sent.
+func TestPauseEndsACatchUp(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.do(w.idle(), set, "s", `"every":"50s","missed":"all"`)
+		w.until(420)
+		w.onSend = func() { w.do(w.idle(), pausing(true), "s", "") }
+		w.start()
+		w.until(600)
+		w.hasSent("s", "50 400")
+	})
+}
+
 func TestStoredScheduleSkips(t *testing.T) {
 	inWorld(t, func(w *world) {
 		s, _ := w.start()
@@ -331,14 +343,9 @@ func TestStoreLosesTheLastChange(t *testing.T) {
 			s, stop := w.start()
 			w.do(s, set, "s", `"every":"10s","payload":"old"`)
 			w.until(4.05)
-			backup := map[string][]byte{}
-			for _, key := range []string{changesKey, entryPrefix + "s"} {
-				backup[key], _ = w.bucket.Get(w.t.Context(), []byte(key))
-			}
+			restore := w.backUp("s")
 			w.do(s, handle, "s", `"every":"10s","payload":"new"`)
-			for key, value := range backup {
-				w.check(w.bucket.Put(w.t.Context(), []byte(key), value, 0))
-			}
+			restore()
 			w.until(15)
 			stop()
 			w.start()
@@ -346,6 +353,72 @@ func TestStoreLosesTheLastChange(t *testing.T) {
 			w.hasSent("s", want)
 		})
 	}
+}
+
+// backUp saves the list and one schedule.
+func (w *world) backUp(name string) (restore func()) {
+	backup := map[string][]byte{}
+	for _, key := range []string{changesKey, entryPrefix + name} {
+		backup[key], _ = w.bucket.Get(w.t.Context(), []byte(key))
+	}
+	return func() {
+		for key, value := range backup {
+			w.check(w.bucket.Put(w.t.Context(), []byte(key), value, 0))
+		}
+	}
+}
+
+// poll lets hosts look at the store, one after the other.
+func (w *world) poll(hosts ...*Schedules) {
+	for _, s := range hosts {
+		_, err := s.store.refresh(w.t.Context())
+		w.check(err)
+	}
+}
+
+func TestStoreLosesARepair(t *testing.T) {
+	inWorld(t, func(w *world) {
+		s := w.idle()
+		w.do(s, set, "s", `"every":"10s","payload":"old"`)
+		restore := w.backUp("s")
+		w.do(s, set, "s", `"every":"10s","payload":"new"`)
+		for range 2 {
+			restore()
+			w.poll(s)
+		}
+		w.start()
+		w.until(11)
+		w.hasSent("s", "10new")
+	})
+}
+
+func TestRepairByAHostThatHasMissedARemoval(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.idle(), w.idle()
+		w.do(a, set, "s", `"every":"10s"`)
+		w.poll(b)
+		w.do(a, remove, "s", "")
+		w.check(w.bucket.Clear(w.t.Context()))
+		w.poll(a, b, a)
+		w.start()
+		w.until(11)
+		w.hasSent("s", "")
+	})
+}
+
+// The host's copy is from a time when a message was running. The queue is never empty, so no search finds that message's end.
+func TestRepairWaitsForNoEarlierMessage(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.check(drivers.FirstError(w.queue.Send(w.t.Context(), []drivers.Message{{ID: "id", Job: "j"}})))
+		s, _ := w.start()
+		w.do(s, set, "s", `"every":"10s","overlap":"skip"`)
+		w.until(11)
+		w.do(s, set, "s", `"every":"10s","overlap":"skip","payload":"b"`)
+		s.noteEnd(w.t.Context(), ending{"q", "j", "id", w.sent[0].Headers}, true)
+		w.check(w.bucket.Clear(w.t.Context()))
+		w.until(21)
+		w.hasSent("s", "10 20b")
+	})
 }
 
 func TestScheduleThatIsNoLongerHeldBeginsWithItsNextTime(t *testing.T) {
