@@ -163,7 +163,7 @@ cover: ## run all tests and show what they cover; details in coverage.html
 	@go tool cover -html=coverage.out -o coverage.html
 	@go tool cover -func=coverage.out | tail -n 1
 
-bench: ## compare with other programs and write docs/reference/benchmarks.md (70 to 95 minutes, an idle machine)
+bench: ## compare with other programs and write docs/reference/benchmarks.md (about 100 minutes, an idle machine)
 	@.make/bench
 
 soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs on one queue, then N=1000000 messages; fails on a leak or a lost message
