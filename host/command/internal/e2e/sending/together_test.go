@@ -44,6 +44,8 @@ key = "env:key"
 broker = "b"
 [plans.basic.customer]
 schedule_interval = "1s"
+[admin]
+listen = "none"
 `)
 	s.Write(".env", "key=the-key-of-this-test")
 	s.Write("old", "the-old-one")
