@@ -324,6 +324,11 @@ type QueueOptions struct {
 	// KeepSettings leaves the settings of existing queues alone, even if guesthand created them.
 	// Commands that only read set it, because running hosts may use other settings.
 	KeepSettings bool
+	// FetchBytes is about how many bytes of payloads one call of Receive or ReceiveFrom should bring at most, because the host
+	// cannot know their size beforehand. One message may be larger. 0: the driver chooses.
+	FetchBytes int
+	// TempDir is where the driver may keep payloads that its broker has sent beyond FetchBytes. "": the system's folder.
+	TempDir string
 }
 
 // Info describes an open queue.

@@ -22,9 +22,11 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/admit"
 	"github.com/guesthand/guesthand/host/internal/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/celeryresults"
 	"github.com/guesthand/guesthand/host/internal/dead"
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill"
@@ -72,6 +74,8 @@ type Host struct {
 	name    string
 	version string
 	started time.Time
+	memory  uint64        // the limit of the whole process
+	held    *admit.Memory // the part of it for messages
 
 	shipping  *shipping.Shipper
 	plugins   *plugindir.Directory // of shipping
@@ -99,6 +103,13 @@ type Host struct {
 
 var _ Service = (*Host)(nil)
 
+// The parts of a host's memory that are not for instances, as divisors.
+const (
+	messagesPart = 4  // messages from their receipt until they are reported
+	fetchesPart  = 32 // what the requests of all queues bring at once, if their messages are larger than expected
+	leastFetch   = 256 << 10
+)
+
 // WorkerName names this process in dead letters, ledger and logs.
 func WorkerName() string {
 	name, err := os.Hostname()
@@ -122,7 +133,10 @@ func New(ctx context.Context, o Options) (*Host, error) {
 		intakes: map[string]*health.Intake{}}
 	h.surveyed.Store(&peers.Survey{})
 	h.current.Store(o.Config)
-	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait}, drivers.QueueOptions{})
+	h.memory = sysmem.Limit(o.Config.Memory)
+	h.held = admit.NewMemory(int64(sysmem.Part(h.memory, messagesPart)))
+	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait},
+		drivers.QueueOptions{FetchBytes: max(leastFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
 	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}, ends: &peers.Ends{},
 		stores: &fill.Board{}, markGauges: map[string]*fill.Gauge{}}
 	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
@@ -138,6 +152,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.openLimits(o.Config)
 	reporting := events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log}
 	runtag.Of(&reporting).Customer = h.customerOf
+	runtag.Of(&reporting).Hold = h.held.Count
 	h.events = events.New(reporting)
 	if err := h.open(ctx, o); err != nil {
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
@@ -172,6 +187,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	}
 	backends := celeryresults.New(results)
 	h.records = records.Open(records.Dir(c), h.recording, h.stores.Probe(recordsStore, h.log))
+	runtag.Of(h.records).Hold = h.held.Count
 	core := builtin.New(builtin.Stores{Counters: h.newCounters(c), Resources: h.resources, Celery: backends,
 		Journals: h.journal, Watch: &h.journals.watch, Merges: h.mergesOf, Records: h.records})
 	if err := h.openFeatures(ctx, h.forFeatures(o, core)); err != nil {
@@ -188,7 +204,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
 		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld, Past: h.past(),
 		Events: h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
-		OnEnd: h.messageEnded})
+		OnEnd: h.messageEnded, Memory: h.held})
 	if err := h.openStore(ctx, c); err != nil {
 		return err
 	}

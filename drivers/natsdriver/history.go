@@ -168,9 +168,9 @@ func (hi *history) readyWithoutTally(it *item, o *tallyIndex) bool {
 
 // inspectEach reads the tallies of the items whose indexes are in slow, and sets their states. An item whose tally
 // cannot be read keeps the state unknown.
-func (hi *history) inspectEach(ctx context.Context, items []item, slow []int) error {
+func (hi *history) inspectEach(ctx context.Context, items []*item, slow []int) error {
 	return inParallel(len(slow), func(k int) error {
-		it := &items[slow[k]]
+		it := items[slow[k]]
 		v, err := hi.inspect(ctx, &it.t, it.notBefore)
 		switch {
 		case err != nil:

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/drivers/internal/connect"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
 
 const (
@@ -337,7 +338,15 @@ func (p *pump) putBack(some []arrival) {
 
 // pullBytes returns the byte limit for one pull request of this queue.
 func (p *pump) pullBytes() int64 {
-	return max(pullBytes/int64(max(1, p.d.queues.Len())), p.d.nc.MaxPayload()+pullRoom)
+	return max(int64(queues.FetchBytes(p.o, pullBytes/max(1, p.d.queues.Len()))), p.d.nc.MaxPayload()+pullRoom)
+}
+
+// bufferedBytes returns the size of the payloads that wait for Receive. The caller holds p.mu.
+func (p *pump) bufferedBytes() (n int64) {
+	for i := range p.buf {
+		n += int64(len(p.buf[i].msg.Data))
+	}
+	return n
 }
 
 // pull sends a pull request, so that buffered and outstanding messages add up to n. It sends nothing until at least
@@ -356,7 +365,7 @@ func (p *pump) pull(n int) {
 	have := p.outstanding + len(p.buf)
 	want := within(min(n, maxPull), p.limits.batch) - have
 	stuck := len(p.buf) > 0 && p.buf[0].inspected // the first message waits for a tally that cannot be read
-	if want <= 0 || have > n/2 || stuck || p.verify || now.Before(p.retryAt) || p.closing.Load() {
+	if want <= 0 || have > n/2 || p.bufferedBytes() >= bytes/2 || stuck || p.verify || now.Before(p.retryAt) || p.closing.Load() {
 		p.mu.Unlock()
 		return
 	}

@@ -131,9 +131,9 @@ func (rc *receiver) deliver(ctx context.Context, batch []arrival) []*drivers.Del
 	if rc.lostPayloads(ctx, batch) {
 		return nil
 	}
-	items := make([]item, len(batch))
+	items := newItems(batch)
 	for i := range batch {
-		it := &items[i]
+		it := items[i]
 		if err := rc.decoder.fill(it, &batch[i]); err != nil {
 			it.state = finished
 			rc.log.Error("a message with an unknown subject for acknowledgements was ignored",
@@ -151,7 +151,7 @@ func (rc *receiver) deliver(ctx context.Context, batch []arrival) []*drivers.Del
 	birth := rc.inc.Load().birth
 	now := time.Now().UnixNano()
 	for i := range items {
-		it := &items[i]
+		it := items[i]
 		if it.t.owner == nil {
 			continue
 		}
@@ -184,6 +184,27 @@ func (rc *receiver) deliver(ctx context.Context, batch []arrival) []*drivers.Del
 	return ds
 }
 
+// sharedBytes is up to how many bytes of payloads the items of a batch share one allocation. A message that runs for a long time
+// keeps all payloads of its allocation in memory.
+const sharedBytes = 32 << 10
+
+// newItems returns an empty item for each message.
+func newItems(batch []arrival) []*item {
+	items := make([]*item, 0, len(batch))
+	for len(batch) > 0 {
+		n := 1
+		for bytes := len(batch[0].msg.Data); n < len(batch) && bytes+len(batch[n].msg.Data) <= sharedBytes; n++ {
+			bytes += len(batch[n].msg.Data)
+		}
+		shared := make([]item, n)
+		for i := range shared {
+			items = append(items, &shared[i])
+		}
+		batch = batch[n:]
+	}
+	return items
+}
+
 // dropExpired leaves out messages whose lease ended on the way, or while their tallies could not be read. The
 // server delivers them again.
 func (rc *receiver) dropExpired(batch []arrival) []arrival {
@@ -210,7 +231,7 @@ func (rc *receiver) lostPayloads(ctx context.Context, batch []arrival) bool {
 
 // sequenceWentBack reports whether the consumer sequence of a delivery is not higher than the previous sequence. That
 // means that the consumer was replaced, or that its server has lost some state.
-func (rc *receiver) sequenceWentBack(batch []arrival, items []item) bool {
+func (rc *receiver) sequenceWentBack(batch []arrival, items []*item) bool {
 	back := false
 	for i := range items {
 		if items[i].t.owner == nil || batch[i].inspected {
@@ -225,12 +246,12 @@ func (rc *receiver) sequenceWentBack(batch []arrival, items []item) bool {
 
 // inspectAll sets the state of the items that may have a tally; slow has their indexes. It takes at most half a lease,
 // so that there is time left to renew the messages whose tallies could not be read.
-func (rc *receiver) inspectAll(ctx context.Context, items []item, slow []int) {
+func (rc *receiver) inspectAll(ctx context.Context, items []*item, slow []int) {
 	half, cancel := context.WithTimeout(ctx, rc.lease.length()/2)
 	defer cancel()
 	err := rc.readTallyIndex(half, items, slow)
 	if err == nil {
-		slow = slices.DeleteFunc(slow, func(i int) bool { return rc.history.readyWithoutTally(&items[i], &rc.tallyIndex) })
+		slow = slices.DeleteFunc(slow, func(i int) bool { return rc.history.readyWithoutTally(items[i], &rc.tallyIndex) })
 		err = rc.history.inspectEach(half, items, slow)
 	}
 	if streamGone(err) && rc.o.Create {
@@ -262,7 +283,7 @@ func (o *tallyIndex) lacks(seq uint64) bool { return o.seqs != nil && !o.seqs[se
 
 // readTallyIndex reads which messages below the birth mark have a tally, once for each incarnation. A new host may find
 // a long backlog below the mark, and the index saves one request for each of those messages.
-func (rc *receiver) readTallyIndex(ctx context.Context, items []item, slow []int) error {
+func (rc *receiver) readTallyIndex(ctx context.Context, items []*item, slow []int) error {
 	firsts := 0
 	for _, i := range slow {
 		if items[i].first() {
@@ -284,10 +305,10 @@ func (rc *receiver) readTallyIndex(ctx context.Context, items []item, slow []int
 // consumers of subqueues expire and are created again. A message whose tally cannot be read comes again after its
 // lease.
 func (rc *receiver) deliverCopies(ctx context.Context, batch []arrival) (ds []*drivers.Delivery, err error) {
-	items := make([]item, len(batch))
+	items := newItems(batch)
 	all := make([]int, len(batch))
 	for i := range batch {
-		if err := rc.decoder.fill(&items[i], &batch[i]); err != nil {
+		if err := rc.decoder.fill(items[i], &batch[i]); err != nil {
 			return nil, err
 		}
 		rc.decoder.restoreOriginal(&items[i].d)
@@ -300,7 +321,7 @@ func (rc *receiver) deliverCopies(ctx context.Context, batch []arrival) (ds []*d
 		// After an error the index is nil, and each tally is read separately.
 		tallies.seqs, _ = rc.tally.sequences(ctx, 8*uint64(len(batch)))
 	}
-	all = slices.DeleteFunc(all, func(i int) bool { return rc.history.readyWithoutTally(&items[i], &tallies) })
+	all = slices.DeleteFunc(all, func(i int) bool { return rc.history.readyWithoutTally(items[i], &tallies) })
 	err = rc.history.inspectEach(ctx, items, all)
 	for i := range items {
 		if items[i].state == ready {

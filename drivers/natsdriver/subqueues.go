@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
 
 // subqueues implements drivers.Subqueues. It keeps a consumer for each subqueue, and uses the parts of the queue that
@@ -71,7 +72,7 @@ func (s *subqueues) ReceiveFrom(ctx context.Context, want map[string]int) (map[s
 		return nil, wrap(err, "receive "+s.n.queue)
 	}
 	names := slices.Collect(maps.Keys(want))
-	bytes := max(pullBytes/int64(max(1, len(names))), s.d.nc.MaxPayload()+pullRoom)
+	bytes := max(int64(queues.FetchBytes(s.o, pullBytes)/max(1, len(names))), s.d.nc.MaxPayload()+pullRoom)
 	batches := make([][]*drivers.Delivery, len(names))
 	err := inParallel(len(names), func(i int) (err error) {
 		arrived, failed := s.readFrom(ctx, names[i], want[names[i]], bytes)

@@ -27,7 +27,7 @@ func (q *queue) claimInTurn(ctx context.Context, l drivers.Level, n int, deferre
 	}
 	bytes := 0
 	take := func(sql string, from *time.Time, n int) int {
-		if err != nil || bytes >= claimBytes {
+		if err != nil || bytes >= q.claimBytes() {
 			return 0
 		}
 		var some []*drivers.Delivery

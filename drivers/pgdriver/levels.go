@@ -42,7 +42,7 @@ func (q *queue) claimLevels(ctx context.Context, max int) (ds []*drivers.Deliver
 		if err != nil || (l == drivers.Normal && skipNormal) {
 			return 0
 		}
-		if bytes >= claimBytes {
+		if bytes >= q.claimBytes() {
 			return n
 		}
 		began := time.Now()
@@ -52,7 +52,7 @@ func (q *queue) claimLevels(ctx context.Context, max int) (ds []*drivers.Deliver
 		for _, d := range some {
 			bytes += len(d.Payload)
 		}
-		if bytes >= claimBytes { // the batch is full, and the level may have more
+		if bytes >= q.claimBytes() { // the batch is full, and the level may have more
 			return n
 		}
 		if l == drivers.Normal && len(some) < n {

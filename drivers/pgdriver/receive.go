@@ -16,12 +16,13 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/passing"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
 const (
-	// claimBytes is where a claim stops; its last message may exceed it.
-	claimBytes = 16 << 20
+	// maxClaimBytes is where a claim stops at the latest.
+	maxClaimBytes = 16 << 20
 	// answerGrace is how long Receive still waits for an answer after its context has ended.
 	answerGrace = time.Second
 	// frontEvery is how often at least a claim starts at the front of the queue.
@@ -177,9 +178,12 @@ func (q *queue) claim(ctx context.Context, max int) (ds []*drivers.Delivery, err
 	return ds, err
 }
 
+// claimBytes is where a claim stops; its last message may exceed it.
+func (q *queue) claimBytes() int { return queues.FetchBytes(q.o, maxClaimBytes) }
+
 // claimAt runs a claim that starts at from, and sets from for the next one.
 func (q *queue) claimAt(ctx context.Context, sql string, from *time.Time, max int) ([]*drivers.Delivery, error) {
-	ds, err := q.rows(ctx, sql, q.worker, q.name, q.o.Lease.Microseconds(), max, moment(*from), int64(claimBytes))
+	ds, err := q.rows(ctx, sql, q.worker, q.name, q.o.Lease.Microseconds(), max, moment(*from), int64(q.claimBytes()))
 	skipped := !from.IsZero()
 	*from = time.Time{}
 	if err != nil {

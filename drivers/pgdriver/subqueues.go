@@ -62,7 +62,7 @@ func (q *queue) claimFrom(ctx context.Context, want map[string]int) (map[string]
 	}
 	// Half a lease is enough here. With a whole one, a claim just before the next touch would find nothing, and the
 	// caller would take the subqueue for empty.
-	args := []any{q.worker, q.name, q.o.Lease.Microseconds() / 2, names, counts, int64(claimBytes / max(1, len(want)))}
+	args := []any{q.worker, q.name, q.o.Lease.Microseconds() / 2, names, counts, int64(q.claimBytes() / max(1, len(want)))}
 	got := map[string][]*drivers.Delivery{}
 	begun := time.Now()
 	return got, q.d.each(ctx, q.d.sql.claimFrom, args, func(rows pgx.Rows) error {

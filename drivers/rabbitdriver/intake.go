@@ -3,6 +3,7 @@ package rabbitdriver
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -38,6 +40,8 @@ type intake struct {
 	// The fields below are shared by the goroutines that read from the channel, Receive, Settle and the manager.
 	mu        sync.Mutex
 	buf       []arrival // came, and not yet taken by Receive
+	bytes     int       // of the payloads in buf that are in memory
+	overflow  overflow  // has the other payloads
 	consumers []*consumer
 	prefetch  int       // of the last Qos
 	base      uint64    // the lowest delivery tag in slots
@@ -52,6 +56,8 @@ type intake struct {
 type arrival struct {
 	m  amqp.Delivery
 	at time.Time
+	// onDisk is where the payload is, if m has none.
+	onDisk extent
 }
 
 // consumer is one subscription of a channel. The broker sends up to prefetch messages that are not settled.
@@ -83,7 +89,8 @@ func (q *queue) openIntake(ctx context.Context, s *session) (*intake, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &intake{q: q, s: s, ch: ch, name: records.NewID(), gone: make(chan struct{}), base: 1, cancelled: time.Now()}
+	in := &intake{q: q, s: s, ch: ch, name: records.NewID(), gone: make(chan struct{}), base: 1, cancelled: time.Now(),
+		overflow: overflow{dir: q.o.TempDir}}
 	closes, cancels := ch.NotifyClose(make(chan *amqp.Error, 1)), ch.NotifyCancel(make(chan string, maxConsumers))
 	in.ending.Go(func() { in.watch(closes, cancels) })
 	return in, nil
@@ -92,6 +99,7 @@ func (q *queue) openIntake(ctx context.Context, s *session) (*intake, error) {
 // watch reads the library's notices about the channel until the channel ends.
 func (in *intake) watch(closes <-chan *amqp.Error, cancels <-chan string) {
 	defer in.q.wake()
+	defer in.dropOverflow()
 	defer close(in.gone)
 	for {
 		select {
@@ -200,7 +208,7 @@ func (in *intake) arrive(c *consumer, m *amqp.Delivery) {
 	c.unacked++
 	now := time.Now()
 	in.moved = now
-	in.buf = append(in.buf, arrival{m: *m, at: now})
+	in.buffer(arrival{m: *m, at: now})
 	first := len(in.buf) == 1
 	in.mu.Unlock()
 	if first {
@@ -209,20 +217,69 @@ func (in *intake) arrive(c *consumer, m *amqp.Delivery) {
 	}
 }
 
-// take removes up to n messages from the buffer.
-func (in *intake) take(n int) []arrival {
+// bufferedFetches is how many times the bytes of one Receive the buffer keeps in memory.
+const bufferedFetches = 4
+
+// fetchBytes returns the bytes at which take stops.
+func (in *intake) fetchBytes() int { return queues.FetchBytes(in.q.o, math.MaxInt/bufferedFetches) }
+
+// buffer appends a message to the buffer; in.mu is held.
+func (in *intake) buffer(a arrival) {
+	if in.bytes >= bufferedFetches*in.fetchBytes() && len(a.m.Body) > 0 && !in.isGone() {
+		var err error
+		if a.onDisk, err = in.overflow.put(a.m.Body); err == nil {
+			a.m.Body = nil
+		} else {
+			in.q.overflowFails.Do(func() {
+				in.q.log.Warn("could not keep large messages on the disk until their turn, keeping them in memory", "error", err)
+			})
+		}
+	}
+	in.bytes += len(a.m.Body)
+	in.buf = append(in.buf, a)
+}
+
+func (in *intake) dropOverflow() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	n = min(n, len(in.buf))
-	if n == 0 {
+	if err := in.overflow.close(); err != nil {
+		in.q.log.Warn("could not remove a temporary file", "error", err)
+	}
+}
+
+// take removes up to n messages from the buffer, and fewer if they are large. It leaves the first skip messages there.
+func (in *intake) take(skip, n int) []arrival {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(in.buf) <= skip {
 		return nil
 	}
-	out := in.buf[:n:n]
-	in.buf = in.buf[n:]
-	if len(in.buf) == 0 {
-		in.buf = nil // frees the messages before it
+	out := make([]arrival, 0, min(n, len(in.buf)-skip))
+	end := skip
+	for bytes := 0; end < len(in.buf) && len(out) < n && bytes < in.fetchBytes(); end++ {
+		a := in.buf[end]
+		in.bytes -= len(a.m.Body)
+		if a.onDisk.size > 0 {
+			var err error
+			if a.m.Body, err = in.overflow.take(a.onDisk); err != nil {
+				in.abandon(err)
+				continue
+			}
+			a.onDisk = extent{}
+		}
+		bytes += len(a.m.Body)
+		out = append(out, a)
 	}
+	in.buf = slices.Delete(in.buf, skip, end)
 	return out
+}
+
+// abandon closes the channel because a payload is lost here. The broker then delivers its messages again.
+func (in *intake) abandon(err error) {
+	if !in.isGone() {
+		in.q.log.Warn("closing the queue's channel, its messages will be delivered again", "error", err)
+		go in.s.closeChannel(in.ch)
+	}
 }
 
 // returnToBuffer puts messages back to the front of the buffer, unless a copy has replaced them meanwhile.
@@ -233,6 +290,7 @@ func (in *intake) returnToBuffer(as []arrival) {
 	for _, a := range as {
 		if s := in.slot(a.m.DeliveryTag); s != nil && s.state == slotOpen {
 			back = append(back, a)
+			in.bytes += len(a.m.Body)
 		}
 	}
 	if len(back) == 0 {

@@ -59,6 +59,8 @@ type queue struct {
 	kick       chan struct{} // wakes the manager
 	asleep     atomic.Bool   // the manager sleeps until it is woken
 
+	overflowFails sync.Once // logs that the disk takes no payloads
+
 	mu      sync.Mutex
 	in      *intake // the open channel, nil for none; set by the manager
 	waiting bool    // a Receive is in progress; set by want
@@ -243,14 +245,7 @@ func (q *queue) adjust(in *intake, n int) time.Duration {
 		keep = q.demand
 	}
 	q.mu.Unlock()
-	in.mu.Lock()
-	var extra []arrival
-	if len(in.buf) > keep {
-		extra = in.buf[keep:]
-		in.buf = in.buf[:keep:keep]
-	}
-	in.mu.Unlock()
-	if len(extra) > 0 {
+	if extra := in.take(keep, math.MaxInt); len(extra) > 0 {
 		ctx, cancel := context.WithTimeout(q.d.stop, sendWait)
 		defer cancel()
 		if err := q.giveBack(ctx, in, extra, nil); err != nil {
@@ -327,7 +322,14 @@ func (q *queue) close(ctx context.Context) error {
 		_, err = in.cancelAll(0) // cancel in any case
 	}
 	if err == nil {
-		err = q.giveBack(ctx, in, in.take(math.MaxInt), in.unsettled())
+		err = q.giveBack(ctx, in, in.take(0, math.MaxInt), in.unsettled())
+	}
+	for err == nil {
+		more := in.take(0, math.MaxInt)
+		if len(more) == 0 {
+			break
+		}
+		err = q.giveBack(ctx, in, more, nil)
 	}
 	in.s.closeChannel(in.ch)
 	in.ending.Wait()

@@ -68,7 +68,7 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 func (q *queue) take(in *intake, n int) []arrival {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	batch := in.take(n)
+	batch := in.take(0, n)
 	q.demand = max(0, q.demand-len(batch))
 	return batch
 }

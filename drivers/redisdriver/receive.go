@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -227,7 +228,7 @@ func (q *queue) ask(ctx context.Context, r *request) {
 			return
 		}
 	}
-	c := q.call(reserveScript, q.owner, r.number, r.most, q.o.Lease.Milliseconds(), reserveBytes, again)
+	c := q.call(reserveScript, q.owner, r.number, r.most, q.o.Lease.Milliseconds(), queues.FetchBytes(q.o, reserveBytes), again)
 	begun := time.Now()
 	q.d.run(ctx, c)
 	answer, err := c.cmd.Slice()

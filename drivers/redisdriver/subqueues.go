@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
 
 var _ drivers.Subqueues = (*queue)(nil)
@@ -36,7 +37,7 @@ func (q *queue) ReceiveFrom(ctx context.Context, want map[string]int) (map[strin
 		q.fetches++
 		requests[i].number = q.fetches
 		calls[i] = q.call(reserveScript, owner, q.fetches, min(want[name], maxReserve), q.o.Lease.Milliseconds(),
-			reserveBytes/len(names), "", name)
+			queues.FetchBytes(q.o, reserveBytes)/len(names), "", name)
 	}
 	begun := time.Now()
 	q.d.run(ctx, calls...)

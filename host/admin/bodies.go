@@ -3,22 +3,58 @@ package admin
 import (
 	"errors"
 	"io"
+	"math"
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // errBodies answers a request whose body was dropped.
 var errBodies = errors.New("the host has too many large requests; send it again later")
 
-// bodies limits the memory for request bodies from the network. If all bodies together are too large, it drops
-// the one that has been arriving for the longest time.
+const (
+	// bodiesPart is the divisor of the host's memory that gives the room of one kind of bodies, up to maxRoom.
+	bodiesPart = 16
+	maxRoom    = 3 * api.MaxBody
+	// smallBody is how much of a body is read without waiting for room.
+	smallBody = 64 << 10
+	// bodyPatience is how long bodies wait behind the same oldest one, whose client may be slow.
+	bodyPatience = 2 * time.Second
+	bodyTick     = 5 * time.Millisecond
+)
+
+// bodies limits the memory for request bodies. If they fill their room, only the oldest large one goes on, and the others wait
+// for it. Those that have lost their patience can reach most bytes together. Then the body is dropped that has been arriving
+// for the longest time.
 type bodies struct {
-	most int
+	room, most int
 
 	mu   sync.Mutex
 	size int
 	open []*body // oldest first
+}
+
+// fitBodies sets the bounds of the server's bodies by the memory of its host.
+func (s *Server) fitBodies() {
+	var memory uint64
+	if h, ok := s.host.(configuredHost); ok {
+		memory = h.Config().Memory
+	}
+	room := min(maxRoom, sysmem.Part(sysmem.Limit(memory), bodiesPart))
+	s.bodies = bodies{room: room, most: room + api.MaxBody}
+	s.hooks = bodies{room: room, most: room + api.MaxBody}
+	s.local = bodies{room: room, most: math.MaxInt} // the commands do not send a request again
+}
+
+// around returns a handler that counts the bodies of next.
+func (b *bodies) around(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer b.limit(w, r)()
+		next.ServeHTTP(w, r)
+	})
 }
 
 // body is a request body. It counts until the request's handler has ended.
@@ -27,6 +63,8 @@ type body struct {
 	all *bodies
 	// stop interrupts a Read that waits for the client.
 	stop func()
+	// impatient is true once the body has stopped waiting for room. Only Read uses it.
+	impatient bool
 
 	// These are guarded by all.mu.
 	size    int
@@ -110,8 +148,45 @@ func (b *bodies) giveUp(one *body) {
 	oldest.stop()
 }
 
+// ahead returns the body that another one must wait for, or nil.
+func (b *bodies) ahead(one *body) *body {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.size <= b.room || one.size <= smallBody || one.whole || one.givenUp {
+		return nil
+	}
+	for _, other := range b.open {
+		if other == one {
+			break
+		}
+		if other.size > smallBody {
+			return other
+		}
+	}
+	return nil
+}
+
+// awaitRoom waits as long as the bodies ahead make progress.
+func (b *body) awaitRoom() {
+	var first *body
+	var since time.Time
+	for !b.impatient {
+		switch ahead := b.all.ahead(b); {
+		case ahead == nil:
+			return
+		case ahead != first:
+			first = ahead
+			since = time.Now()
+		case time.Since(since) > bodyPatience:
+			b.impatient = true
+		}
+		time.Sleep(bodyTick)
+	}
+}
+
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (int, error) {
+	b.awaitRoom()
 	n, err := b.ReadCloser.Read(p)
 	if full := b.all.grow(b, n, errors.Is(err, io.EOF)); full != nil {
 		return n, full

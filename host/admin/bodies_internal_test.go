@@ -2,13 +2,18 @@ package admin
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // post sends the head of a request and a part of its body. answer waits for the status of the answer.
@@ -69,4 +74,47 @@ func TestBodies(t *testing.T) {
 	if all.size != 0 || len(all.open) != 0 {
 		t.Errorf("%d bytes of %d bodies are left", all.size, len(all.open))
 	}
+}
+
+// Large bodies take turns in a room that is too small for all of them, and none is refused. A client that stops sending holds up
+// the others only for a moment, and small bodies not at all.
+func TestBodiesWaitForRoom(t *testing.T) {
+	const size = 10 * smallBody
+	synctest.Test(t, func(t *testing.T) {
+		all := &bodies{room: size / 2, most: 5 * size}
+		var peak atomic.Int64
+		handler := all.around(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if _, err := io.Copy(io.Discard, r.Body); err != nil {
+				t.Errorf("reading a body: %v", err)
+			}
+			all.mu.Lock()
+			peak.Store(max(peak.Load(), int64(all.size)))
+			all.mu.Unlock()
+			time.Sleep(time.Second) // the broker
+		}))
+		serve := func(body io.Reader) time.Duration {
+			began := time.Now()
+			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", body))
+			return time.Since(began) - time.Second
+		}
+		var senders sync.WaitGroup
+		for range 10 {
+			senders.Go(func() { serve(bytes.NewReader(make([]byte, size))) })
+			synctest.Wait()
+		}
+		senders.Wait()
+		if peak.Load() > 3*size {
+			t.Errorf("ten bodies of %d bytes have taken %d at once", size, peak.Load())
+		}
+
+		rest, stalled := io.Pipe()
+		senders.Go(func() { serve(io.MultiReader(bytes.NewReader(make([]byte, size)), rest)) })
+		synctest.Wait()
+		small, large := serve(strings.NewReader("small")), serve(bytes.NewReader(make([]byte, size)))
+		if small != 0 || large < bodyPatience || large > 2*bodyPatience {
+			t.Errorf("behind a stalled body, a small one has waited for %s, and a large one for %s", small, large)
+		}
+		stalled.Close()
+		senders.Wait()
+	})
 }

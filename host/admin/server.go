@@ -32,11 +32,9 @@ import (
 const (
 	pingBudget = 2 * time.Second
 	fullPage   = 32 << 20 // an answer ends when it has this many bytes of payloads
-	// The limits of one address: open connections, bytes in the head of a request, and bytes in memory for the
-	// bodies of all requests.
+	// The limits of one address: open connections, and bytes in the head of a request.
 	maxConnections = 256
 	maxHeader      = 64 << 10
-	maxBodies      = 4 * api.MaxBody
 	// refusalsEvery is the shortest interval between log lines about refused requests.
 	refusalsEvery = time.Minute
 	// readyFresh is how long an answer to /readyz is reused, because strangers may ask often.
@@ -64,6 +62,7 @@ type Server struct {
 	uploads  atomic.Int32    // the modules that are arriving
 	bodies   bodies          // the request bodies from the network
 	hooks    bodies          // those of webhooks, which strangers can send
+	local    bodies          // those from the socket
 	refusals *rate.Sometimes // limits the log lines about refused requests
 
 	unready    recent[[]string]
@@ -79,11 +78,11 @@ type Server struct {
 // NewServer returns a server for a host. If there are tokens, network clients need one. The socket does not need
 // one, because its file mode protects it.
 func NewServer(h Host, c config.Admin, log *slog.Logger) *Server {
-	s := &Server{host: h, log: log, config: c, mux: http.NewServeMux(), bodies: bodies{most: maxBodies}, refusals: newRefusals(),
-		hooks: bodies{most: maxBodies},
+	s := &Server{host: h, log: log, config: c, mux: http.NewServeMux(), refusals: newRefusals(),
 		lives: make(chan struct{}, maxLive), waiters: make(chan struct{}, maxWaiters), stopping: make(chan struct{}),
 		describing: make(chan struct{}, maxDescribing), stopWithin: stopBudget}
 	s.view = view{h}
+	s.fitBodies()
 	s.SetTokens(c)
 	for _, rt := range s.routes() {
 		s.mux.HandleFunc(rt.Pattern, s.protect(rt))
@@ -105,6 +104,8 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 			handler = s.withWebhooks(http.HandlerFunc(s.refuseAll))
 		} else if !local {
 			handler = s.withWebhooks(s.guard(l.Addr(), handler))
+		} else {
+			handler = s.local.around(handler)
 		}
 		servers[i].ConnContext = withConn
 		servers[i].Handler = s.withCaller(handler)

@@ -62,6 +62,7 @@ func New(o Options) (*Engine, error) {
 		modules:   map[*Module]struct{}{},
 	}
 	e.gate = &memoryGate{budget: e.budget, closeIdle: e.closeIdle, freed: make(chan struct{})}
+	e.compilers.Runs = e.gate
 	host := compile.Host{Modules: hostModules, Build: hostModule}
 	if o.Profile {
 		host.Listener = &e.sampler

@@ -15,8 +15,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
-	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // ErrClosed is the error of Load after Close.

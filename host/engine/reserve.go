@@ -74,6 +74,28 @@ func (g *memoryGate) awaitOverdue(runStop *stop.Signal) bool {
 	return true
 }
 
+// Reserved implements compile.Runs.
+func (g *memoryGate) Reserved() uint64 { return g.budget.Reserved() }
+
+// Hold implements compile.Runs. The compilation counts as an overdue run.
+func (g *memoryGate) Hold() (resume func()) {
+	g.waiting.Add(1)
+	g.overdue.Add(1)
+	return func() {
+		g.overdue.Add(-1)
+		g.waiting.Add(-1)
+	}
+}
+
+// Shrink implements compile.Runs.
+func (g *memoryGate) Shrink() {
+	g.closeIdle()
+	g.budget.Collect()
+}
+
+// Lend implements compile.Runs.
+func (g *memoryGate) Lend(left uint64) (end func()) { return g.budget.Lend(left) }
+
 // reserver reserves memory for the instances of one module. It reserves as much as recent runs have used, so that a run
 // does not fail halfway for lack of memory.
 type reserver struct {

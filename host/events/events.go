@@ -79,6 +79,7 @@ type Events struct {
 func New(o Options) *Events {
 	e := &Events{Options: o}
 	e.events, e.letters = newSender(o.Logger, e.publish), newSender(o.Logger, e.publish)
+	e.letters.hold = runtag.Of(&e.hostTag).Hold
 	return e
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -115,6 +116,26 @@ func TestBurstOfEvents(t *testing.T) {
 		e.close()
 		if sent != 10_000 {
 			t.Errorf("%d sent, %d dropped", sent, e.dropped.Load())
+		}
+	})
+}
+
+// A payload counts against the host's memory for as long as it waits for the broker.
+func TestWaitingNoticesAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		answer := make(chan struct{})
+		e := newSender(slog.New(slog.DiscardHandler), func(_ context.Context, _ string, ms []drivers.Message) []drivers.Sent {
+			<-answer
+			return make([]drivers.Sent, len(ms))
+		})
+		var held atomic.Int64
+		e.hold = func(bytes int64) { held.Add(bytes) }
+		e.offer(notice{"ops", drivers.Message{Payload: make([]byte, 1000)}})
+		synctest.Wait()
+		waiting := held.Load()
+		close(answer)
+		if e.close(); waiting != 1000 || held.Load() != 0 {
+			t.Errorf("%d bytes are counted while the notice waits, and %d afterwards", waiting, held.Load())
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -42,6 +43,7 @@ type sender struct {
 	stop context.CancelFunc
 
 	bytes atomic.Int64 // payloads that are neither sent nor dropped
+	hold  runtag.Hold  // counts them too
 
 	mu      sync.Mutex
 	pending chan *notice // nil once closed
@@ -67,6 +69,7 @@ func (s *sender) offer(n notice) {
 	select {
 	case s.pending <- &n: // blocks for ever once closed
 		s.bytes.Add(size)
+		s.hold.Count(size)
 	default:
 		s.drop(1, "the backlog is full, or the host has stopped")
 	}
@@ -120,6 +123,7 @@ func (s *sender) send(queue string, ms []drivers.Message) {
 	defer func(all []drivers.Message) {
 		for _, m := range all {
 			s.bytes.Add(-int64(len(m.Payload)))
+			s.hold.Count(-int64(len(m.Payload)))
 		}
 	}(ms)
 	for wait := firstWait; ; wait = min(2*wait, longestWait) {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 func TestRedactedBody(t *testing.T) {
@@ -72,11 +74,16 @@ func TestStoreIsBounded(t *testing.T) {
 		return Open(dir, func(string) config.Handler { return h }, gauge.In(slog.New(slog.DiscardHandler)))
 	}
 	s := open()
+	var taken, held atomic.Int64
+	runtag.Of(s).Hold = func(bytes int64) { taken.Add(max(0, bytes)); held.Add(bytes) }
 	const runs = 200
 	for i := range runs {
 		s.Add(&engine.Record{ID: fmt.Sprint(i), Job: "a", Seed: fmt.Appendf(nil, "%06d", i), Payload: make([]byte, 1<<10)}, h)
 	}
 	s.Close()
+	if taken.Load() < runs<<10 || held.Load() != 0 {
+		t.Errorf("waiting runs have taken %d bytes of the host's memory, and still have %d", taken.Load(), held.Load())
+	}
 	files, err := filepath.Glob(filepath.Join(dir, "a", "*"))
 	if err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -74,7 +75,11 @@ type Store struct {
 	closing chan struct{}
 	done    chan struct{}
 	files   map[string]*file // by job; only the writer uses it
+
+	hostTag
 }
+
+type hostTag = runtag.Tag[runtag.Records]
 
 type item struct {
 	record  *engine.Record
@@ -100,6 +105,7 @@ func (s *Store) Add(r *engine.Record, h config.Handler) {
 	if s.waiting.Add(size) <= maxWaitingBytes {
 		select {
 		case s.queue <- item{r, h}:
+			runtag.Of(s).Hold.Count(size)
 			return
 		default:
 		}
@@ -141,7 +147,9 @@ func (s *Store) write() {
 }
 
 func (s *Store) add(i item) {
-	defer s.waiting.Add(-int64(i.record.Size()))
+	size := int64(i.record.Size())
+	defer s.waiting.Add(-size)
+	defer runtag.Of(s).Hold.Count(-size)
 	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Redacted(), Record: *i.record}
 	newRedactor(run.Redacted, i.handler.Secrets, i.handler.Injected()).redact(&run.Record)
 	line, err := json.Marshal(run)

@@ -4,7 +4,8 @@
 // A slot, which is the capacity for one concurrent run, takes the next message (room.go, fair.go) and asks each rule
 // about the message (slot.go). A rule has three answers: run now, hold the message in this host until it is woken, or
 // put it back, which returns it to the broker with a delay. The room carries out the answer (wait.go), and knows why
-// and since when each message waits (message.go, away.go).
+// and since when each message waits (message.go, away.go). It also counts each message's bytes until the message has left the
+// host, and lets the queue receive only what fits (memory.go).
 //
 // The built-in rules are in pause.go, budget.go, portions.go, turn.go, limits.go and unserved.go. Other packages add their
 // rules to Host.Rules.
@@ -84,11 +85,13 @@ type Host struct {
 	// Early are rules that are asked right after the check for pauses, before a message uses up anything of its
 	// handler's concurrency, rate or shared limits.
 	Early []Rule
+	// Memory bounds the bytes of the messages in all rooms. Replace it only before the first room is made.
+	Memory *Memory
 
 	gates    gates
 	suspects suspects
 	bytes    atomic.Int64 // the total payload size of the messages that are held without a slot
 }
 
-// NewHost returns a Host without rooms.
-func NewHost() *Host { return &Host{suspects: newSuspects()} }
+// NewHost returns a Host without rooms, whose Memory is larger than any machine's.
+func NewHost() *Host { return &Host{suspects: newSuspects(), Memory: NewMemory(1 << 50)} }

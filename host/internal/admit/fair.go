@@ -58,6 +58,8 @@ type fair struct {
 	direct    int       // how many held messages came from the main queue, not from a subqueue
 	leaving   int       // how many messages are being returned to the broker
 	bytes     int       // the payload size of all messages that are held or being returned
+	// directBytes is the part of bytes that the messages in direct have.
+	directBytes int
 }
 
 // customer is the state of one customer in a fair queue. It covers the messages that have the same job, the same
@@ -126,13 +128,21 @@ func (f *fair) window() int {
 // wantsMore reports whether this host should receive more messages. If long runs occupy all its slots, the host leaves
 // further messages to other hosts.
 func (f *fair) wantsMore() bool {
-	return f.bytes < maxHeldBytes && (f.r.idle > 0 || time.Since(f.started) < slotWait)
+	return !f.isFull() && (f.r.idle > 0 || time.Since(f.started) < slotWait)
+}
+
+// isFull reports whether the payloads that the queue has prefetched reach their bound.
+func (f *fair) isFull() bool { return int64(f.bytes) >= f.r.memory.heldBound() }
+
+// isCrowded reports whether the messages from the main queue are so many or so large that the queue cannot receive more.
+func (f *fair) isCrowded(window int) bool {
+	return f.direct > window || int64(f.directBytes) >= f.r.memory.heldBound()
 }
 
 // want returns how many messages the queue may receive now.
 func (f *fair) want() int {
 	switch window := f.window(); {
-	case f.direct > window, len(f.r.backlog) > f.r.idle+window, f.leaving > maxHeld, f.bytes >= maxHeldBytes:
+	case f.direct > window, len(f.r.backlog) > f.r.idle+window, f.leaving > maxHeld, f.isFull():
 		return 0
 	case f.sweeping:
 		return maxHeld
@@ -188,6 +198,7 @@ func (f *fair) countHeld(m *Message, n int) {
 	f.bytes += n * len(m.Payload)
 	if !m.fairEntry.Load().fetched {
 		f.direct += n
+		f.directBytes += n * len(m.Payload)
 	}
 }
 
@@ -253,7 +264,7 @@ func (f *fair) dispatch() {
 // that the queue may receive again.
 func (f *fair) setAsideLargest() {
 	window := f.window()
-	if f.direct <= window {
+	if !f.isCrowded(window) {
 		return
 	}
 	lacksSlots := f.direct > f.r.idle-len(f.r.backlog)
@@ -270,7 +281,7 @@ func (f *fair) setAsideLargest() {
 	}
 	slices.SortFunc(large, func(a, b *customer) int { return cmp.Compare(f.seen[b.name], f.seen[a.name]) })
 	for _, c := range large {
-		if f.direct > window && f.getSubqueue(c) {
+		if f.isCrowded(window) && f.getSubqueue(c) {
 			f.giveBackHeld(c, c.name)
 		}
 	}

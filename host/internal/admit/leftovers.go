@@ -37,11 +37,17 @@ func (r *Room) emptySubqueues(ctx context.Context) error {
 			clock.Sleep(ctx, leftoversTick)
 			continue
 		}
+		n, answered := r.memory.ask(n)
+		if n == 0 {
+			clock.Sleep(ctx, leftoversTick)
+			continue
+		}
 		name := names[0]
 		names = names[1:]
 		if n, err = r.takeFrom(ctx, name, n); n > 0 {
 			names = append(names, name) // in turn, so that messages which are put back at once hold up no others
 		}
+		answered()
 	}
 	return err
 }

@@ -32,6 +32,9 @@ type Message struct {
 	reserved *reservation
 	woken    bool // true if the message entered the backlog after being held; guarded by the room's lock
 
+	// bytes and resultBytes are what the message and its run's result take of the host's Memory.
+	bytes, resultBytes int64
+
 	overtaken int // how many messages of higher priority have passed it in the backlog; guarded by the room's lock
 
 	fairEntry atomic.Pointer[fairEntry] // set while the message waits in a fair queue; nil in other queues

@@ -61,6 +61,7 @@ type Room struct {
 	heldCounts []atomic.Int64 // how many messages each rule holds
 	holds      sync.WaitGroup // the goroutines that wait on behalf of a held message or a suspended customer
 	away       away
+	memory     share
 	portions   portions
 	fair       *fair             // nil unless the queue serves customers in turn
 	leftovers  drivers.Subqueues // nil unless the queue is not fair here, and other hosts could make subqueues
@@ -96,6 +97,7 @@ func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r.waiting.L = &r.mu
 	r.slotFree.L = &r.mu
 	r.ahead.lease = o.Lease
+	r.memory.Memory = h.Memory
 	r.portions = portions{slots: c.Concurrency, holders: map[string]*portion{}}
 	if c.Handler == "" && c.Concurrency > 1 {
 		r.shared = make(chan struct{}, c.Concurrency-1)
@@ -158,6 +160,7 @@ func (r *Room) addToBacklog(ms []*Message) {
 // arrive turns a batch of deliveries into messages. It reuses the memory of the slice earlier.
 func (r *Room) arrive(earlier []*Message, received []*drivers.Delivery) []*Message {
 	ms := r.o.Keep(earlier[:0], received)
+	r.memory.received(ms)
 	for _, m := range ms {
 		r.Forget(m.ID)
 		m.level = m.Headers.Level()
@@ -258,6 +261,7 @@ func (r *Room) Pass(m *Message) { r.fair.pass(m) }
 
 // Left must be called for each message that leaves this host, either after Pass or after the room's own settlement.
 func (r *Room) Left(m *Message) {
+	r.memory.left(m)
 	r.host.suspects.remove(m)
 	r.fair.givenBack(m)
 	if m.claim != nil {

@@ -103,7 +103,8 @@ func (f *fair) listed(names []string) {
 // fetch receives messages from the subqueues of the customers that have few held messages left.
 func (f *fair) fetch(ctx context.Context) error {
 	r := f.r
-	want := f.plan()
+	want, answered := f.plan()
+	defer answered()
 	if len(want) == 0 {
 		return nil
 	}
@@ -134,14 +135,15 @@ func (f *fair) fetch(ctx context.Context) error {
 }
 
 // plan returns how many messages to fetch from each subqueue, by name. A customer gets one message, plus about as many
-// as it starts in a quarter of a tick.
-func (f *fair) plan() map[string]int {
+// as it starts in a quarter of a tick. The caller must call answered when the messages have arrived.
+func (f *fair) plan() (want map[string]int, answered func()) {
 	f.r.mu.Lock()
 	defer f.r.mu.Unlock()
-	if !f.wantsMore() {
-		return nil
+	if len(f.filled) == 0 || !f.wantsMore() {
+		return nil, func() {}
 	}
 	window := f.window()
+	fitting, answered := f.r.memory.ask(int(drivers.Levels) * window)
 	left := [drivers.Levels]int{window, window, window}
 	var waiting []*customer
 	for c := range f.filled {
@@ -153,19 +155,20 @@ func (f *fair) plan() map[string]int {
 		}
 	}
 	slices.SortFunc(waiting, byTurn)
-	want := map[string]int{}
+	want = map[string]int{}
 	for _, c := range waiting {
 		pace := max(c.starts[0], c.starts[1])
-		n := 1 + min(pace/4, window/len(waiting))
-		if left[c.level] <= 0 || len(c.held) > n/2 || c.blocked && pace == 0 {
+		n := min(1+min(pace/4, window/len(waiting)), fitting)
+		if n == 0 || left[c.level] <= 0 || len(c.held) > n/2 || c.blocked && pace == 0 {
 			continue
 		}
 		want[c.name] = n
 		left[c.level] -= n
+		fitting -= n
 		f.setFilled(c, false)
 		c.fetching = true
 	}
-	return want
+	return want, answered
 }
 
 // tick returns to the broker the messages that should not stay in this host: waiting suspects, cancelled messages, and
@@ -186,7 +189,7 @@ func (f *fair) tick() {
 		// Return messages that have waited long, because another host may have a free slot. Fetched messages that wait
 		// for a limit stay here, because they would only be fetched again.
 		stale := len(c.held) > 0 && time.Since(c.held[0].Received) > standbyWait
-		if stale && (!c.blocked || isDirect(c.held[0]) || f.bytes >= maxHeldBytes) && f.getSubqueue(c) {
+		if stale && (!c.blocked || isDirect(c.held[0]) || f.isFull()) && f.getSubqueue(c) {
 			f.giveBackHeld(c, c.name)
 		}
 		f.update(c)

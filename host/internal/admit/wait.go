@@ -25,9 +25,9 @@ const (
 	// is bounded because all held messages count as stalled if the host dies.
 	maxHeld = 256
 	// maxHeldBytes roughly bounds the total payload of all messages that rules hold on this host. It also bounds the
-	// payload that one fair queue prefetches.
+	// payload that one fair queue prefetches. Memory.heldBound lowers it on a small host.
 	maxHeldBytes = 64 << 20
-	// The messages of plans' handlers that are larger than smallPayload leave half of maxHeldBytes to others.
+	// The messages of plans' handlers that are larger than smallPayload leave half of that bound to others.
 	smallPayload = 32 << 10
 )
 
@@ -107,7 +107,7 @@ func (r *Room) fits(heldCount *atomic.Int64, m *Message, inFair bool) bool {
 	if inFair { // A fair queue must be able to hold one message of each customer, or some customers would never get their turn.
 		most += maxSubqueues
 	}
-	bytes := int64(maxHeldBytes)
+	bytes := r.memory.heldBound()
 	if len(m.Payload) > smallPayload && m.Handler.Plan != "" {
 		bytes /= 2
 	}
@@ -132,7 +132,9 @@ func (r *Room) hold(ctx context.Context, m *Message, rule int, w *Wait) bool {
 		waiting, cancel := context.WithTimeout(ctx, cmp.Or(w.For, standbyWait))
 		defer cancel()
 		m.Owner.OnStop(cancel)
+		forget := r.memory.mayEvict(m, cancel)
 		place, woken := w.Hold(waiting)
+		forget()
 		if woken && r.offer(m, rule, place, w.RunsNeedIt) {
 			return
 		}

@@ -34,12 +34,13 @@ type Site struct {
 	Journals func(queue string) (*journal.Store, error)
 }
 
-// Dead letters are read deadChunk at a time. As long as a request returns less than smallDead bytes, the next request
-// asks for twice as many letters, up to mostDead.
+// The first request for dead letters asks for one. Later requests ask for deadChunk letters, or for as many as have about
+// largeDead bytes. As long as a request returns less than smallDead bytes, the next one asks for twice as many, up to mostDead.
 const (
 	deadChunk = 8
 	mostDead  = 256
 	smallDead = 64 << 10
+	largeDead = 8 << 20
 )
 
 // wholeSample is the limit that asks for all dead letters at once. A driver without Caps.BrowseDead receives all
@@ -48,7 +49,7 @@ const wholeSample = math.MaxInt
 
 // Read calls f for each dead letter after an entry, oldest first, as long as f returns true.
 func Read(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) error {
-	n := deadChunk
+	n := 1
 	if q, ok := d.(drivers.Queue); ok && !q.Info().Caps.BrowseDead {
 		n = wholeSample
 	}
@@ -68,9 +69,10 @@ func Read(ctx context.Context, d drivers.DeadLetters, after string, f func(drive
 			return nil
 		}
 		after = letters[len(letters)-1].Entry
-		n = deadChunk
 		if size < smallDead {
-			n = min(2*len(letters), mostDead)
+			n = min(max(deadChunk, 2*len(letters)), mostDead)
+		} else {
+			n = min(max(1, len(letters)*largeDead/size), deadChunk)
 		}
 	}
 }

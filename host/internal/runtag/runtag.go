@@ -66,6 +66,24 @@ type Limit struct {
 type Events struct {
 	// Customer returns the customer of a message in a queue, or "". It may be nil.
 	Customer func(queue string, d *drivers.Delivery) string
+	// Hold counts the bytes that wait to be sent against the host's memory for messages. It may be nil.
+	Hold Hold
+}
+
+// Records is the host's part of a records.Store.
+type Records struct {
+	// Hold counts the bytes that wait for the disk. It may be nil, and must be set before the first run is added.
+	Hold Hold
+}
+
+// Hold counts bytes against the host's memory for messages, so that the host receives less. A negative number gives them back.
+type Hold func(bytes int64)
+
+// Count calls h, unless that is nil.
+func (h Hold) Count(bytes int64) {
+	if h != nil {
+		h(bytes)
+	}
 }
 
 // Tag gives the fields of T to the struct that embeds it. Tag has no exported field or method, so embedding it under an

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/stage"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -92,7 +93,17 @@ func (a *attempt) settle() {
 	if a.Trace != nil {
 		a.Trace.Settling(s.Verdict.String())
 	}
+	a.q.room.KeepResult(&a.d.Message, resultBytes(&a.Result))
 	a.q.settler.add(settlement{d: a.d, Settlement: s, endsAttempt: true, merged: a.End().MergedInto != ""})
+}
+
+// resultBytes returns the size of what a run has left, and what stays in memory until its attempt is reported.
+func resultBytes(r *engine.Result) int {
+	size := len(r.Output) + len(r.State) + len(r.End.Text) + len(r.Log) + len(r.KeptLog)
+	for i := range r.Sends {
+		size += len(r.Sends[i].Message.Payload)
+	}
+	return size
 }
 
 // nextCarry returns what the message takes along to its next delivery, or into its dead letter.

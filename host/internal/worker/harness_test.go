@@ -41,6 +41,7 @@ type broker struct {
 	settlements   chan drivers.Settlement
 	started       atomic.Int32
 	receiving     atomic.Int32 // open calls of Receive
+	settles       atomic.Int32 // all calls of Settle
 
 	mu         sync.Mutex
 	fail       map[string]error // by call: "receive", "renew", "reply", or a verdict
@@ -83,6 +84,7 @@ func (b *broker) Renew(_ context.Context, ds []*drivers.Delivery) []error {
 }
 
 func (b *broker) Settle(_ context.Context, ss []drivers.Settlement) []error {
+	defer b.settles.Add(1)
 	errs := make([]error, len(ss))
 	for i, s := range ss {
 		errs[i] = b.failure(s.Verdict.String())
@@ -131,6 +133,7 @@ type setup struct {
 	marks      worker.Marks
 	wrap       func(*broker) drivers.Queue
 	change     func(*config.Config)
+	memory     *admit.Memory
 }
 
 func start(t *testing.T, s setup) *rig {
@@ -149,7 +152,7 @@ func start(t *testing.T, s setup) *rig {
 	r.Worker = worker.New(worker.Options{Name: "tester", Config: site.Host.Config, Plugins: site.Host.Plugins, Logger: log,
 		Stages: append(s.stages, stage.Stage{Settled: func(*stage.Attempt) { r.settled <- struct{}{} }}),
 		Pauses: stagetest.Must(worker.OpenPauses(filepath.Join(t.TempDir(), "pauses.json")))(t),
-		Events: emitter, Metrics: metrics.New(""), Ledger: history, Tracer: s.tracer,
+		Events: emitter, Metrics: metrics.New(""), Ledger: history, Tracer: s.tracer, Memory: s.memory,
 		Bucket: func(string, *config.Handler) drivers.Bucket { return site.Bucket("values") },
 		OnEnd: func(queue string, d *drivers.Delivery, outcome, settlement string) {
 			r.ended <- strings.Join([]string{queue, d.ID, outcome, settlement}, " ")

@@ -137,6 +137,11 @@ func (q *queue) receive(ctx context.Context) {
 		if q.worker.rooms.AwaitsSuspect() { // a suspected poison message arrived while this queue waited for a free slot
 			continue
 		}
+		want, answered := q.room.Ask(ctx, want)
+		if want == 0 {
+			q.meters.receiving.Store(false)
+			continue
+		}
 		q.meters.receiving.Store(true)
 		ds, err := q.receiveUntilPaused(ctx, want)
 		if len(ds) > 0 {
@@ -147,6 +152,7 @@ func (q *queue) receive(ctx context.Context) {
 			}
 			q.room.Add(ds)
 		}
+		answered()
 		switch {
 		case err == nil:
 			wait = time.Second

@@ -6,6 +6,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -36,6 +37,7 @@ type Options struct {
 	Ledger  *ledger.Ledger  // if it is nil, no run is recorded
 	Tracer  *tracing.Tracer // if it is nil, no message is traced
 	Logger  *slog.Logger
+	Memory  *admit.Memory // if it is nil, only their number bounds the messages that the worker holds
 	// Customers is stage.Host.Customers.
 	Customers func(job string) string
 	Past      stage.Past
@@ -77,6 +79,7 @@ func New(o Options) *Worker {
 	w := &Worker{Options: o, queues: map[string]*queue{}, rooms: admit.NewHost(), runner: o.Stages.Wrap(runModule),
 		host: stage.Host{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: o.Stages, Queues: map[string]*stage.Queue{},
 			Customers: o.Customers, Past: o.Past}}
+	w.rooms.Memory = cmp.Or(o.Memory, w.rooms.Memory)
 	for _, s := range o.Stages {
 		if s.EarlyRule != nil {
 			w.rooms.Early = append(w.rooms.Early, roomRule(s.EarlyRule))

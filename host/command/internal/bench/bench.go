@@ -294,7 +294,7 @@ func (b *plan) run(ctx context.Context) (r *Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	defer serve.SpareCollector()() // as run does
+	defer serve.SpareCollector(0)() // as run does
 	if b.waits > 0 {
 		stop, serveErr := b.serve()
 		if serveErr != nil {

@@ -7,26 +7,33 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
-// heapGrowth is how many bytes the heap grows by before garbage is collected. A busy host keeps a few
+// heapGrowth is how many bytes the heap grows by before garbage is collected, or less on a small host. A busy host keeps a few
 // megabytes and allocates a hundred each second. With Go's default, which collects whenever the heap has
 // doubled, it spent a tenth of its time on collections.
 const heapGrowth = 64 << 20
 
+// garbagePart is the divisor of a host's memory that bounds heapGrowth.
+const garbagePart = 8
+
 // SpareCollector lets the heap grow by heapGrowth or by half of the live memory, whichever is more, until stop is
-// called. With a thousand instances the live memory is large, and grows slowly.
+// called. With a thousand instances the live memory is large, and grows slowly. memory is the setting of that name.
 // It changes nothing if the operator set GOGC or GOMEMLIMIT in the environment.
-func SpareCollector() (stop func()) {
+func SpareCollector(memory uint64) (stop func()) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	p := &pacer{percent: 100}
+	p := &pacer{percent: 100, growth: min(heapGrowth, sysmem.Limit(memory)/garbagePart)}
 	afterEachCollection(p)
 	return p.stop
 }
 
 type pacer struct {
+	growth uint64
+
 	mu      sync.Mutex
 	percent int
 	stopped bool
@@ -56,8 +63,8 @@ func (p *pacer) adjust() {
 	}
 	defer afterEachCollection(p)
 	live, fixed := heapSizes()
-	percent := collectAt(live)
-	debug.SetMemoryLimit(backstop(live, fixed))
+	percent := collectAt(live, p.growth)
+	debug.SetMemoryLimit(backstop(live, fixed, p.growth))
 	// Setting the percentage stops the world for a moment, so ignore small differences.
 	if d := percent - p.percent; d*10 > p.percent || -d*10 > p.percent {
 		p.percent = percent
@@ -66,17 +73,17 @@ func (p *pacer) adjust() {
 }
 
 // collectAt returns the growth of the heap, in percent of the live memory, at which the next collection is due.
-func collectAt(live uint64) int {
-	return max(50, int(heapGrowth*100/max(live, 1<<20)))
+func collectAt(live, growth uint64) int {
+	return max(50, int(growth*100/max(live, 1<<20)))
 }
 
 // backstop returns the runtime's memory limit until the next call of adjust. A small heap has a high GOGC, and in
 // a busy process adjust comes late. Without the limit, a heap that suddenly holds 60 MiB could grow to a gigabyte.
-func backstop(live, fixed uint64) int64 {
-	if live >= heapGrowth {
+func backstop(live, fixed, growth uint64) int64 {
+	if live >= growth {
 		return math.MaxInt64
 	}
-	return int64(fixed + live + 2*heapGrowth)
+	return int64(fixed + live + 2*growth)
 }
 
 // heapSizes returns the bytes of live objects, and the bytes of the rest of the runtime, such as stacks.

@@ -19,7 +19,7 @@ func TestSmallHeapIsCollectedSeldom(t *testing.T) {
 		return p
 	}
 	t.Setenv("GOGC", "77")
-	defer SpareCollector()()
+	defer SpareCollector(1 << 30)()
 	runtime.GC()
 	runtime.GC()
 	if p := percent(); p != 77 {
@@ -27,7 +27,7 @@ func TestSmallHeapIsCollectedSeldom(t *testing.T) {
 	}
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
-	defer SpareCollector()()
+	defer SpareCollector(1 << 30)()
 	runtime.GC()
 	hosttest.Eventually(t, time.Minute, "another goal for the heap", func() bool { return percent() > 150 })
 	var before, after runtime.MemStats
@@ -48,7 +48,7 @@ func TestSmallHeapIsCollectedSeldom(t *testing.T) {
 func TestSuddenGrowthOfTheHeap(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	runtime.GC()
-	p := &pacer{percent: 100}
+	p := &pacer{percent: 100, growth: heapGrowth}
 	defer p.stop()
 	p.adjust()
 	p.mu.Lock() // the next adjust is late
@@ -63,6 +63,22 @@ func TestSuddenGrowthOfTheHeap(t *testing.T) {
 	runtime.KeepAlive(held)
 }
 
+// A small host has less room for garbage.
+func TestGarbageOfASmallHost(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	t.Setenv("GOGC", "")
+	t.Setenv("GOMEMLIMIT", "")
+	held := make([]byte, 32<<20)
+	defer SpareCollector(64 << 20)()
+	hosttest.Eventually(t, time.Minute, "a collection after half of the live memory", func() bool {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return m.NextGC < m.HeapAlloc*7/4
+	})
+	runtime.KeepAlive(held)
+}
+
 func TestCollectAt(t *testing.T) {
 	for _, tt := range []struct {
 		live uint64
@@ -70,7 +86,7 @@ func TestCollectAt(t *testing.T) {
 	}{
 		{0, 6400}, {1 << 20, 6400}, {4 << 20, 1600}, {16 << 20, 400}, {64 << 20, 100}, {1 << 30, 50},
 	} {
-		if got := collectAt(tt.live); got != tt.want {
+		if got := collectAt(tt.live, heapGrowth); got != tt.want {
 			t.Errorf("collectAt(%d MiB) = %d, want %d", tt.live>>20, got, tt.want)
 		}
 	}

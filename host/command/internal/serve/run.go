@@ -58,7 +58,7 @@ func run(early context.Context, g *cli.Globals) error {
 	if err != nil {
 		return err
 	}
-	defer SpareCollector()()
+	defer SpareCollector(c.Memory)()
 	level := new(slog.LevelVar)
 	log := newLogger(c.Log, level)
 	logWarnings(log, c)

@@ -4,14 +4,13 @@ package budget
 import (
 	"cmp"
 	"log/slog"
-	"math"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -43,6 +42,7 @@ type Budget struct {
 	holders   uint64    // how many have a reservation
 	mappings  int       // that instances take beyond their usual ones
 	images    uint64    // the memory images of all modules, which the system does not count as the process's own
+	lent      uint64    // the part of the limit that a compiler process needs
 	rest      uint64    // used but not reserved at the last measurement
 	measured  time.Time // the zero time: never
 	warned    time.Time
@@ -53,13 +53,9 @@ type Budget struct {
 	collected  time.Time
 }
 
-// New makes a budget with the given limit. If that is 0, the limit is the memory that the process has
-// now, plus three quarters of the free memory.
+// New makes a budget with the given limit. If that is 0, it takes the default of sysmem.Limit.
 func New(limit uint64, logger *slog.Logger) *Budget {
-	safe := uint64(math.MaxUint64)
-	if free := sysmem.Free(); free < math.MaxUint64 {
-		safe = sysmem.Runtime() + free/4*3
-	}
+	safe := sysmem.Limit(0)
 	return &Budget{limit: cmp.Or(limit, safe), Most: max(limit, safe), crowd: max(1, sysmem.Mappings()/mappingsEach),
 		logger: logger}
 }
@@ -70,7 +66,7 @@ func (b *Budget) Take(size, holds uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.measure(time.Now())
-	if b.instances > holds && b.rest+b.instances+size > b.limit || holds == 0 && b.crowded() {
+	if b.instances > holds && b.rest+b.instances+size+b.lent > b.limit || holds == 0 && b.crowded() {
 		return false
 	}
 	b.change(holds, holds+size)
@@ -107,6 +103,22 @@ func (b *Budget) Change(from, to uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.change(from, to)
+}
+
+// Lend keeps new reservations out of the memory that another process will take, until the returned function is called. left is
+// how much of the machine's free memory that process leaves. As with the default limit, a quarter stays free.
+func (b *Budget) Lend(left uint64) (end func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measured = time.Time{}
+	b.measure(time.Now())
+	lent := b.limit - min(b.limit, b.rest+b.instances+left/4*3)
+	b.lent += lent
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.lent -= lent
+	}
 }
 
 // Reserved returns the memory that is reserved for instances.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/budget"
-	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // share is so large that the process's own memory does not matter.
@@ -62,5 +62,18 @@ func TestFurtherMappingsCount(t *testing.T) {
 	b.AddMappings(-all / 2)
 	if !b.Take(1, 0) {
 		t.Error("Take() = false after half of the mappings were given back, want true")
+	}
+}
+
+// While another process takes most of the free memory, new instances get only a part of what it leaves.
+func TestLend(t *testing.T) {
+	b := budget.New(8*share, slog.New(slog.DiscardHandler))
+	b.Change(0, share)
+	end := b.Lend(2 * share)
+	if first, second := b.Take(share, 0), b.Take(share, 0); !first || second {
+		t.Errorf("during the loan: room for one more run %t, for two more %t", first, second)
+	}
+	if end(); !b.Take(share, 0) {
+		t.Error("no room after the loan")
 	}
 }

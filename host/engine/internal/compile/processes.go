@@ -14,9 +14,9 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
-	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/startfail"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -30,6 +30,8 @@ import (
 type Processes struct {
 	// Free is sysmem.Free. Tests change it.
 	Free func() uint64
+	// Runs must be set before the first module is compiled.
+	Runs Runs
 
 	room   *semaphore.Weighted // see makeRoom
 	start  func() *exec.Cmd    // nil: modules are compiled in this process only
@@ -139,24 +141,34 @@ func (c *Processes) passed(trial string) bool {
 	return c.start == nil || (known && t.Entry != "")
 }
 
-// tryAgain gives a module to another process, unless the earlier trial t shows that it would exceed a limit.
+// tryAgain gives a module to another process, unless the earlier trial t shows that it would exceed a limit. If the module
+// needs more memory than was expected and was free, it gets a second trial with the memory of the host's runs.
 func (c *Processes) tryAgain(ctx context.Context, key string, t codecache.Trial, core []byte, cfg Settings) error {
-	memory, leave, err := c.makeRoom(ctx, core, cfg)
+	next, err := c.tryOnce(ctx, key, t, core, cfg)
+	if err != nil && t.Memory == 0 && next.Memory > 0 && c.runsCouldHelp(next, cfg) {
+		_, err = c.tryOnce(ctx, key, next, core, cfg)
+	}
+	return err
+}
+
+// tryOnce returns the trial that it has made, if any.
+func (c *Processes) tryOnce(ctx context.Context, key string, earlier codecache.Trial, core []byte, cfg Settings) (codecache.Trial, error) {
+	memory, leave, err := c.makeRoom(ctx, core, earlier, cfg)
 	if err != nil {
-		return err
+		return codecache.Trial{}, err
 	}
 	defer leave()
-	if err := refusal(t, memory, cfg); err != nil {
-		return err
+	if err := refusal(earlier, memory, cfg); err != nil {
+		return codecache.Trial{}, err
 	}
-	t, err = c.load(ctx, core, cfg, memory)
+	t, err := c.load(ctx, core, cfg, memory)
 	if err != nil {
-		return err
+		return codecache.Trial{}, err
 	}
 	if t != (codecache.Trial{}) {
 		c.cache.SetTrial(key, t)
 	}
-	return refusal(t, memory, cfg)
+	return t, refusal(t, memory, cfg)
 }
 
 // load loads a module in a compiler process that may use the given memory. The trial is empty if there is nothing to

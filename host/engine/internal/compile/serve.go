@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine/internal/codecache"
-	"github.com/guesthand/guesthand/host/engine/internal/sysmem"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // order asks a compiler process to load a module. The module's bytes follow it.

@@ -45,6 +45,22 @@ func Free() uint64 {
 	return free
 }
 
+// Limit returns the most memory that this process should use: the configured size, or if that is 0, what the process has now
+// and three quarters of the free memory. It is math.MaxUint64 if neither is known.
+func Limit(configured uint64) uint64 {
+	if configured > 0 {
+		return configured
+	}
+	free := Free()
+	if free == math.MaxUint64 {
+		return free
+	}
+	return Runtime() + free/4*3
+}
+
+// Part returns the nth part of a limit, as a number that sums and small multiples do not overflow.
+func Part(limit uint64, n int) int { return int(min(limit/uint64(n), math.MaxInt/64)) }
+
 // unifiedFree is groupFree for version 2. Above memory.high, the system slows a process down until it hardly moves.
 func unifiedFree(dir string) uint64 {
 	return min(groupFree(dir, "memory.max", "memory.current", "inactive_file"),

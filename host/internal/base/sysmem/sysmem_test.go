@@ -1,6 +1,7 @@
 package sysmem
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,5 +20,14 @@ func TestUnifiedFree(t *testing.T) {
 		if free := unifiedFree(dir); free != 300 {
 			t.Errorf("max and high %q: %d bytes are free, want 300", limits, free)
 		}
+	}
+}
+
+func TestLimit(t *testing.T) {
+	if limit, free := Limit(0), Free(); limit < free/2 || Limit(256<<20) != 256<<20 {
+		t.Errorf("with %d bytes free, the default is %d, and 256 MiB become %d", free, limit, Limit(256<<20))
+	}
+	if known, unknown := Part(256<<20, 4), Part(math.MaxUint64, 4); known != 64<<20 || 16*unknown <= 0 {
+		t.Errorf("a quarter of 256 MiB is %d, and of no limit %d", known, unknown)
 	}
 }

@@ -1,0 +1,15 @@
+package redisdriver_test
+
+import (
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queuetest"
+	"github.com/guesthand/guesthand/drivers/redisdriver"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
+)
+
+func TestFetchesAreBounded(t *testing.T) {
+	o := drivers.QueueOptions{Name: "large", Create: true, FetchBytes: queuetest.FetchBytes, TempDir: t.TempDir()}
+	queuetest.FetchesAreBounded(t, worker(t, redistest.Start(t), redisdriver.Options{}, o))
+}
