@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,19 +22,23 @@ const (
 	maxRoom    = 3 * api.MaxBody
 	// smallBody is how much of a body is read without waiting for room.
 	smallBody = 64 << 10
-	// bodyPatience is how long bodies wait behind the same oldest one, whose client may be slow.
+	// A body waits for up to longestWait, which leaves it time to arrive. It does not wait behind slow clients, from which less
+	// than bodyProgress bytes arrive in bodyPatience.
+	longestWait  = readBudget / 2
+	bodyProgress = 1 << 20
 	bodyPatience = 2 * time.Second
 	bodyTick     = 5 * time.Millisecond
 )
 
 // bodies limits the memory for request bodies. If they fill their room, only the oldest large one goes on, and the others wait
-// for it. Those that have lost their patience can reach most bytes together. Then the body is dropped that has been arriving
+// for it. Those that stop waiting can reach most bytes together. Then the body is dropped that has been arriving
 // for the longest time.
 type bodies struct {
 	room, most int
 
 	mu   sync.Mutex
 	size int
+	read int64   // all bytes so far
 	open []*body // oldest first
 }
 
@@ -63,8 +68,8 @@ type body struct {
 	all *bodies
 	// stop interrupts a Read that waits for the client.
 	stop func()
-	// impatient is true once the body has stopped waiting for room. Only Read uses it.
-	impatient bool
+	// waitsUntil is when the body stops waiting for room. Only Read uses it.
+	waitsUntil time.Time
 
 	// These are guarded by all.mu.
 	size    int
@@ -77,7 +82,7 @@ func (b *bodies) limit(w http.ResponseWriter, r *http.Request) (done func()) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return func() {}
 	}
-	one := &body{ReadCloser: r.Body, all: b, stop: func() {
+	one := &body{ReadCloser: r.Body, all: b, waitsUntil: time.Now().Add(longestWait), stop: func() {
 		// This fails only if the connection is closed, and then the Read ends anyway.
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now())
 	}}
@@ -124,6 +129,7 @@ func (b *bodies) grow(one *body, n int, whole bool) error {
 	if !one.givenUp {
 		one.size, one.whole = one.size+n, whole
 		b.size += n
+		b.read += int64(n)
 	}
 	for b.size > b.most && !one.givenUp {
 		b.giveUp(one)
@@ -148,37 +154,30 @@ func (b *bodies) giveUp(one *body) {
 	oldest.stop()
 }
 
-// ahead returns the body that another one must wait for, or nil.
-func (b *bodies) ahead(one *body) *body {
+// ahead reports whether a body must wait for an older one, and whether that one has arrived whole. read counts the bytes of all bodies.
+func (b *bodies) ahead(one *body) (waits, whole bool, read int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.size <= b.room || one.size <= smallBody || one.whole || one.givenUp {
-		return nil
+		return false, false, b.read
 	}
-	for _, other := range b.open {
-		if other == one {
-			break
-		}
-		if other.size > smallBody {
-			return other
-		}
-	}
-	return nil
+	at := slices.IndexFunc(b.open, func(other *body) bool { return other.size > smallBody })
+	return at >= 0 && b.open[at] != one, at >= 0 && b.open[at].whole, b.read
 }
 
-// awaitRoom waits as long as the bodies ahead make progress.
+// awaitRoom waits as long as the host works on the bodies ahead, or as these arrive quickly.
 func (b *body) awaitRoom() {
-	var first *body
-	var since time.Time
-	for !b.impatient {
-		switch ahead := b.all.ahead(b); {
-		case ahead == nil:
+	var moved time.Time
+	var mark int64
+	for time.Now().Before(b.waitsUntil) {
+		switch waits, whole, read := b.all.ahead(b); {
+		case !waits:
 			return
-		case ahead != first:
-			first = ahead
-			since = time.Now()
-		case time.Since(since) > bodyPatience:
-			b.impatient = true
+		case moved.IsZero(), whole, read-mark >= bodyProgress:
+			moved = time.Now()
+			mark = read
+		case time.Since(moved) > bodyPatience:
+			b.waitsUntil = time.Time{}
 		}
 		time.Sleep(bodyTick)
 	}

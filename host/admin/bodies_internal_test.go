@@ -79,7 +79,7 @@ func TestBodies(t *testing.T) {
 // Large bodies take turns in a room that is too small for all of them, and none is refused. A client that stops sending holds up
 // the others only for a moment, and small bodies not at all.
 func TestBodiesWaitForRoom(t *testing.T) {
-	const size = 10 * smallBody
+	const size, broker = 10 * smallBody, bodyPatience + time.Second/2
 	synctest.Test(t, func(t *testing.T) {
 		all := &bodies{room: size / 2, most: 5 * size}
 		var peak atomic.Int64
@@ -90,12 +90,12 @@ func TestBodiesWaitForRoom(t *testing.T) {
 			all.mu.Lock()
 			peak.Store(max(peak.Load(), int64(all.size)))
 			all.mu.Unlock()
-			time.Sleep(time.Second) // the broker
+			time.Sleep(broker)
 		}))
 		serve := func(body io.Reader) time.Duration {
 			began := time.Now()
 			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", body))
-			return time.Since(began) - time.Second
+			return time.Since(began) - broker
 		}
 		var senders sync.WaitGroup
 		for range 10 {

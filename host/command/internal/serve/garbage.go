@@ -20,18 +20,20 @@ const heapGrowth = 64 << 20
 const garbagePart = 8
 
 // SpareCollector lets the heap grow by heapGrowth or by half of the live memory, whichever is more, until stop is
-// called. With a thousand instances the live memory is large, and grows slowly. memory is the setting of that name.
+// called. With a thousand instances the live memory is large, and grows slowly. Near the limit that the setting memory gives, it grows less.
 // It changes nothing if the operator set GOGC or GOMEMLIMIT in the environment.
 func SpareCollector(memory uint64) (stop func()) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	p := &pacer{percent: 100, growth: min(heapGrowth, sysmem.Limit(memory)/garbagePart)}
+	limit := sysmem.Limit(memory)
+	p := &pacer{percent: 100, limit: limit, growth: min(heapGrowth, limit/garbagePart)}
 	afterEachCollection(p)
 	return p.stop
 }
 
 type pacer struct {
+	limit  uint64 // of the whole process
 	growth uint64
 
 	mu      sync.Mutex
@@ -64,7 +66,9 @@ func (p *pacer) adjust() {
 	defer afterEachCollection(p)
 	live, fixed := heapSizes()
 	percent := collectAt(live, p.growth)
-	debug.SetMemoryLimit(backstop(live, fixed, p.growth))
+	resident := sysmem.Resident()
+	instances := resident - min(resident, sysmem.Runtime())
+	debug.SetMemoryLimit(min(backstop(live, fixed, p.growth), p.ceiling(live, fixed, instances)))
 	// Setting the percentage stops the world for a moment, so ignore small differences.
 	if d := percent - p.percent; d*10 > p.percent || -d*10 > p.percent {
 		p.percent = percent
@@ -84,6 +88,13 @@ func backstop(live, fixed, growth uint64) int64 {
 		return math.MaxInt64
 	}
 	return int64(fixed + live + 2*growth)
+}
+
+// ceiling returns the runtime's memory limit that leaves instances their memory. It allows some growth in any case, or the process
+// would only collect garbage.
+func (p *pacer) ceiling(live, fixed, instances uint64) int64 {
+	least := fixed + live + max(p.growth/2, live/8)
+	return int64(min(max(least, p.limit-min(p.limit, instances)), math.MaxInt64))
 }
 
 // heapSizes returns the bytes of live objects, and the bytes of the rest of the runtime, such as stacks.

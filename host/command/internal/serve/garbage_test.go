@@ -48,7 +48,7 @@ func TestSmallHeapIsCollectedSeldom(t *testing.T) {
 func TestSuddenGrowthOfTheHeap(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	runtime.GC()
-	p := &pacer{percent: 100, growth: heapGrowth}
+	p := &pacer{percent: 100, limit: 1 << 40, growth: heapGrowth}
 	defer p.stop()
 	p.adjust()
 	p.mu.Lock() // the next adjust is late
@@ -77,6 +77,15 @@ func TestGarbageOfASmallHost(t *testing.T) {
 		return m.NextGC < m.HeapAlloc*7/4
 	})
 	runtime.KeepAlive(held)
+}
+
+func TestCeiling(t *testing.T) {
+	p := &pacer{limit: 256 << 20, growth: 32 << 20}
+	for _, tt := range []struct{ live, instances, want uint64 }{{20, 0, 256}, {20, 100, 156}, {20, 300, 46}, {400, 0, 460}} {
+		if got := p.ceiling(tt.live<<20, 10<<20, tt.instances<<20); got != int64(tt.want<<20) {
+			t.Errorf("with %d MiB live and %d in instances, ceiling() = %d MiB, want %d", tt.live, tt.instances, got>>20, tt.want)
+		}
+	}
 }
 
 func TestCollectAt(t *testing.T) {

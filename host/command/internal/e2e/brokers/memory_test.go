@@ -1,19 +1,27 @@
 package brokers_test
 
 import (
+	"bytes"
+	"context"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"testing"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
@@ -30,7 +38,7 @@ listen = "none"
 
 const threeEnds = `
 export default async (message) => {
-  const size = message.text().length;
+  const size = message.text.length;
   if (message.job === "fail") throw new Error("no server for " + size + " bytes");
   if (message.job === "wait") await new Promise((resolve) => setTimeout(resolve, size < 10000 ? 5 : 200));
   return size;
@@ -66,15 +74,22 @@ func TestBacklogWithinMemory(t *testing.T) {
 	}
 }
 
+func brokerForLargeMessages(t *testing.T, broker string) string {
+	if broker == "nats" {
+		return fmt.Sprintf("[brokers.b]\ndriver = \"nats\"\nurl = %q\n", natstest.StartWith(t, natstest.Options{Config: "max_payload: 8MB"}).URL)
+	}
+	return sitetest.EveryBroker[broker].Start(t)
+}
+
 func drainWithinMemory(t *testing.T, broker string, backlog []part) {
-	s := sitetest.New(t, fmt.Sprintf(smallHost, sitetest.EveryBroker[broker].Start(t)))
+	s := sitetest.New(t, fmt.Sprintf(smallHost, brokerForLargeMessages(t, broker)))
 	s.Write("handler.js", threeEnds)
 	s.BuildFor("handler.js", "succeed", "fail", "wait")
 	p := s.Start()
 	for _, job := range []string{"succeed", "fail", "wait"} {
 		s.AwaitLoaded(job)
 	}
-	s.Must("pause", "q")
+	s.Must("pause", "q", "--here")
 	failing := 0
 	for _, part := range backlog {
 		part.send(t, s)
@@ -83,7 +98,7 @@ func drainWithinMemory(t *testing.T, broker string, backlog []part) {
 		}
 	}
 	filled := peakMiB(t, p)
-	s.Must("resume", "q")
+	s.Must("resume", "q", "--here")
 	hosttest.Eventually(t, 10*sitetest.Patience, "an empty queue", func() bool { return s.Drained("q") })
 	hosttest.Eventually(t, sitetest.Patience, "a dead letter of each failing message", func() bool { return s.Queue("q").Dead == failing })
 	peak := peakMiB(t, p)
@@ -103,17 +118,30 @@ func (p part) send(t *testing.T, s *sitetest.Site) {
 	rand.Read(noise)
 	payload := base64.StdEncoding.AppendEncode(nil, noise)
 	client := s.Client()
+	plain := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(s.Dir, "data", "guesthand.sock"))
+	}}}
+	defer plain.CloseIdleConnections()
 	var senders errgroup.Group
 	senders.SetLimit(16)
 	for left := p.count; left > 0; {
-		ms := make([]drivers.Message, min(left, max(1, 500_000/p.size)))
-		for i := range ms {
-			ms[i] = drivers.Message{Job: p.job, Payload: payload}
-		}
+		ms := slices.Repeat([]drivers.Message{{Job: p.job, Payload: payload}}, min(left, max(1, 100_000/p.size)))
 		left -= len(ms)
+		inJSON := len(ms) > 1 || left < 3 // large messages take far longer that way, and more of the host's memory
 		senders.Go(func() error {
-			sent, err := client.Send(t.Context(), "q", ms)
-			return errors.Join(err, drivers.FirstError(sent))
+			if inJSON {
+				sent, err := client.Send(t.Context(), "q", ms)
+				return errors.Join(err, drivers.FirstError(sent))
+			}
+			res, err := plain.Post("http://localhost/v1/queues/q/jobs/"+p.job, "text/plain", bytes.NewReader(payload))
+			if err != nil {
+				return err
+			}
+			defer res.Body.Close()
+			if answer, err := io.ReadAll(res.Body); err != nil || res.StatusCode != http.StatusAccepted {
+				return fmt.Errorf("send: %s %s, %v", res.Status, answer, err)
+			}
+			return nil
 		})
 	}
 	if err := senders.Wait(); err != nil {
