@@ -105,7 +105,7 @@ var _ Service = (*Host)(nil)
 
 // The parts of a host's memory that are not for instances, as divisors.
 const (
-	messagesPart = 4  // messages from their receipt until they are reported
+	messagesPart = 8  // messages until they are settled; the embedded broker and some clients hold further copies
 	fetchesPart  = 32 // what the requests of all queues bring at once, if their messages are larger than expected
 	leastFetch   = 256 << 10
 )

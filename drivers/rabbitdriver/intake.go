@@ -218,7 +218,7 @@ func (in *intake) arrive(c *consumer, m *amqp.Delivery) {
 }
 
 // bufferedFetches is how many times the bytes of one Receive the buffer keeps in memory.
-const bufferedFetches = 4
+const bufferedFetches = 2
 
 // fetchBytes returns the bytes at which take stops.
 func (in *intake) fetchBytes() int { return queues.FetchBytes(in.q.o, math.MaxInt/bufferedFetches) }

@@ -66,9 +66,9 @@ func (p *pacer) adjust() {
 	defer afterEachCollection(p)
 	live, fixed := heapSizes()
 	percent := collectAt(live, p.growth)
-	resident := sysmem.Resident()
-	instances := resident - min(resident, sysmem.Runtime())
-	debug.SetMemoryLimit(min(backstop(live, fixed, p.growth), p.ceiling(live, fixed, instances)))
+	own, mapped := sysmem.ResidentParts()
+	outside := own - min(own, sysmem.Runtime()) + mapped
+	debug.SetMemoryLimit(min(backstop(live, fixed, p.growth), p.ceiling(live, fixed, outside)))
 	// Setting the percentage stops the world for a moment, so ignore small differences.
 	if d := percent - p.percent; d*10 > p.percent || -d*10 > p.percent {
 		p.percent = percent
@@ -90,11 +90,11 @@ func backstop(live, fixed, growth uint64) int64 {
 	return int64(fixed + live + 2*growth)
 }
 
-// ceiling returns the runtime's memory limit that leaves instances their memory. It allows some growth in any case, or the process
-// would only collect garbage.
-func (p *pacer) ceiling(live, fixed, instances uint64) int64 {
+// ceiling returns the runtime's memory limit that leaves room for what the process has outside the runtime, such as instances. It
+// allows some growth in any case, or the process would only collect garbage.
+func (p *pacer) ceiling(live, fixed, outside uint64) int64 {
 	least := fixed + live + max(p.growth/2, live/8)
-	return int64(min(max(least, p.limit-min(p.limit, instances)), math.MaxInt64))
+	return int64(min(max(least, p.limit-min(p.limit, outside)), math.MaxInt64))
 }
 
 // heapSizes returns the bytes of live objects, and the bytes of the rest of the runtime, such as stacks.

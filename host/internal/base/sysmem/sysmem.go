@@ -90,15 +90,22 @@ func groupFree(dir, limit, usage, cached string) uint64 {
 
 // Resident is the memory that this process uses, without mapped files. It is 0 if the system does not say.
 func Resident() uint64 {
+	own, _ := ResidentParts()
+	return own
+}
+
+// ResidentParts returns Resident, and the memory of mapped files, such as the program and the images of modules.
+func ResidentParts() (own, mapped uint64) {
 	b, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
-		return 0
+		return 0, 0
 	}
 	var size, resident, shared uint64
 	if _, err := fmt.Sscan(string(b), &size, &resident, &shared); err != nil {
-		return 0
+		return 0, 0
 	}
-	return (resident - min(shared, resident)) * uint64(os.Getpagesize())
+	page := uint64(os.Getpagesize())
+	return (resident - min(shared, resident)) * page, shared * page
 }
 
 // Runtime returns the memory that the Go runtime has from the system, without what it has given back.
