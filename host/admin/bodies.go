@@ -5,7 +5,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -30,8 +29,8 @@ const (
 	bodyTick     = 5 * time.Millisecond
 )
 
-// bodies limits the memory for request bodies. If they fill their room, only the oldest large one goes on, and the others wait
-// for it. Those that stop waiting can reach most bytes together. Then the body is dropped that has been arriving
+// bodies limits the memory for request bodies. If they fill their room, large ones arrive one after the other, as fast as the host
+// finishes them. Those that stop waiting can reach most bytes together. Then the body is dropped that has been arriving
 // for the longest time.
 type bodies struct {
 	room, most int
@@ -154,15 +153,25 @@ func (b *bodies) giveUp(one *body) {
 	oldest.stop()
 }
 
-// ahead reports whether a body must wait for an older one, and whether that one has arrived whole. read counts the bytes of all bodies.
-func (b *bodies) ahead(one *body) (waits, whole bool, read int64) {
+// ahead reports whether a body must wait, and whether the reason is that the host works on bodies that have arrived. read counts the
+// bytes of all bodies.
+func (b *bodies) ahead(one *body) (waits, busy bool, read int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.size <= b.room || one.size <= smallBody || one.whole || one.givenUp {
 		return false, false, b.read
 	}
-	at := slices.IndexFunc(b.open, func(other *body) bool { return other.size > smallBody })
-	return at >= 0 && b.open[at] != one, at >= 0 && b.open[at].whole, b.read
+	arrived := 0
+	var next *body
+	for _, other := range b.open {
+		if other.whole {
+			arrived += other.size
+		} else if next == nil && other.size > smallBody {
+			next = other
+		}
+	}
+	busy = arrived > b.room/2
+	return busy || next != one, busy, b.read
 }
 
 // awaitRoom waits as long as the host works on the bodies ahead, or as these arrive quickly.
@@ -170,10 +179,10 @@ func (b *body) awaitRoom() {
 	var moved time.Time
 	var mark int64
 	for time.Now().Before(b.waitsUntil) {
-		switch waits, whole, read := b.all.ahead(b); {
+		switch waits, busy, read := b.all.ahead(b); {
 		case !waits:
 			return
-		case moved.IsZero(), whole, read-mark >= bodyProgress:
+		case moved.IsZero(), busy, read-mark >= bodyProgress:
 			moved = time.Now()
 			mark = read
 		case time.Since(moved) > bodyPatience:

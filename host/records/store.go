@@ -101,7 +101,7 @@ func Open(dir string, handler func(job string) config.Handler, log *slog.Logger)
 // Add stores a run of a handler. It does not wait: if the disk is too slow, the run is dropped, and the log says so.
 // The caller must not change the record afterwards.
 func (s *Store) Add(r *engine.Record, h config.Handler) {
-	size := int64(r.Size())
+	size := sizeOf(r)
 	if s.waiting.Add(size) <= maxWaitingBytes {
 		select {
 		case s.queue <- item{r, h}:
@@ -113,6 +113,9 @@ func (s *Store) Add(r *engine.Record, h config.Handler) {
 	s.waiting.Add(-size)
 	s.dropped.Add(1)
 }
+
+// sizeOf returns about how many bytes a record takes. Only the engine's own records know that.
+func sizeOf(r *engine.Record) int64 { return int64(max(r.Size(), len(r.Payload))) }
 
 // Close writes what is waiting. Add must not be called afterwards.
 func (s *Store) Close() {
@@ -147,7 +150,7 @@ func (s *Store) write() {
 }
 
 func (s *Store) add(i item) {
-	size := int64(i.record.Size())
+	size := sizeOf(i.record)
 	defer s.waiting.Add(-size)
 	defer runtag.Of(s).Hold.Count(-size)
 	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Redacted(), Record: *i.record}

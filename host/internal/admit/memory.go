@@ -163,7 +163,7 @@ func (s *share) ask(want int) (n int, answered func()) {
 	switch {
 	case size <= smallPayload:
 		return int(min(int64(want), max(0, fit, (leastShare-own)/size))), func() {}
-	case own == 0 && free > 0: // a message that is larger than the memory goes ahead, and then nothing is free for other large ones
+	case own <= leastShare && free > 0: // a message larger than the memory goes ahead, and then nothing is free for other large ones
 		fit = max(fit, 1)
 	case fit <= 0:
 		return 0, func() {}

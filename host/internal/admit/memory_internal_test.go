@@ -53,6 +53,18 @@ func TestQueueReceivesWhatFits(t *testing.T) {
 	}
 }
 
+// After one huge message, small ones do not wait for each other.
+func TestSmallMessagesAfterAHugeOne(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(hostOf(8*mib), config.Queue{})
+		q.receive(make([]byte, 60*mib), "huge")
+		q.finishAll()
+		if got := q.fill(2 << 10); got < leastShare/(2<<10) {
+			t.Errorf("the queue has received only %d messages", got)
+		}
+	})
+}
+
 // A queue leaves memory to others. Beside a message that is larger than all of it, only small messages come.
 func TestQueuesShareMemory(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -72,7 +72,7 @@ func TestIndex(t *testing.T) {
 	scenario(t, "rests after it has read all letters again", func(t *testing.T, f *fixture) {
 		x := NewIndex(f.at, "q")
 		f.add(8, "boom", "ann")
-		f.takes = 45 * time.Second // two requests take half a minute more than indexBurst
+		f.takes = 30 * time.Second // three requests take half a minute more than indexBurst
 		update(f, x, false, 8)
 		f.letters = f.letters[1:]
 		update(f, x, false, 7)
@@ -95,7 +95,7 @@ func TestIndex(t *testing.T) {
 		x := NewIndex(f.at, "q")
 		f.add(3, "boom", "ann")
 		is(t, "Update()", x.Update(t.Context(), 2, true), nil)
-		equal(t, "the number of requests", len(f.limits), 2)
+		equal(t, "the number of requests", len(f.limits), 3)
 	})
 	scenario(t, "shows what it has found so far", func(t *testing.T, f *fixture) {
 		x := NewIndex(f.at, "q")
