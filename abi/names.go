@@ -53,8 +53,12 @@ const (
 // HeaderCanary is on a message that a canary has sent to its own handler. It names the canary, and the version that served.
 const HeaderCanary = "Guesthand-Canary"
 
-// HeaderResentFrom has the id of the message that an operator has sent again as this one.
+// HeaderResentFrom has the id of the message that an operator has sent again as this one. Such a message goes only to
+// its own queue, even if others share the queue's stream. The value is empty if a header cannot hold the id.
 const HeaderResentFrom = "Guesthand-Resent-From"
+
+// HeaderFirstSubject is on the copy of a message. It has the NATS subject or the routing key with which the original came.
+const HeaderFirstSubject = "Guesthand-First-Subject"
 
 // HeaderFirstEnqueued has the time at which a replayed message was first sent, in RFC 3339 with nanoseconds.
 const HeaderFirstEnqueued = "Guesthand-First-Enqueued-At"

@@ -13,6 +13,7 @@ type DeadLetter struct {
 	ID       string // the message's id; several dead letters may have the same
 	Entry    string // the dead letter's own name, unique in its store
 	Job      string
+	Subject  string // as in Delivery
 	Queue    string
 	Reason   string
 	Outcome  string
@@ -32,6 +33,7 @@ type deadLetterJSON struct {
 	ID            string     `json:"id"`
 	Entry         string     `json:"entry"`
 	Job           string     `json:"job"`
+	Subject       string     `json:"subject,omitempty"`
 	Queue         string     `json:"queue"`
 	Reason        string     `json:"reason"`
 	Outcome       string     `json:"outcome"`
@@ -58,7 +60,7 @@ func (d DeadLetter) LastAttempt() int { return d.Tally.Attempt() - 1 }
 // MarshalJSON writes the payload as text if it is UTF-8, and as base64 otherwise.
 func (d DeadLetter) MarshalJSON() ([]byte, error) {
 	j := deadLetterJSON{
-		ID: d.ID, Entry: d.Entry, Job: d.Job, Queue: d.Queue, Reason: d.Reason,
+		ID: d.ID, Entry: d.Entry, Job: d.Job, Subject: d.Subject, Queue: d.Queue, Reason: d.Reason,
 		Outcome: d.Outcome, Cause: d.Cause,
 		Failures: d.Tally.Failures, Delays: d.Tally.Delays, Stalls: d.Tally.Stalls,
 		Interruptions: d.Tally.Interruptions, Attempt: d.LastAttempt(), Replays: d.Replays,
@@ -100,7 +102,7 @@ func (d *DeadLetter) UnmarshalJSON(b []byte) error {
 	counts := Tally{Failures: j.Failures, Delays: j.Delays, Stalls: j.Stalls, Interruptions: j.Interruptions}
 	counts.Prior = max(0, j.Attempt-(counts.Attempt()-1))
 	*d = DeadLetter{
-		ID: j.ID, Entry: j.Entry, Job: j.Job, Queue: j.Queue, Reason: j.Reason,
+		ID: j.ID, Entry: j.Entry, Job: j.Job, Subject: j.Subject, Queue: j.Queue, Reason: j.Reason,
 		Outcome: j.Outcome, Cause: j.Cause, Tally: counts, Replays: j.Replays,
 		Enqueued: j.Enqueued, Died: j.Died, Digest: j.Digest, Worker: j.Worker,
 		Headers: j.Headers, Errors: j.Errors,

@@ -102,6 +102,8 @@ type Queue interface {
 	// Send publishes messages and returns after the broker's confirmation. The result has one
 	// entry for each message. A message that Message.Outgoing refuses gets an error; the
 	// others are still sent. The caller keeps ownership of the messages' bytes.
+	//
+	// A message with abi.HeaderResentFrom goes only to this queue, like a replayed dead letter.
 	Send(ctx context.Context, ms []Message) []Sent
 
 	// Counts asks the broker how many messages the queue holds.
@@ -126,6 +128,9 @@ type DeadLetters interface {
 	// ReplayDead sends an entry's message again under the same id, then removes the entry. A
 	// crash in between may repeat the message. If there is no such entry, the error is
 	// ErrNotFound.
+	//
+	// Only this queue gets the message, even if other readers got the original. If the driver cannot
+	// arrange that, the entry stays, and the error wraps ErrUnsupported and names the remedy.
 	//
 	// The message starts over: its counts move into Tally.Prior, its state and errors are
 	// cleared, and its age counts from now. The header Guesthand-Replays counts its replays, and
@@ -467,6 +472,9 @@ type Delivery struct {
 	Job     string // as the message names it; may be empty or unknown
 	Headers Header // the producer's and ours, as they came
 	Payload []byte // the producer's bytes; nil or empty if there are none
+	// Subject is the NATS subject or the routing key with which the producer sent the message. It stays the same through
+	// retries and replays. It is "" if the broker has none, or if it is one of guesthand's own that only repeats Job.
+	Subject string `json:",omitempty"`
 	// EnqueuedAt is when the broker accepted the message, or when it was last replayed.
 	EnqueuedAt time.Time
 	// Order says which of two messages was sent later, if EnqueuedAt is too coarse for that. A Requeue keeps it.

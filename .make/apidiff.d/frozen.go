@@ -13,6 +13,8 @@ var exceptions = []string{
 	// A recorded run is stored as the JSON of these two types, and encoding/json sees only exported fields.
 	"./host/engine.Record.QueueARN: added",
 	"./host/records.Run.QueueARN: added",
+	"./host/engine.Record.Subject: added",
+	"./host/records.Run.Subject: added",
 	// So is the start of a run in a journal.
 	"./host/engine.RunStart.Origin: added",
 	// The ledger stores a Row, and hosts send each other its JSON.
@@ -20,6 +22,7 @@ var exceptions = []string{
 	"./host/ledger.Row.Tree: added",
 	// journal.Message embeds a drivers.Delivery, whose package is not frozen.
 	"./host/journal.Message.Numbered: added",
+	"./host/journal.Message.Subject: added",
 	"./drivers.(*Delivery).NumberedAt: added",
 }
 

@@ -54,6 +54,8 @@ type Harness struct {
 	// Native publishes a message as another producer would, with only these headers. Nil if
 	// messages can only come from Send.
 	Native func(t *testing.T, queue string, payload []byte, h drivers.Header)
+	// Share prepares a source that a queue shares with another reader. Nil if the broker has no such thing.
+	Share func(t *testing.T, queue string) Source
 	// Rejected returns what the broker keeps of rejected messages. It is required if
 	// Caps.RejectCounted is true, and nil otherwise.
 	Rejected func(t *testing.T, queue string) []drivers.Tally
@@ -239,6 +241,8 @@ var cases = []testCase{
 	{name: "SubqueueOrder", run: subqueueOrder},
 	{name: "SubqueueKeepsMessage", run: subqueueKeepsMessage},
 	{name: "SubqueueStall", run: subqueueStall},
+	// shared.go
+	{name: "SharedSource", run: sharedSource},
 	// remove.go
 	{name: "RemoveQueue", run: removeQueue},
 	// restart.go
