@@ -28,6 +28,28 @@ func TestConformance(t *testing.T) {
 			m.Data, m.Header = payload, nats.Header(h)
 			publish(t, s, m)
 		}
+		h.Share = func(t *testing.T, queue string) drivertest.Source {
+			_, js := client(t, s)
+			names := theirs(t, js, queue, streamConfig{}, nil).Names
+			other, err := js.CreateConsumer(t.Context(), queue, consumerConfig{Durable: "other"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return drivertest.Source{
+				Names: names,
+				Publish: func() string {
+					publish(t, s, nats.NewMsg(queue+".eu.paid"))
+					return queue + ".eu.paid"
+				},
+				Others: func() int {
+					info, err := other.Info(t.Context())
+					if err != nil {
+						t.Fatal(err)
+					}
+					return int(info.NumPending)
+				},
+			}
+		}
 		return h
 	})
 }

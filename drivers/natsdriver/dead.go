@@ -58,7 +58,7 @@ func (se *settler) deadLetter(ctx context.Context, t *token, s *drivers.Settleme
 // not use the consumer.
 type deadStore struct {
 	*scope
-	tails  string // the stream that has the tails of large payloads; see tail.go
+	bucket string // the bucket that has the tails of large payloads; see tail.go
 	bounds deadBounds
 }
 

@@ -23,12 +23,10 @@ const (
 	scanStart = 2 * time.Second
 )
 
-// deadLetters implements drivers.DeadLetters: it lists, replays and drops the dead letters of a queue.
+// deadLetters lists, replays and drops the dead letters of a queue.
 type deadLetters struct {
 	*scope
-	dead       *deadStore
-	streams    *streamSetup
-	priorities *priorities
+	dead *deadStore
 }
 
 // entryOf returns the entry, which is the name by which callers address a dead letter. It consists of the sequence and
@@ -154,9 +152,9 @@ func (dl *deadLetters) DropDead(ctx context.Context, entry string) error {
 	return wrap(dl.dead.remove(ctx, m), "drop dead letter "+entry)
 }
 
-// ReplayDead implements drivers.DeadLetters. If it is repeated within the stream's window for duplicates, the
-// message is not sent twice.
-func (dl *deadLetters) ReplayDead(ctx context.Context, entry string) error {
+// replay passes the message of a dead letter to publish, and then removes the dead letter. The message's subject is "" if it
+// is not known.
+func (dl *deadLetters) replay(ctx context.Context, entry string, publish func(m *nats.Msg, job string) error) error {
 	m, err := dl.deadEntry(ctx, entry)
 	if err != nil {
 		return err
@@ -165,18 +163,6 @@ func (dl *deadLetters) ReplayDead(ctx context.Context, entry string) error {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
 	d := dl.dead.letterOf(m)
-	subject := unescapeText(m.Header.Get(headerDeathSubject))
-	if subject == "" || !covers(dl.n.subject, subject) {
-		if subject, err = dl.n.subjectFor(d.Job); err != nil {
-			return fmt.Errorf("replay %s: %w", entry, err)
-		}
-	}
-	if err := dl.streams.checkIntake(ctx)(subject); err != nil {
-		return fmt.Errorf("replay %s: %w", entry, err)
-	}
-	if subject, err = dl.priorities.atLevel(ctx, subject, d.Headers); err != nil {
-		return fmt.Errorf("replay %s: %w", entry, err)
-	}
 	h := d.Headers.Clone()
 	h.Del(abi.HeaderNotBefore)
 	h.Set(abi.HeaderFirstEnqueued, records.FirstEnqueued(d))
@@ -189,8 +175,7 @@ func (dl *deadLetters) ReplayDead(ctx context.Context, entry string) error {
 		records.SetNumberedAt(h, d.Enqueued)
 	}
 	h[headerMsgID] = []string{replayNamespace + dl.n.deadStream + ":" + entry}
-	h[headerExpectStream] = []string{dl.n.stream}
-	if _, err := dl.d.publish(ctx, &nats.Msg{Subject: subject, Header: nats.Header(h), Data: m.Data}); err != nil {
+	if err := publish(&nats.Msg{Subject: dl.dead.subjectOf(m), Header: nats.Header(h), Data: m.Data}, d.Job); err != nil {
 		return fmt.Errorf("replay %s: %w", entry, err)
 	}
 	return wrap(dl.dead.remove(ctx, m), "replayed, but could not remove the dead letter "+entry)
@@ -224,13 +209,23 @@ func (ds *deadStore) letterOf(m *storedMessage) drivers.DeadLetter {
 	if d.Job == "" {
 		d.Job, _ = h.Get(abi.HeaderJob)
 	}
+	d.Subject = ownSubject(ds.subjectOf(m), d.Job)
 	for name, values := range h {
 		if !records.IsDeathHeader(name) && !hasFoldedPrefix(name, "Nats-") &&
-			name != abi.HeaderEnqueued && name != abi.HeaderPrior {
+			name != abi.HeaderEnqueued && name != abi.HeaderPrior && name != abi.HeaderFirstSubject {
 			d.Headers[name] = values
 		}
 	}
 	return d
+}
+
+// subjectOf returns the subject with which the message of a dead letter was first sent, or "".
+func (ds *deadStore) subjectOf(m *storedMessage) string {
+	subject := unescapeText(m.Header.Get(headerDeathSubject))
+	if covers(ds.n.subqueueSubject("*"), subject) {
+		return m.Header.Get(abi.HeaderFirstSubject)
+	}
+	return subject
 }
 
 // scanOptions select what a scan reads.

@@ -90,6 +90,7 @@ func (dc *decoder) fill(it *item, a *arrival) error {
 	if d.Job == "" {
 		d.Job = drivers.Shorten(dc.n.jobOf(m.Subject))
 	}
+	d.Subject = ownSubject(m.Subject, d.Job)
 	if d.ID == "" {
 		d.ID = dc.n.stream + ":" + number(meta.seq)
 		d.Numbered = true
@@ -158,11 +159,12 @@ func digits(s string) (n uint64, ok bool) {
 	return n, len(s) > 0
 }
 
-// restoreOriginal makes a delivery from a subqueue look like the original message. It restores the enqueue time, and
-// removes the headers that were added to the copy.
+// restoreOriginal makes a delivery from a subqueue look like the original message. It restores the enqueue time and
+// the subject, and removes the headers that were added to the copy.
 func (dc *decoder) restoreOriginal(d *drivers.Delivery) {
 	d.EnqueuedAt = dc.n.enqueued(d.Headers, d.EnqueuedAt)
-	for _, name := range []string{abi.HeaderEnqueued, HeaderCarried, headerMsgID, headerExpectStream} {
+	d.Subject, _ = d.Headers.Get(abi.HeaderFirstSubject)
+	for _, name := range []string{abi.HeaderEnqueued, abi.HeaderFirstSubject, HeaderCarried, headerMsgID, headerExpectStream} {
 		delete(d.Headers, name)
 	}
 }

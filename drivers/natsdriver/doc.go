@@ -45,11 +45,11 @@
 // findAnchor.
 //
 // Dead letters go to the stream guesthand-dead_NAME. Each has its own subject, so the server refuses to store one
-// twice. Then the message is acknowledged.
+// twice. Then the message is acknowledged. A replay reaches only its own queue: see again.go.
 //
 // # Subqueues
 //
-// A fair queue has a second stream, with a subject and a consumer for each subqueue: see fair.go.
+// A fair queue has a second stream, with a subject and a consumer for each subqueue: see fair.go. Replays may use it too.
 //
 // # Priorities
 //
@@ -72,7 +72,7 @@
 //   - After that: inFlight tracks the deliveries, lease knows how long they last, settler renews and settles them, and
 //     maintenance gives back what no caller takes.
 //   - Other calls: sender, counter, searcher, deadLetters and replier.
-//   - Several consumers: priorities and subqueues.
+//   - Several consumers: priorities, subqueues and againReader.
 //
 // # Limits
 //

@@ -148,6 +148,7 @@ type Driver struct {
 
 	queues  queues.Set[*queue]
 	reserve reserve
+	copiers copiers
 	account jetstream.AccountLimits // the account's limits when the driver was opened
 
 	mu       sync.Mutex
@@ -327,13 +328,7 @@ func (d *Driver) OpenQueue(ctx context.Context, o drivers.QueueOptions) (drivers
 		return nil, d.withDenial(err)
 	}
 	q.priorities.noticeLevels(ctx, q.streams.config)
-	if o.Fair || q.streams.wasFair.Load() {
-		return q.withSubqueues(ctx)
-	}
-	if q.inFlight.session != nil {
-		return journaledQueue{q}, nil
-	}
-	return q, nil
+	return q.withSubqueues(ctx)
 }
 
 // Ping implements drivers.Driver. On a cluster, the connected node may work while the nodes that keep a queue are down,

@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -25,12 +29,16 @@ import (
 //
 // The driver opens the second stream as a second queue, to reuse the code for tallies, leases and dead letters. That
 // queue's own consumer hands out nothing; it only stores the lease on which the hosts agree.
+//
+// A queue that is not fair gets a second stream when a replay needs one: see again.go. So every queue watches for it.
 
 const (
 	fairPrefix = "guesthand-fair_"
 	// metaFair is the metadata key that marks a queue with a second stream. The mark is on the stream of dead letters,
-	// which each host reads anyway, so queues without subqueues need no further request.
+	// which each host reads anyway when it opens the queue.
 	metaFair = "guesthand-fair"
+	// secondEvery is how often a host looks for the second stream, and for copies in it that other hosts have sent.
+	secondEvery = time.Second
 	// oversizeDelay is the delay of a message whose copy would be too large for the server.
 	oversizeDelay = 5 * time.Second
 )
@@ -50,7 +58,11 @@ func (n names) subjectOf(m drivers.Message) (string, error) {
 	if n.subqueues() {
 		return n.subqueueSubject(m.Subqueue), nil
 	}
-	return n.subjectFor(m.Job)
+	if !isResent(m) {
+		return n.subjectFor(m.Job)
+	}
+	first, _ := m.Headers.Get(abi.HeaderFirstSubject)
+	return n.subjectAgain(first, m.Job)
 }
 
 // enqueued returns when the broker first accepted a message. For a copy in a subqueue, that time is in a header, and is
@@ -63,84 +75,209 @@ func (n names) enqueued(h drivers.Header, stored time.Time) time.Time {
 	return stored
 }
 
-// fairQueue is a queue with subqueues. It passes each call on to the stream that the call concerns.
+// fairQueue is a queue with its subqueues, if it has any. It passes each call on to the stream that the call concerns.
 type fairQueue struct {
-	*queue // the main stream
-	*subqueues
+	*queue   // the main stream
 	narrower // searches both streams
 
-	second *queue // the stream of the subqueues
+	second  atomic.Pointer[secondStream] // nil until it is open
+	opening sync.Mutex                   // locked while the second stream is opened or closed
+}
+
+// secondStream is the stream of the subqueues.
+type secondStream struct {
+	*queue
+	subqueues *subqueues
 }
 
 var (
-	_ drivers.Queue         = fairQueue{}
-	_ drivers.DeadLetters   = fairQueue{}
-	_ drivers.Finder        = fairQueue{}
-	_ drivers.TimedFinder   = fairQueue{}
-	_ drivers.Narrower      = fairQueue{}
-	_ drivers.Lister        = fairQueue{}
-	_ drivers.Replier       = fairQueue{}
-	_ drivers.Subqueues     = fairQueue{}
-	_ drivers.StartRecorder = journaledFairQueue{}
+	_ drivers.Queue         = (*fairQueue)(nil)
+	_ drivers.DeadLetters   = (*fairQueue)(nil)
+	_ drivers.Finder        = (*fairQueue)(nil)
+	_ drivers.TimedFinder   = (*fairQueue)(nil)
+	_ drivers.Narrower      = (*fairQueue)(nil)
+	_ drivers.Lister        = (*fairQueue)(nil)
+	_ drivers.Replier       = (*fairQueue)(nil)
+	_ drivers.Subqueues     = (*fairQueue)(nil)
+	_ drivers.StartRecorder = journaledQueue{}
 )
 
-func newFairQueue(main, second *queue) fairQueue {
-	return fairQueue{
-		queue:    main,
-		second:   second,
-		narrower: narrower{finder{first: main.narrower.first, second: second.narrower.first}},
-		subqueues: &subqueues{scope: second.scope, consumer: second.consumer, lease: second.lease, pump: second.pump,
-			receiver: second.receiver, settler: second.settler, counter: second.counter},
-	}
-}
-
-// journaledFairQueue is a fairQueue that notes started messages in journals.
-type journaledFairQueue struct{ fairQueue }
+// journaledQueue is a queue that notes started messages in journals.
+type journaledQueue struct{ *fairQueue }
 
 // RecordStart implements drivers.StartRecorder. Each stream ignores the deliveries of the other.
-func (f journaledFairQueue) RecordStart(d *drivers.Delivery) {
-	f.queue.inFlight.recordStart(d)
-	f.second.inFlight.recordStart(d)
+func (f journaledQueue) RecordStart(d *drivers.Delivery) {
+	f.inFlight.recordStart(d)
+	if second := f.second.Load(); second != nil {
+		second.inFlight.recordStart(d)
+	}
 }
 
-// withSubqueues opens the stream of the subqueues, and returns a fair queue made of both streams. If that fails, it
-// closes q.
+// withSubqueues returns the queue made of both streams. If that fails, it closes q.
 func (q *queue) withSubqueues(ctx context.Context) (drivers.Queue, error) {
-	if err := q.streams.markFair(ctx); err != nil {
-		return nil, errors.Join(err, q.Close(ctx))
+	f := &fairQueue{queue: q}
+	f.narrower = narrower{finder{first: q.searcher, second: f.secondSearcher}}
+	var err error
+	switch {
+	case q.streams.wasFair.Load():
+		_, err = f.openSecond(ctx)
+	case q.o.Fair && (!q.o.Create || q.streams.foreignDead.Load()):
+		err = fmt.Errorf("with fair, guesthand creates streams and consumers, also %s for dead letters: "+
+			"set create = true and name no dead_stream of your own, or remove fair", q.n.deadStream)
+	case q.o.Fair:
+		_, err = f.openSecond(ctx)
+	case q.streams.foreignDead.Load():
+		if err := f.notice(ctx); err != nil {
+			q.auditor.addFinding(true, "replayed messages may wait in stream %s: %v", fairPrefix+q.n.queue, err)
+		}
 	}
-	o := q.o
-	o.Names = map[string]string{nameStream: fairPrefix + o.Name, nameSubject: q.n.subqueueSubject("*"),
-		nameDeadStream: q.n.deadStream}
-	second, err := q.d.queues.Open(ctx, o, o.Worker, q.d.newQueue)
 	if err != nil {
 		return nil, errors.Join(err, q.Close(ctx))
 	}
-	f := newFairQueue(q, second)
+	if q.o.KeepSettings {
+		f.againFindings(ctx)
+	}
+	if !q.o.SendOnly {
+		q.untilDone(f.watch)
+	}
 	if q.inFlight.session != nil {
-		return journaledFairQueue{f}, nil
+		return journaledQueue{f}, nil
 	}
 	return f, nil
 }
 
-// markFair marks the queue as fair on the server. Hosts without QueueOptions.Fair then open the second stream too, so
-// that no message is left behind in a subqueue.
+// openSecond opens the second stream, unless it is open. It creates the stream if necessary.
+func (f *fairQueue) openSecond(ctx context.Context) (*secondStream, error) {
+	f.opening.Lock()
+	defer f.opening.Unlock()
+	if f.closing.Load() {
+		return nil, drivers.ErrClosed
+	}
+	if second := f.second.Load(); second != nil {
+		return second, nil
+	}
+	o := f.o
+	o.Names = map[string]string{nameStream: fairPrefix + o.Name, nameSubject: f.n.subqueueSubject("*"),
+		nameDeadStream: f.n.deadStream}
+	if !o.Fair { // the host may already renew by the longer lease of the user's own consumer
+		o.Lease = max(o.Lease, f.lease.reported())
+	}
+	q, err := f.d.queues.Open(ctx, o, o.Worker, f.d.newQueue)
+	if err != nil {
+		return nil, err
+	}
+	if err := q.streams.markFair(ctx); err != nil {
+		return nil, errors.Join(err, q.Close(ctx))
+	}
+	q.settler.dead.bucket = f.n.bucket // the main queue reads all dead letters, and their tails
+	second := &secondStream{q, &subqueues{scope: q.scope, consumer: q.consumer, lease: q.lease, pump: q.pump,
+		receiver: q.receiver, settler: q.settler, counter: q.counter}}
+	f.again.from.Store(second.subqueues)
+	f.second.Store(second)
+	return second, nil
+}
+
+// markFair notes on the server that the queue has this second stream. Hosts without QueueOptions.Fair then open it too, so
+// that no message is left behind in a subqueue. markFair first creates all that they need, because they cannot start without it.
 func (st *streamSetup) markFair(ctx context.Context) error {
 	if st.wasFair.Load() {
 		return nil
 	}
-	s, err := st.d.stream(ctx, st.n.deadStream)
-	if err != nil {
-		return wrap(err, "stream "+st.n.deadStream)
+	if err := st.setupTally(ctx); err != nil {
+		return err
 	}
-	c := s.CachedInfo().Config
-	if !st.o.Create || !ours(c.Metadata) {
-		return fmt.Errorf("with fair, guesthand creates streams and consumers, also %s for dead letters: "+
-			"set create = true and name no dead_stream of your own, or remove fair", st.n.deadStream)
+	if _, _, err := st.ensureInterest(ctx); err != nil {
+		return err
 	}
-	c.Metadata[metaFair] = "1"
-	_, err = st.d.js.UpdateStream(ctx, c)
-	return wrap(err, "stream "+st.n.deadStream)
+	return st.d.markFair(ctx, st.n.deadStream)
+}
+
+// markFair sets the mark on a stream of dead letters, unless the user has created that stream.
+func (d *Driver) markFair(ctx context.Context, deadStream string) error {
+	s, err := d.stream(ctx, deadStream)
+	if err == nil && ours(s.CachedInfo().Config.Metadata) {
+		c := s.CachedInfo().Config
+		c.Metadata[metaFair] = "1"
+		_, err = d.js.UpdateStream(ctx, c)
+	}
+	return wrap(err, "stream "+deadStream)
+}
+
+// notice opens the second stream if another host has created it.
+func (f *fairQueue) notice(ctx context.Context) error {
+	name := f.n.deadStream
+	switch foreign := f.streams.foreignDead.Load(); {
+	case f.second.Load() != nil, foreign && !f.o.Create:
+		return nil
+	case foreign: // the user's stream of dead letters has no mark
+		name = fairPrefix + f.n.queue
+	}
+	s, err := f.d.stream(ctx, name)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil
+	}
+	if err == nil && (name != f.n.deadStream || s.CachedInfo().Config.Metadata[metaFair] != "") {
+		_, err = f.openSecond(ctx)
+	}
+	return err
+}
+
+// watch wakes Receive whenever the subqueue "again" has messages, until ctx ends.
+func (f *fairQueue) watch(ctx context.Context) {
+	for failed := false; ; {
+		err := f.notice(ctx)
+		if second := f.second.Load(); second != nil {
+			var subjects map[string]uint64
+			if subjects, err = second.subqueues.count(ctx, f.n.subqueueSubject(againSubqueue)); len(subjects) > 0 {
+				f.again.wake()
+			}
+		}
+		if err != nil && !failed && ctx.Err() == nil {
+			level := slog.LevelWarn
+			if errors.Is(err, context.DeadlineExceeded) || failingOver(err) || !f.d.nc.IsConnected() {
+				level = slog.LevelDebug // Receive reports a server that is away
+			}
+			f.log.Log(ctx, level, "could not look for replayed messages, retrying", slog.Any("error", err))
+		}
+		failed = err != nil
+		if pause(ctx, secondEvery) != nil {
+			return
+		}
+	}
+}
+
+func (f *fairQueue) secondSearcher() *searcher {
+	if second := f.second.Load(); second != nil {
+		return second.searcher
+	}
+	return nil
+}
+
+// Info implements drivers.Queue.
+func (f *fairQueue) Info() drivers.Info {
+	info := f.queue.Info()
+	if second := f.second.Load(); second != nil {
+		info.Lease = min(info.Lease, second.lease.reported())
+	}
+	return info
+}
+
+// ListSubqueues implements drivers.Subqueues.
+func (f *fairQueue) ListSubqueues(ctx context.Context) ([]string, error) {
+	second := f.second.Load()
+	if second == nil {
+		return nil, nil
+	}
+	names, err := second.subqueues.ListSubqueues(ctx)
+	return slices.DeleteFunc(names, func(name string) bool { return name == againSubqueue }), err
+}
+
+// ReceiveFrom implements drivers.Subqueues.
+func (f *fairQueue) ReceiveFrom(ctx context.Context, want map[string]int) (map[string][]*drivers.Delivery, error) {
+	if second := f.second.Load(); second != nil {
+		return second.subqueues.ReceiveFrom(ctx, want)
+	}
+	return nil, nil
 }
 
 // partition passes the items that match to one function and the rest to another. The results are in the order of items.
@@ -166,27 +303,48 @@ func partition[T, R any](ctx context.Context, items []T, match func(T) bool, yes
 }
 
 // Send implements drivers.Queue.
-func (f fairQueue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
-	return partition(ctx, ms, func(m drivers.Message) bool { return m.Subqueue != "" }, f.second.Send, f.queue.Send)
+func (f *fairQueue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
+	if slices.ContainsFunc(ms, isResent) {
+		return partition(ctx, ms, isResent, f.resend, f.Send)
+	}
+	if f.second.Load() == nil {
+		return f.queue.Send(ctx, ms)
+	}
+	return partition(ctx, ms, func(m drivers.Message) bool { return m.Subqueue != "" }, f.sendToSubqueues, f.queue.Send)
 }
 
 // Renew implements drivers.Queue.
-func (f fairQueue) Renew(ctx context.Context, ds []*drivers.Delivery) []error {
-	return partition(ctx, ds, f.second.inFlight.handedOut, f.second.Renew, f.queue.Renew)
+func (f *fairQueue) Renew(ctx context.Context, ds []*drivers.Delivery) []error {
+	second := f.second.Load()
+	if second == nil {
+		return f.queue.Renew(ctx, ds)
+	}
+	return partition(ctx, ds, second.inFlight.handedOut, second.Renew, f.queue.Renew)
 }
 
 // Settle implements drivers.Queue.
-func (f fairQueue) Settle(ctx context.Context, ss []drivers.Settlement) []error {
-	return partition(ctx, ss, func(s drivers.Settlement) bool { return f.second.inFlight.handedOut(s.Delivery) }, f.settleCopies,
-		func(ctx context.Context, ss []drivers.Settlement) []error {
-			return partition(ctx, ss, toSubqueue, f.moveToSubqueues, f.queue.Settle)
-		})
+func (f *fairQueue) Settle(ctx context.Context, ss []drivers.Settlement) []error {
+	second := f.second.Load()
+	if second == nil {
+		return f.queue.Settle(ctx, ss)
+	}
+	// The caller got a message of the subqueue "again" from Receive, so it expects the message in the subqueue that it names.
+	moves := func(s drivers.Settlement) bool {
+		return toSubqueue(s) && (!second.settler.settles(s) || isAgain(s.Delivery))
+	}
+	return partition(ctx, ss, moves, f.moveToSubqueues, f.settleInPlace)
+}
+
+// settleInPlace settles each delivery in the stream that it came from. The second stream must be open.
+func (f *fairQueue) settleInPlace(ctx context.Context, ss []drivers.Settlement) []error {
+	second := f.second.Load()
+	return partition(ctx, ss, second.settler.settles, second.subqueues.settleCopies, f.queue.Settle)
 }
 
 func toSubqueue(s drivers.Settlement) bool { return s.Verdict == drivers.Requeue && s.Subqueue != "" }
 
 // moveToSubqueues copies messages to their subqueues, then acknowledges the originals.
-func (f fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement) []error {
+func (f *fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement) []error {
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
 	copies := make([]*outgoing, len(ss))
@@ -194,7 +352,7 @@ func (f fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement)
 		copies[i] = &outgoing{}
 		copies[i].msg, copies[i].err = f.copyOf(s)
 	}
-	f.second.sender.publishAll(ctx, copies)
+	f.second.Load().publishAll(ctx, copies)
 	errs := make([]error, len(ss))
 	var next []drivers.Settlement
 	var places []int
@@ -211,12 +369,12 @@ func (f fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement)
 		next = append(next, s)
 		places = append(places, i)
 	}
-	for i, err := range f.queue.Settle(ctx, next) {
+	for i, err := range f.settleInPlace(ctx, next) {
 		errs[places[i]] = err
 	}
 	i := slices.IndexFunc(errs, streamGone)
 	if i >= 0 { // create the stream again, so that the caller's next try finds it
-		errs[i] = errors.Join(errs[i], f.second.streams.restore(ctx))
+		errs[i] = errors.Join(errs[i], f.second.Load().streams.restore(ctx))
 	}
 	return errs
 }
@@ -225,9 +383,13 @@ var errSettled = errors.New("the delivery is settled")
 
 // copyOf returns the copy of a message that its subqueue stores. The copy has a message id, so the server drops a
 // second copy if the settlement is repeated.
-func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
+func (f *fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	d := s.Delivery
-	t, err := f.queue.inFlight.token(d)
+	from := f.inFlight
+	if second := f.second.Load(); second.inFlight.handedOut(d) {
+		from = second.inFlight
+	}
+	t, err := from.token(d)
 	switch {
 	case err != nil:
 		return nil, err
@@ -250,6 +412,7 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 		records.SetNumberedAt(h, d.EnqueuedAt)
 	}
 	h.Set(abi.HeaderJob, t.job)
+	keepSubject(h, d.Subject, t.job)
 	h.Set(abi.HeaderEnqueued, d.EnqueuedAt.UTC().Format(time.RFC3339Nano))
 	h.Set(HeaderCarried, string(text))
 	h.Set(headerMsgID, number(t.seq)+"."+stampToken(t.stamp))
@@ -260,15 +423,25 @@ func (f fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 }
 
 // Counts implements drivers.Queue.
-func (f fairQueue) Counts(ctx context.Context) (drivers.Counts, error) {
+func (f *fairQueue) Counts(ctx context.Context) (drivers.Counts, error) {
 	c, err := f.queue.Counts(ctx)
-	if err == nil {
-		err = wrap(f.addCounts(ctx, &c), "counts of "+f.queue.n.queue)
+	if err != nil {
+		return c, err
 	}
-	return c, err
+	err = f.notice(ctx)
+	if second := f.second.Load(); second != nil {
+		err = second.subqueues.addCounts(ctx, &c)
+	}
+	return c, wrap(err, "counts of "+f.n.queue)
 }
 
 // Close implements drivers.Queue.
-func (f fairQueue) Close(ctx context.Context) error {
-	return errors.Join(f.second.Close(ctx), f.queue.Close(ctx))
+func (f *fairQueue) Close(ctx context.Context) error {
+	err := f.queue.Close(ctx) // first, so that nothing opens the second stream any more
+	f.opening.Lock()
+	defer f.opening.Unlock()
+	if second := f.second.Load(); second != nil {
+		err = errors.Join(err, second.Close(ctx))
+	}
+	return err
 }

@@ -10,9 +10,10 @@ import (
 
 // finder searches the streams of a queue for the messages that match accepts.
 type finder struct {
-	first, second *searcher // only a fair queue has a second stream
-	match         func(*drivers.Delivery) bool
-	entry         string // as in a query
+	first  *searcher
+	second func() *searcher // returns nil without a second stream; nil to search only the first
+	match  func(*drivers.Delivery) bool
+	entry  string // as in a query
 }
 
 // FindWaiting implements drivers.Finder.
@@ -40,10 +41,14 @@ func (f finder) searchStreams(ctx context.Context, w query,
 	find func(*searcher, context.Context, query) ([]*drivers.Delivery, error)) ([]*drivers.Delivery, error) {
 	w.entry = f.entry
 	ds, err := find(f.first, ctx, w)
-	if f.second != nil && errors.Is(err, drivers.ErrNotFound) {
-		return find(f.second, ctx, w)
+	// A stream that keeps finished messages still has the original of a replayed message, and takes it for a ready one.
+	if f.second == nil || f.second() == nil || !(errors.Is(err, drivers.ErrNotFound) || errors.Is(err, errReady)) {
+		return ds, err
 	}
-	return ds, err
+	if ds, err := find(f.second(), ctx, w); !errors.Is(err, drivers.ErrNotFound) {
+		return ds, err
+	}
+	return nil, err
 }
 
 // narrower is a queue's finder for all messages. It also implements drivers.Narrower and drivers.Lister.

@@ -10,7 +10,8 @@ import (
 
 // intake says whether a queue's stream accepts and keeps new messages. It does not change after the setup.
 type intake struct {
-	never error // why nothing can be sent, or nil
+	never error  // why nothing can be sent, or nil
+	why   string // the same in words that follow the stream's name, or ""
 	// interest is true if the stream has the retention policy interest. The stream then confirms a message that no
 	// consumer waits for, but drops that message.
 	interest bool

@@ -39,11 +39,12 @@ func (n narrower) ListWaiting(ctx context.Context, o drivers.ListOptions) (drive
 	if !page.At.Second {
 		err = n.first.list(ctx, page, o.Delayed)
 	}
-	if err == nil && n.second != nil && page.Room() > 0 {
+	second := n.second()
+	if err == nil && second != nil && page.Room() > 0 {
 		if !page.At.Second {
 			page.At = listPosition{Second: true}
 		}
-		err = n.second.list(ctx, page, o.Delayed)
+		err = second.list(ctx, page, o.Delayed)
 	}
 	return page.Result(), wrap(n.first.d.withDenial(err), "list "+n.first.n.queue)
 }
@@ -51,8 +52,8 @@ func (n narrower) ListWaiting(ctx context.Context, o drivers.ListOptions) (drive
 // At implements drivers.Lister.
 func (n narrower) At(entry string, match func(*drivers.Delivery) bool) drivers.Finder {
 	f := finder{first: n.first, match: match, entry: entry}
-	if rest, ok := strings.CutPrefix(entry, secondEntry); ok && n.second != nil {
-		f.first = n.second
+	if rest, ok := strings.CutPrefix(entry, secondEntry); ok && n.second() != nil {
+		f.first = n.second()
 		f.entry = rest
 	}
 	return f

@@ -75,6 +75,9 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 		if err := checkFormat(s.Config); err != nil {
 			return fmt.Errorf("stream %s: %w", s.Config.Name, err)
 		}
+		if err := d.checkMovable(ctx, s); err != nil {
+			return fmt.Errorf("stream %s: %w", s.Config.Name, err)
+		}
 	}
 	for _, s := range streams {
 		m := mover{from: d, to: to, stream: s.Config.Name, filter: ">", moved: Moved{Stream: s.Config.Name}}
@@ -91,6 +94,35 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 		}
 	}
 	return nil
+}
+
+// checkMovable refuses a stream whose readers would get messages a second time. Move publishes all stored messages again, and
+// consumers start anew on the target. Only users create such streams.
+func (d *Driver) checkMovable(ctx context.Context, s *jetstream.StreamInfo) error {
+	const remedy = "move it with nats stream backup and restore, which keep its consumers, and then delete it here"
+	c := s.Config
+	switch {
+	case c.Mirror != nil, len(c.Sources) > 0:
+		return errors.New("it copies another stream, and would get those messages twice: " + remedy)
+	case c.RePublish != nil && s.State.Msgs > 0:
+		return errors.New("it would republish all its messages: " + remedy)
+	}
+	isStore := strings.HasPrefix(c.Name, "KV_") || strings.HasPrefix(c.Name, fairPrefix) || coveredBy([]string{deadRoot + ">"}, c.Subjects[0])
+	dropsFinished := c.Retention == jetstream.WorkQueuePolicy || (c.Retention == jetstream.InterestPolicy && s.State.Consumers == 1)
+	if isStore || dropsFinished || s.State.Msgs == 0 {
+		return nil
+	}
+	stream, err := d.stream(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	consumers := stream.ListConsumers(ctx)
+	for info := range consumers.Info() {
+		if info.Delivered.Stream >= s.State.FirstSeq && info.Delivered.Consumer > 0 {
+			err = fmt.Errorf("it keeps messages that consumer %s has had, and would get again: %s", info.Name, remedy)
+		}
+	}
+	return cmp.Or(err, consumers.Err())
 }
 
 // mover transfers one stream to another server.
@@ -111,6 +143,8 @@ func (m *mover) all(ctx context.Context, c jetstream.StreamConfig, progress func
 		_, err = m.to.createStream(ctx, c)
 	} else if err == nil && hasLevels(c, c.Subjects[0]) {
 		err = m.to.addLevels(ctx, &there.CachedInfo().Config, c.Subjects[0])
+	} else if err == nil && c.Metadata[metaFair] != "" { // or hosts would not look for the moved subqueues
+		err = m.to.markFair(ctx, m.stream)
 	}
 	if err != nil {
 		return err

@@ -29,8 +29,9 @@ type queue struct {
 	*sender
 	*deadLetters
 	*replier
-	narrower
 
+	searcher    *searcher
+	again       *againReader
 	auditor     *auditor
 	streams     *streamSetup
 	consumer    *consumerSetup
@@ -49,20 +50,6 @@ type queue struct {
 	closeOnce sync.Once
 	closeErr  error
 }
-
-// journaledQueue is a queue that notes started messages in a journal.
-type journaledQueue struct{ *queue }
-
-var (
-	_ drivers.Queue         = (*queue)(nil)
-	_ drivers.DeadLetters   = (*queue)(nil)
-	_ drivers.Finder        = (*queue)(nil)
-	_ drivers.TimedFinder   = (*queue)(nil)
-	_ drivers.Narrower      = (*queue)(nil)
-	_ drivers.Lister        = (*queue)(nil)
-	_ drivers.Replier       = (*queue)(nil)
-	_ drivers.StartRecorder = journaledQueue{}
-)
 
 func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, error) {
 	return d.newQueueOf(ctx, o, nil)
@@ -112,7 +99,7 @@ func compose(sc *scope, session *session) *queue {
 	acked := &ackedSet{}
 	former := &formerKeys{}
 	former.note()
-	dead := &deadStore{scope: sc, tails: q.tally.stream}
+	dead := &deadStore{scope: sc, bucket: sc.n.bucket}
 
 	q.lease = newLease(sc, q.tally, session)
 	q.pump = &pump{scope: sc, wake: make(chan struct{}, 1)}
@@ -139,8 +126,9 @@ func compose(sc *scope, session *session) *queue {
 	q.priorities = &priorities{scope: sc, normal: q.asLevel(), openLevel: q.openLevel}
 	q.counter.onStreamConfig = q.priorities.noticeLevels
 	q.sender = &sender{scope: sc, streams: q.streams, priorities: q.priorities, former: former, early: early}
-	q.deadLetters = &deadLetters{scope: sc, dead: dead, streams: q.streams, priorities: q.priorities}
-	q.narrower.first = &searcher{scope: sc, streams: q.streams, priorities: q.priorities}
+	q.deadLetters = &deadLetters{scope: sc, dead: dead}
+	q.again = &againReader{scope: sc, pump: q.pump}
+	q.searcher = &searcher{scope: sc, streams: q.streams, priorities: q.priorities}
 	return q
 }
 
@@ -227,17 +215,22 @@ func (q *queue) start() error {
 	}
 	q.working.Go(q.maintenance.run)
 	if q.mayHaveLevels() {
-		ctx, cancel := context.WithCancel(context.Background())
-		q.working.Go(func() {
-			<-q.done
-			cancel()
-		})
-		q.working.Go(func() { q.priorities.watch(ctx) })
+		q.untilDone(q.priorities.watch)
 	}
 	if q.d.reserve.needed {
 		q.working.Go(q.reserve.keepReserve)
 	}
 	return nil
+}
+
+// untilDone runs work in a goroutine, with a context that ends when the queue has stopped receiving.
+func (q *queue) untilDone(work func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	q.working.Go(func() {
+		<-q.done
+		cancel()
+	})
+	q.working.Go(func() { work(ctx) })
 }
 
 // Info implements drivers.Queue.
@@ -278,6 +271,8 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 		var ds []*drivers.Delivery
 		switch {
 		case err != nil:
+		case q.again.hasTurn():
+			ds = q.again.take(ctx, max)
 		case q.priorities.levels.Load() != nil:
 			ds = q.priorities.receive(ctx, max)
 		default:
@@ -317,9 +312,6 @@ func (q *queue) Counts(ctx context.Context) (drivers.Counts, error) {
 	}
 	return c, nil
 }
-
-// RecordStart implements drivers.StartRecorder.
-func (q journaledQueue) RecordStart(d *drivers.Delivery) { q.inFlight.recordStart(d) }
 
 // ping returns nil if the consumer and the tallies have leaders.
 func (q *queue) ping(ctx context.Context) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
@@ -285,6 +286,9 @@ func (sn *sender) message(ctx context.Context, m drivers.Message, keeps func(sub
 	h := m.Headers
 	if err := checkHeaders(h); err != nil {
 		return nil, err
+	}
+	if isResent(m) && !sn.n.subqueues() {
+		h.Del(abi.HeaderFirstSubject) // the message has that subject itself
 	}
 	switch {
 	case m.Key != "":

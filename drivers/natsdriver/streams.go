@@ -32,8 +32,9 @@ type streamSetup struct {
 	hasPriorities bool // messages can be sent with the priority high or low
 	intake        intake
 
-	wasFair   atomic.Bool // some host has opened the queue with subqueues; written by setupDead
-	restoring sync.Mutex  // locked while deleted streams are created again
+	wasFair     atomic.Bool // some host has opened the queue with subqueues; written by setupDead
+	foreignDead atomic.Bool // the user has created the stream of dead letters; written by setupDead
+	restoring   sync.Mutex  // locked while deleted streams are created again
 }
 
 // This metadata marks the streams and consumers that guesthand created. The driver changes only marked streams and
@@ -143,7 +144,7 @@ func (st *streamSetup) setupTally(ctx context.Context) error {
 		MaxBytes: st.d.o.StoreSize, MaxMsgsPerSubject: keyHistory, MaxAge: tallyKeep, AllowRollup: true,
 		Metadata: ourMetadata(),
 	})
-	if err == nil {
+	if err == nil && !st.o.SendOnly { // a queue that only sends has not seen this stream before
 		st.logRecreated(name)
 	}
 	return wrap(err, "create stream "+name)
@@ -194,6 +195,7 @@ func (st *streamSetup) setupDead(ctx context.Context) error {
 	}
 	have := s.CachedInfo().Config
 	st.wasFair.Store(have.Metadata[metaFair] != "")
+	st.foreignDead.Store(!ours(have.Metadata))
 	if !coveredBy(have.Subjects, st.n.deadPrefix+">") {
 		return fmt.Errorf("stream %s has the subjects %q and does not take %s: add that subject",
 			st.n.deadStream, have.Subjects, st.n.deadPrefix+">")
@@ -278,9 +280,10 @@ func (st *streamSetup) adaptTo(info *jetstream.StreamInfo) {
 	if why == "" && !coveredBy(c.Subjects, st.n.subject) {
 		why = "gets the subject " + st.n.subject + " only from other streams"
 	}
+	st.intake.why = why
 	if why != "" {
 		st.intake.never = fmt.Errorf("stream %s %s: %w", c.Name, why, drivers.ErrUnsupported)
-		st.auditor.addFinding(true, "stream %s %s, so guesthand cannot send to it or replay its dead letters", c.Name, why)
+		st.auditor.addFinding(true, "stream %s %s, so guesthand cannot send new messages to it", c.Name, why)
 	}
 	st.auditor.streamFindings(info)
 }

@@ -42,23 +42,29 @@ const checkEvery = 5 * time.Second
 
 // ListSubqueues implements drivers.Subqueues.
 func (s *subqueues) ListSubqueues(ctx context.Context) (names []string, err error) {
-	var info jetstream.StreamInfo
-	err = s.d.api(ctx, "STREAM.INFO."+s.n.stream, map[string]string{"subjects_filter": s.n.subject}, &info)
-	if isAPIError(err, codeStreamNotFound) {
-		err = s.consumer.setupAgain(ctx)
-	}
+	subjects, err := s.count(ctx, s.n.subject)
 	if err != nil {
-		return nil, wrap(err, "subqueues of "+s.n.queue)
+		return nil, err
 	}
-	for subject := range info.State.Subjects {
+	for subject := range subjects {
 		names = append(names, subqueueOf(subject))
 	}
 	for name := range s.readers.Range {
-		if info.State.Subjects[s.n.subqueueSubject(name.(string))] == 0 {
+		if subjects[s.n.subqueueSubject(name.(string))] == 0 {
 			s.readers.Delete(name)
 		}
 	}
 	return names, nil
+}
+
+// count returns the number of messages for each subject that matches a filter and has messages.
+func (s *subqueues) count(ctx context.Context, filter string) (map[string]uint64, error) {
+	var info jetstream.StreamInfo
+	err := s.d.api(ctx, "STREAM.INFO."+s.n.stream, map[string]string{"subjects_filter": filter}, &info)
+	if isAPIError(err, codeStreamNotFound) {
+		err = s.consumer.setupAgain(ctx)
+	}
+	return info.State.Subjects, wrap(err, "subqueues of "+s.n.queue)
 }
 
 // ReceiveFrom implements drivers.Subqueues.

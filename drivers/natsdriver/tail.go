@@ -22,7 +22,7 @@ const tailRoom = len(headerDeathTail) + 16
 
 // tailSubject returns the subject of a dead letter's tail. The subject cannot collide with the key of a tally.
 func (ds *deadStore) tailSubject(dead string) string {
-	return tailPrefix(ds.n.bucket) + strings.TrimPrefix(dead, ds.n.deadPrefix)
+	return tailPrefix(ds.bucket) + strings.TrimPrefix(dead, ds.n.deadPrefix)
 }
 
 func tailPrefix(bucket string) string { return "$KV." + bucket + ".=tail." }
@@ -51,7 +51,7 @@ func (ds *deadStore) read(ctx context.Context, r getRequest) (*storedMessage, er
 	if err != nil || m.Header.Get(headerDeathTail) == "" {
 		return m, err
 	}
-	tail, err := ds.d.rawMessage(ctx, ds.tails, lastOf(ds.tailSubject(m.Subject)))
+	tail, err := ds.d.rawMessage(ctx, "KV_"+ds.bucket, lastOf(ds.tailSubject(m.Subject)))
 	if isAPIError(err, codeNoMessage) {
 		return m, nil // the tail has expired; replayable keeps the incomplete message from being replayed
 	}
@@ -69,7 +69,7 @@ func (ds *deadStore) remove(ctx context.Context, m *storedMessage) error {
 	if err := ds.d.deleteMessage(ctx, ds.n.deadStream, m.Seq); err != nil || m.tail == 0 {
 		return err
 	}
-	_, err := ds.d.purge(ctx, ds.tails, ds.tailSubject(m.Subject), m.tail)
+	_, err := ds.d.purge(ctx, "KV_"+ds.bucket, ds.tailSubject(m.Subject), m.tail)
 	return err
 }
 
