@@ -139,7 +139,34 @@ func harness(kind string, caps drivers.Caps) drivertest.Opener {
 				t.Fatal(err)
 			}
 		}
+		h.Share = func(t *testing.T, queue string) drivertest.Source { return sharedTopic(t, n.URL, queue) }
 		return h
+	}
+}
+
+// sharedTopic binds a queue and another program's queue to a topic exchange. The other one takes every routing key.
+func sharedTopic(t *testing.T, url, queue string) drivertest.Source {
+	const key = "orders.eu.paid"
+	ch := channel(t, url)
+	exchange, other := "topic-"+queue, "other-"+queue
+	declare(t, url, other, nil)
+	return drivertest.Source{
+		Publish: func() string {
+			err := errors.Join(ch.ExchangeDeclare(exchange, "topic", true, false, false, false, nil),
+				ch.QueueBind(other, "#", exchange, false, nil), ch.QueueBind("guesthand."+queue, "orders.#", exchange, false, nil),
+				ch.PublishWithContext(t.Context(), exchange, key, true, false, amqp.Publishing{Type: "payment"}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return key
+		},
+		Others: func() int {
+			state, err := ch.QueueDeclarePassive(other, true, false, false, false, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return state.Messages
+		},
 	}
 }
 

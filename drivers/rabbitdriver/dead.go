@@ -95,6 +95,7 @@ func (dl *deadLetters) letter(m *amqp.Delivery) drivers.DeadLetter {
 			d.Headers[name] = values
 		}
 	}
+	d.Subject = routingKeyOf(m)
 	if d.ID == "" {
 		d.ID = m.MessageId
 	}

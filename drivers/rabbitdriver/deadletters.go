@@ -99,7 +99,7 @@ func (dl *deadLetters) deadError(err error) error {
 
 // replayOf returns the message of a dead letter with a fresh budget.
 func (dl *deadLetters) replayOf(l *letter) (*publication, error) {
-	t := &token{props: l.m, id: l.d.ID, job: l.d.Job, enqueued: time.Now()}
+	t := &token{props: l.m, id: l.d.ID, job: l.d.Job, subject: l.d.Subject, enqueued: time.Now()}
 	m := t.copyOf()
 	for name := range m.Headers {
 		if records.IsDeathHeader(name) || strings.EqualFold(name, abi.HeaderEnqueued) ||

@@ -31,7 +31,8 @@
 //
 // A retry is a copy of the message. The driver publishes the copy as mandatory and waits for the confirmation.
 // Then it acknowledges the original. The copy carries the tally, state and errors in the header guesthand-tally;
-// the broker's own headers, such as x-death, are left out.
+// the broker's own headers, such as x-death, are left out. Copies go through the default exchange, so they reach no
+// other queue. They keep the routing key in Guesthand-First-Subject.
 //
 // Without a delay the copy goes to the queue. With a delay it goes to a hold queue, whose messages expire and
 // return to the queue. Each hold queue has a fixed time, a power of two seconds, so that no message waits behind

@@ -15,6 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
@@ -47,7 +48,7 @@ func isCopied(name string) bool { return !brokerHeaders[name] && name != headerT
 func headerOf(t amqp.Table) drivers.Header {
 	h := make(drivers.Header, len(t))
 	for name, v := range t {
-		if name == headerTally {
+		if name == headerTally || name == abi.HeaderFirstSubject {
 			continue
 		}
 		list, many := v.([]any)
@@ -160,7 +161,30 @@ func (t *token) copyOf() amqp.Publishing {
 			m.Headers[name] = v
 		}
 	}
+	delete(m.Headers, abi.HeaderFirstSubject)
+	if t.subject != "" {
+		m.Headers[abi.HeaderFirstSubject] = t.subject
+	}
 	return m
+}
+
+// routingKeyOf returns the routing key with which a producer sent a message to an exchange, or "". A copy has it in a
+// header, because copies go straight to their queue. That header also counts if a dead-letter exchange has returned the copy.
+func routingKeyOf(m *amqp.Delivery) string {
+	if m.Exchange != "" && m.Headers[headerTally] == nil && m.Headers["x-death"] == nil {
+		return m.RoutingKey
+	}
+	if key, ok := m.Headers[abi.HeaderFirstSubject].(string); ok {
+		return key
+	}
+	// A dead-letter exchange may replace the key. The broker notes the former keys, the oldest last.
+	if deaths, _ := m.Headers["x-death"].([]any); len(deaths) > 0 {
+		first, _ := deaths[len(deaths)-1].(amqp.Table)
+		if keys, _ := first["routing-keys"].([]any); len(keys) > 0 && first["exchange"] != "" {
+			return textOf(keys[0])
+		}
+	}
+	return ""
 }
 
 // carrying returns a copy with a record. If the headers are too large, it leaves out the oldest errors.
@@ -204,7 +228,8 @@ type token struct {
 	rec   *record       // the record that the message came with; nil for none
 
 	id, job       string
-	ownID, ownJob bool      // id or job is not in the copied properties, so the record must have it
+	ownID, ownJob bool // id or job is not in the copied properties, so the record must have it
+	subject       string
 	notBefore     time.Time // as the producer's header says
 	enqueued      time.Time
 	undated       bool // enqueued is made up, and no Requeue has confirmed it
@@ -229,6 +254,8 @@ func (q *queue) newItem(in *intake, m *amqp.Delivery, at time.Time) (*item, erro
 	d.Token, d.Received = t, at
 	d.Payload = append([]byte(nil), m.Body...)
 	d.Headers = headerOf(m.Headers)
+	t.subject = routingKeyOf(m)
+	d.Subject = t.subject
 	if q.o.Format != formatCelery { // Celery sets reply_to even if nobody listens
 		d.ReplyTo = m.ReplyTo
 	}

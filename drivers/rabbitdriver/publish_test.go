@@ -121,6 +121,22 @@ func TestNotDueWithoutRoomForCounts(t *testing.T) {
 	settle(t, q, drivers.Settlement{Delivery: d, Verdict: drivers.Dead, Death: &drivers.Death{Reason: d.Broken}})
 }
 
+// Retries that return through an exchange can reach its other queues.
+func TestHoldQueueWithAnExchange(t *testing.T) {
+	t.Parallel()
+	n := plain.get(t)
+	d := opened(t, n.URL, rabbitdriver.Options{MaxDelay: time.Second})
+	openQueue(t, d, drivers.QueueOptions{})
+	declare(t, n.URL, "guesthand.hold."+queueName(t)+".1s", amqp.Table{"x-dead-letter-exchange": "amq.topic"})
+	q, err := d.OpenQueue(t.Context(), drivers.QueueOptions{Name: queueName(t), SendOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if findings := fmt.Sprint(q.Info().Findings); !strings.Contains(findings, `through the exchange "amq.topic"`) {
+		t.Errorf("the findings are %s, want one about the exchange", findings)
+	}
+}
+
 // After the work queue got a new name, its hold queues still return their messages to the old one.
 func TestHoldQueueOfAnotherQueue(t *testing.T) {
 	t.Parallel()

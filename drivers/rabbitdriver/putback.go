@@ -134,7 +134,7 @@ func (r *reading) catchUp(ctx context.Context) error {
 
 // again returns the letter as a new message, without the broker's count, and with the rest of its time to live.
 func (l *letter) again(keep time.Duration) amqp.Publishing {
-	m := (&token{props: l.m}).copyOf()
+	m := (&token{props: l.m, subject: l.d.Subject}).copyOf()
 	for name, v := range l.m.Headers {
 		if name != headerDeliveries && name != headerAcquired && name != "CC" && name != "BCC" {
 			m.Headers[name] = v

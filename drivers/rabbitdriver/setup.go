@@ -141,11 +141,16 @@ func (au *audit) checkHolds(ctx context.Context, s *session) error {
 				name, ttl(holdTime(step)+spare), au.n.work)
 			continue
 		}
+		exchange := ""
 		if err == nil {
-			err = au.topology.checkHoldTarget(ctx, s, step)
+			exchange, err = au.topology.checkHoldTarget(ctx, s, step)
 		}
 		if err != nil {
 			return fmt.Errorf("hold queue %s: %w", name, err)
+		}
+		if exchange != "" {
+			au.addFinding(true, "hold queue %s returns retries through the exchange %q, whose other queues may get them too: "+
+				`declare it with x-dead-letter-exchange = "" and x-dead-letter-routing-key = %q`, name, exchange, au.n.work)
 		}
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
-// headerTally is the only header that a copy has and its original does not.
+// headerTally has what the driver must remember of a message in its copy.
 const headerTally = "guesthand-tally"
 
 const recordVersion = 1

@@ -176,7 +176,7 @@ func (tp *topology) holdQueue(ctx context.Context, step int) (string, error) {
 		return name, nil
 	}
 	if _, err = tp.inspect(ctx, s, name); err == nil {
-		err = tp.checkHoldTarget(ctx, s, step)
+		_, err = tp.checkHoldTarget(ctx, s, step)
 	} else if errors.Is(err, errNoQueue) {
 		err = withChannel(ctx, s, func(ch *amqp.Channel) error { return declare(ch, name, tp.holdArgs(step)) })
 		if err == nil {
@@ -192,17 +192,19 @@ func (tp *topology) holdQueue(ctx context.Context, step int) (string, error) {
 }
 
 // checkHoldTarget returns an error if an existing hold queue returns its messages to another queue. That happens
-// if the work queue got a new name, or if two queues have the same hold_prefix.
-func (tp *topology) checkHoldTarget(ctx context.Context, s *session, step int) error {
+// if the work queue got a new name, or if two queues have the same hold_prefix. exchange is "" unless the queue
+// returns its messages through an exchange.
+func (tp *topology) checkHoldTarget(ctx context.Context, s *session, step int) (exchange string, err error) {
 	args, err := tp.argsOf(ctx, s, tp.n.holdName(step), tp.holdArgs(step))
 	if target, known := args[argDeadKey].(string); known && args[argDeadExchange] == "" && target != tp.n.work {
-		return fmt.Errorf("it returns its messages to %s, not to %s: set another hold_prefix, or delete it when it is empty",
+		return "", fmt.Errorf("it returns its messages to %s, not to %s: set another hold_prefix, or delete it when it is empty",
 			target, tp.n.work)
 	}
 	if code(err) == amqp.AccessRefused { // the user may use the queue, but not see its arguments
-		return nil
+		return "", nil
 	}
-	return err
+	exchange, _ = args[argDeadExchange].(string)
+	return exchange, err
 }
 
 // publish publishes messages. Unused hold queues and dead queues look superfluous, so people delete them. If one is
