@@ -58,8 +58,8 @@ var ownJSON = map[reflect.Type]map[string]any{
 		"payload": "", "payload_base64": []byte{}, "size": 0, "whole": false, "headers": drivers.Header{}, "withheld": []string{},
 	},
 	reflect.TypeFor[drivers.DeadLetter](): {
-		"id entry job queue reason outcome cause digest worker payload": "",
-		"failures delays stalls interruptions attempt replays":          0,
+		"id entry job subject queue reason outcome cause digest worker payload": "",
+		"failures delays stalls interruptions attempt replays":                  0,
 
 		"enqueued died":  time.Time{},
 		"headers":        drivers.Header{},

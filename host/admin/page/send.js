@@ -46,6 +46,15 @@ const resendNotes = (kept) => [
   kept.withheld && el('p', {class: 'warn'}, `The ledger has not kept these headers. Add them if the handler needs them: ${kept.withheld.join(', ')}`)];
 
 /**
+ * copyHeaders returns the headers that mark a message as a copy, which no other reader of the queue's stream gets.
+ * @param {{id: string, subject?: string}} original
+ */
+function copyHeaders({id, subject = ''}) {
+  const fits = (/** @type {string} */ text) => /^[!-~]+$/.test(text);
+  return {'Guesthand-Resent-From': [fits(id) ? id : ''], ...(fits(subject) && {'Guesthand-First-Subject': [subject]})};
+}
+
+/**
  * resentFields returns what a message needs if it repeats a kept one. It gets an id of its own, even if a header has one.
  * @param {{id: string, headers: Record<string, string[]>}} kept
  * @param {Record<string, string[]>} headers from the form, which leaves out those of guesthand
@@ -54,8 +63,7 @@ function resentFields(kept, headers) {
   const own = Object.entries(kept.headers).filter(([name]) => /^guesthand-/i.test(name));
   const id = [...crypto.getRandomValues(new Uint8Array(16))].map((b) => b.toString(16).padStart(2, '0')).join('');
   const hasID = Object.keys(headers).some((name) => name.toLowerCase() === 'ce-id');
-  const link = /^[!-~]+$/.test(kept.id) && {'Guesthand-Resent-From': [kept.id]};
-  return {headers: {...Object.fromEntries(own), ...link, ...headers}, ...(hasID && {id})};
+  return {headers: {...Object.fromEntries(own), ...copyHeaders(kept), ...headers}, ...(hasID && {id})};
 }
 
 /** @type {(name: string, label: string, value: string, more?: object) => unknown} */
@@ -99,6 +107,7 @@ async function sendView(show, from, params) {
     const m = {job: f.job.trim(), key: f.key, headers, payload_base64: binary ? old.payload_base64 : base64(f.payload)};
     if (kept && !kept.whole && (binary || f.payload === kept.payload)) return note('This is only a part of the payload. Enter all of it.', 'bad');
     if (kept) Object.assign(m, resentFields(kept, headers));
+    else if (entry) m.headers = {...copyHeaders(old), ...headers};
     if (f.at) m.not_before = fromField(f.at);
     busy = true; // until the next view replaces this form
     try {

@@ -145,6 +145,13 @@ func (k *keeper) mask(a *stage.Attempt, h *config.Handler) (message *ledger.Mess
 		m.scrubbers = k.scrubbersOf(c, a.Plugin, h)
 		message = m.payload(a.Payload, c.Ledger.Payloads)
 		m.addHeaders(message, a.Headers, names, a.Queue.Config().Format)
+		if a.Subject == "" {
+			return
+		}
+		// A message that is sent again gets its subject from this header.
+		if subject := (drivers.Header{abi.HeaderFirstSubject: {a.Subject}}); subject.Validate() == nil {
+			m.addHeaders(message, subject, names, "")
+		}
 	})
 	return message, used
 }
@@ -234,7 +241,7 @@ var (
 	notOfProducers = []string{abi.HeaderPrefix, "Nats-", "x-death", "x-first-death-", "x-last-death-", "x-opt-deaths",
 		"x-delivery-count", "x-acquired-count", "x-received-from", "x-stream-offset"}
 	// lasting are the headers of guesthand that a message has again if it is sent again.
-	lasting = []string{abi.HeaderPriority, abi.HeaderMaxAttempts, abi.HeaderMaxDelays}
+	lasting = []string{abi.HeaderPriority, abi.HeaderMaxAttempts, abi.HeaderMaxDelays, abi.HeaderFirstSubject}
 	// ofOneSend are further headers that describe one send of a message, by the format of its queue.
 	ofOneSend = map[string][]string{
 		"": {abi.HeaderTraceparent, "tracestate"},

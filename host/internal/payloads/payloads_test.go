@@ -95,6 +95,14 @@ func TestHeaders(t *testing.T) {
 	stagetest.Equal(t, "the headers of a task", got.Headers, map[string][]string{"task": {"shop.pay"}})
 }
 
+func TestSubjectIsKeptForAResend(t *testing.T) {
+	s := site(t)
+	for subject, want := range map[string]map[string][]string{"orders.eu": {"Guesthand-First-Subject": {"orders.eu"}}, "no\nheader": nil, "": nil} {
+		got := describe(s.Attempt(drivers.Delivery{Job: "job", Subject: subject})).Message
+		stagetest.Equal(t, "the headers for the subject "+subject, got.Headers, want)
+	}
+}
+
 func TestWhoKeepsNothing(t *testing.T) {
 	s := site(t)
 	const payload = `{"card":"41112222"}`

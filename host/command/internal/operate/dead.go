@@ -167,6 +167,9 @@ func printLetter(w io.Writer, l drivers.DeadLetter) error {
 	fmt.Fprintf(w, "failures      %d\ndelays        %d\nstalls        %d\ninterruptions %d\nattempt       %d\nreplays       %d\n",
 		t.Failures, t.Delays, t.Stalls, t.Interruptions, l.LastAttempt(), l.Replays)
 	fmt.Fprintf(w, "enqueued      %s\ndied          %s\ndigest        %s\nworker        %s\n", cli.Clock(l.Enqueued), cli.Clock(l.Died), cli.Printable(cli.OrDash(l.Digest)), cli.Printable(cli.OrDash(l.Worker)))
+	if l.Subject != "" {
+		fmt.Fprintf(w, "subject       %s\n", cli.Printable(l.Subject))
+	}
 	for _, name := range l.Headers.Names() {
 		for _, v := range l.Headers[name] {
 			fmt.Fprintf(w, "header        %s: %s\n", cli.Printable(name), cli.Printable(v))

@@ -152,6 +152,8 @@ func headersAgain(run ledger.Row, changes drivers.Header) (drivers.Header, error
 			headers[name] = values
 		}
 	}
+	// The header keeps the copy from other readers of the queue's stream, so it is there even without the id.
+	headers.Set(abi.HeaderResentFrom, "")
 	if earlier := (drivers.Header{abi.HeaderResentFrom: {run.ID}}); earlier.Validate() == nil { // other producers have any ids
 		headers.Set(abi.HeaderResentFrom, run.ID)
 	}
