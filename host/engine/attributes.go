@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/hex"
 	"io"
 	"strconv"
@@ -130,6 +131,8 @@ func (a *attributes) text(name []byte) (value string, ok, known bool) {
 		return c.ID, true, true
 	case "job":
 		return c.job(), true, true
+	case "subject":
+		return cmp.Or(runtag.Of(c).Subject, c.job()), true, true
 	case "queue":
 		return c.Queue, true, true
 	case "queue.arn":

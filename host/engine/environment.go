@@ -114,7 +114,7 @@ const (
 func (a *attributes) commandVariables() []string {
 	m := a.c.run.m
 	e := variableList{seen: map[string]bool{}}
-	for _, name := range []string{"id", "job", "queue", abi.HeaderTraceparent} {
+	for _, name := range []string{"id", "job", "queue", "subject", abi.HeaderTraceparent} {
 		if value, ok, _ := a.text([]byte(name)); ok {
 			e.add(name, value)
 		}

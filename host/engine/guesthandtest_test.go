@@ -56,6 +56,15 @@ func TestRulesOfGuesthandtest(t *testing.T) {
 	}
 }
 
+func TestSubjectOfGuesthandtest(t *testing.T) {
+	for subject, want := range map[string]string{"orders.eu": "orders.eu", "": "mail"} {
+		r := guesthandtest.Run(func(m *guesthand.Message) error { return errors.New(m.Subject()) }, guesthandtest.Message{Job: "mail", Subject: subject})
+		if r.Error != want {
+			t.Errorf("Subject() = %q, want %q", r.Error, want)
+		}
+	}
+}
+
 // natively runs a row with package guesthandtest.
 func natively(row conformanceRow) conformedRun {
 	m := guesthandtest.Message{

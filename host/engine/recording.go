@@ -35,7 +35,8 @@ func (rec *recording) beginTape() {
 	c := rec.c
 	m := c.run.m
 	given := tape.Record{ID: c.ID, Job: c.job(), Queue: c.Queue, Digest: m.program.digest, Tally: c.Tally, MaxAttempts: c.MaxAttempts,
-		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State, Mark: c.Mark, QueueARN: runtag.Of(c).QueueARN}
+		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State, Mark: c.Mark,
+		QueueARN: runtag.Of(c).QueueARN, Subject: runtag.Of(c).Subject}
 	switch {
 	case c.Sample:
 	case m.cfg.Origin == nil:

@@ -148,6 +148,17 @@ func TestReplayGetsTheRecordedARN(t *testing.T) {
 	want(t, "the attribute queue.arn of the replay", r.answer(r.host(attributeRead, "queue.arn", answerAt, 10)), "arn:q")
 }
 
+func TestReplayGetsTheRecordedSubject(t *testing.T) {
+	for subject, attribute := range map[string]string{"orders.eu": "orders.eu", "": "mail"} {
+		var record Record
+		in := Input{Job: "mail", Record: &record}
+		runtag.Of(&in).Subject = subject
+		beginRun(t, Config{Origin: NewOrigin()}, in)
+		r := beginRun(t, Config{Origin: &record.Start}, record.Input())
+		want(t, "the attribute subject of the replay", r.answer(r.host(attributeRead, "subject", answerAt, 10)), attribute)
+	}
+}
+
 func TestRunAsItsTapeSeesIt(t *testing.T) {
 	withTimedSession(t, Input{}, func(t *testing.T, r *openRun, s *timedSession) {
 		run := (*tapeRun)(r.Call)

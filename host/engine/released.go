@@ -80,7 +80,7 @@ func (r *Record) Size() int { return (*tape.Record)(r).Size() }
 func (r *Record) Input() Input {
 	return Input{ID: r.ID, Job: r.Job, Queue: r.Queue, Tally: r.Tally, MaxAttempts: r.MaxAttempts, EnqueuedAt: r.EnqueuedAt,
 		Headers: r.Headers, Payload: r.Payload, State: r.State, Mark: r.Mark, Replay: r,
-		inputTag: runtag.New(runtag.Input{QueueARN: r.QueueARN})}
+		inputTag: runtag.New(runtag.Input{QueueARN: r.QueueARN, Subject: r.Subject})}
 }
 
 // NewOrigin returns an Origin with new random numbers and the current time.

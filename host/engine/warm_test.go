@@ -83,6 +83,7 @@ func TestWarmTwins(t *testing.T) {
 		{"a token", `kept ??= await get("token")`, "leaves out the call GET https://shop.test/token"},
 		{"a year", `kept ??= new Date().getFullYear()`, "changes the result"},
 		{"a queue", `kept ??= message.queue`, "as another message"},
+		{"a subject", `kept ??= message.subject`, "with another subject"},
 		{"a growing list", `(kept ??= []).push(order.who)`, "changes the result"},
 		{"seen orders", `void ((kept ??= {})[order.who] ??= await get())`, "leaves out the call"},
 		{"the first address", `await get(kept ??= order.who)`, `"bob", a warm run changes the call`},

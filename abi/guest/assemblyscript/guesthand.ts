@@ -205,6 +205,8 @@ export class Message {
   get job(): string { return attributeOr("job"); }
   /** The queue of the message. */
   get queue(): string { return attributeOr("queue"); }
+  /** The NATS subject or routing key of the message, or else the job that it names. */
+  get subject(): string { return attributeOr("subject"); }
   /** The number of this run, starting at 1. The next four count how earlier runs ended. */
   get attempt(): i32 { return <i32>number("attempt"); }
   get failures(): i32 { return <i32>number("failures"); }

@@ -276,7 +276,7 @@ static inline int32_t gh_end(int32_t n, char *dst, size_t size) {
 	return n;
 }
 
-/* Reads an attribute, cut to size - 1 bytes: "id", "job", "queue", "headers" (the names, one per line),
+/* Reads an attribute, cut to size - 1 bytes: "id", "job", "queue", "subject", "headers" (the names, one per line),
  * "header.NAME", "config.NAME", "secret.NAME", "section.NAME" or "traceparent". Returns the full size, or
  * GH_ABSENT with an empty text. To ask only for the size, set size to 0. */
 static inline int32_t gh_attribute(const char *name, char *dst, size_t size) {

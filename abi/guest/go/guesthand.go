@@ -271,6 +271,10 @@ func (m *Message) ID() string { return m.text("id") }
 func (m *Message) Job() string   { return m.text("job") }
 func (m *Message) Queue() string { return m.text("queue") }
 
+// Subject returns the NATS subject or routing key of the message, or else the job that it names. It tells messages
+// apart if a queue gives all of them to one handler.
+func (m *Message) Subject() string { return m.text("subject") }
+
 // Attempt returns the number of this run, starting at 1. The next four methods return how many earlier
 // runs ended in which way.
 func (m *Message) Attempt() int       { return m.number("attempt") }

@@ -53,6 +53,8 @@ declare namespace guesthand {
     readonly job: string;
     /** The queue of the message. */
     readonly queue: string;
+    /** The NATS subject or routing key of the message, or else the job that it names. */
+    readonly subject: string;
     /** The number of this run, starting at 1. The next four count how earlier runs ended. */
     readonly attempt: number;
     readonly failures: number;

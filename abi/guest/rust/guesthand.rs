@@ -602,6 +602,11 @@ impl Message {
         attribute("queue").unwrap_or_default()
     }
 
+    /// The NATS subject or routing key of the message, or else the job that it names.
+    pub fn subject(&self) -> String {
+        attribute("subject").unwrap_or_default()
+    }
+
     /// The names of the message's headers.
     pub fn headers(&self) -> Vec<String> {
         attribute("headers")
@@ -648,7 +653,7 @@ pub fn attribute(name: &str) -> Option<String> {
         .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Reads an attribute into `buf`, as much of it as fits. The names are `"id"`, `"job"`, `"queue"`,
+/// Reads an attribute into `buf`, as much of it as fits. The names are `"id"`, `"job"`, `"queue"`, `"subject"`,
 /// `"headers"` (one per line), `"traceparent"`, `"header.NAME"`, `"config.NAME"`, `"secret.NAME"` and
 /// `"section.NAME"`.
 pub fn attribute_into<'a>(name: &str, buf: &'a mut [u8]) -> Option<&'a [u8]> {

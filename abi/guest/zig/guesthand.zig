@@ -277,6 +277,10 @@ pub const Message = struct {
     pub fn queue(_: *Message, buf: []u8) []u8 {
         return attribute("queue", buf) orelse buf[0..0];
     }
+    /// The NATS subject or routing key of the message, or else the job that it names.
+    pub fn subject(_: *Message, buf: []u8) []u8 {
+        return attribute("subject", buf) orelse buf[0..0];
+    }
     /// The names of the message's headers, one per line.
     pub fn headers(_: *Message, buf: []u8) []u8 {
         return attribute("headers", buf) orelse buf[0..0];

@@ -13,6 +13,8 @@ import (
 type Input struct {
 	// QueueARN is the drivers.Info.ARN of the queue.
 	QueueARN string
+	// Subject is the attribute subject, or "" if that is the job.
+	Subject string
 }
 
 // Result is the host's part of an engine.Result.

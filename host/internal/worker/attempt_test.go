@@ -74,9 +74,15 @@ func TestRunGetsTheMessage(t *testing.T) {
 	in := take(t, "the input", inputs)
 	stagetest.Equal(t, "the run has a logger, a bucket and an observer", in.Logger != nil && in.Bucket != nil && in.Observer != nil, true)
 	in.Logger, in.Bucket, in.Observer = nil, nil, nil
-	stagetest.Equal(t, "the input", in, engine.Input{ID: "7", Job: "job", Queue: "q", Tally: d.Carry.Tally, MaxAttempts: 2, KeepLog: 4 << 10,
-		EnqueuedAt: d.EnqueuedAt, Headers: d.Headers, Payload: d.Payload, State: d.Carry.State})
+	want := engine.Input{ID: "7", Job: "job", Queue: "q", Tally: d.Carry.Tally, MaxAttempts: 2, KeepLog: 4 << 10,
+		EnqueuedAt: d.EnqueuedAt, Headers: d.Headers, Payload: d.Payload, State: d.Carry.State}
+	runtag.Of(&want).Subject = "named"
+	stagetest.Equal(t, "the input", in, want)
 	stagetest.Equal(t, "the reply", r.broker.replies, []string{"7 success: A=b\n"})
+
+	r.handle(drivers.Delivery{ID: "8", Job: "named", Subject: "orders.eu", Payload: d.Payload})
+	in = take(t, "the input", inputs)
+	stagetest.Equal(t, "the subject", runtag.Of(&in).Subject, "orders.eu")
 }
 
 func TestRunGetsTheQueuesARN(t *testing.T) {

@@ -32,6 +32,9 @@ func (a *attempt) fillInput() {
 		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a, KeepLog: keepLog,
 	}
 	runtag.Of(&a.Input).QueueARN = a.Queue.Info.ARN
+	if subject := cmp.Or(a.Subject, a.Delivery.Job); subject != a.Job {
+		runtag.Of(&a.Input).Subject = subject
+	}
 }
 
 // Run implements stage.Steps. Outside the run, the attempt keeps the version that serves, whose settings have admitted it.

@@ -43,6 +43,7 @@ import (
 type Message struct {
 	Payload        []byte
 	ID, Job, Queue string
+	Subject        string // Job if it is ""
 	Header         map[string][]string
 	// Attempt is the number of the run. If it is 0, it follows from the counts of earlier runs.
 	Attempt                                 int
@@ -209,6 +210,8 @@ func (h *host) Attribute(name string) (value string, ok bool) {
 		return m.ID, true
 	case "job":
 		return m.Job, true
+	case "subject":
+		return cmp.Or(m.Subject, m.Job), true
 	case "queue":
 		return m.Queue, true
 	case "headers":

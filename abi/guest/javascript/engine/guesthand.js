@@ -58,6 +58,7 @@
     get id() { return attribute("id"); }
     get job() { return attribute("job"); }
     get queue() { return attribute("queue"); }
+    get subject() { return attribute("subject") ?? ""; }
     get attempt() { return number("attempt"); }
     get failures() { return number("failures"); }
     get delays() { return number("delays"); }

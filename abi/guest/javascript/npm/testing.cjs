@@ -29,10 +29,10 @@ function invoke(command, args, input) {
 }
 
 /** @type {typeof import("./testing").run} */
-async function run(module, payload, { command = "guesthand", headers = {}, attempt, job, config } = {}) {
+async function run(module, payload, { command = "guesthand", headers = {}, attempt, job, subject, config } = {}) {
   const flags = ["--json", "--payload=@-"];
   for (const [name, value] of Object.entries(headers)) flags.push(`--header=${name}=${value}`);
-  for (const [name, value] of Object.entries({ attempt, job, config })) {
+  for (const [name, value] of Object.entries({ attempt, job, subject, config })) {
     if (value !== undefined) flags.push(`--${name}=${value}`);
   }
   const { output, log } = await invoke(command, ["invoke", ...flags, "--", module], encode(payload));

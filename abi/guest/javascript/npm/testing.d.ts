@@ -7,6 +7,8 @@ export interface RunOptions {
   attempt?: number;
   /** The default is the file's name. */
   job?: string;
+  /** What the handler reads as message.subject. The default is the job. */
+  subject?: string;
   /** The configuration with the handler's settings and permissions. The default is the nearest config.toml, if there is one. */
   config?: string;
   /** The program. The default is guesthand from PATH. */

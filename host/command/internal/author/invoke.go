@@ -26,14 +26,15 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/runtag"
 	"github.com/guesthand/guesthand/host/internal/standin"
 )
 
 type invokeFlags struct {
-	job, queue, payload, timeout, deadLetter string
-	headers                                  []string
-	attempt                                  int
-	commit, profile                          bool
+	job, queue, subject, payload, timeout, deadLetter string
+	headers                                           []string
+	attempt                                           int
+	commit, profile                                   bool
 }
 
 // NewInvoke returns the command `invoke`.
@@ -58,6 +59,7 @@ func (f *invokeFlags) declare(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
 	fl.StringVar(&f.queue, "queue", "", "the `name` of the queue that the message comes from (default invoke)")
+	fl.StringVar(&f.subject, "subject", "", "the message's `subject` or routing key, or the job that it names (default the job)")
 	fl.StringVar(&f.payload, "payload", "", "the payload: `TEXT`, @FILE or @- for standard input")
 	fl.StringArrayVar(&f.headers, "header", nil, "a header `NAME=VALUE`; may be repeated")
 	fl.IntVar(&f.attempt, "attempt", 1, "the `number` of the attempt; earlier attempts count as failures")
@@ -200,6 +202,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 	}
 	in = engine.Input{ID: uuid.NewString(), Job: f.job, Queue: cmp.Or(f.queue, "invoke"), EnqueuedAt: time.Now(),
 		MaxAttempts: c.Policy("", h).MaxAttempts}
+	runtag.Of(&in).Subject = f.subject
 	if f.attempt < 1 {
 		return in, cli.Fail(cli.ExitUsage, "", fmt.Errorf("attempt: %d is less than 1", f.attempt))
 	}
@@ -211,6 +214,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 		}
 		in.ID = l.ID
 		in.Queue = l.Queue
+		runtag.Of(&in).Subject = cmp.Or(f.subject, l.Subject, l.Job)
 		in.EnqueuedAt = l.Enqueued
 		in.Headers = l.Headers
 		in.Payload = l.Payload

@@ -53,7 +53,8 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			`   "busy.txt":  {"outcome": "retry-after", "error": "asleep", "headers": {"x-try": "1"}},` + "\n" +
 			`   "tea.json":  {"result": {"total": 14}, "http": [{"url": "/prices", "body": {"price": 7}}]}}` + "\n\n" +
 			"`result` is the whole result, as text or JSON, and `error` a part of the error text. Without `outcome` and\n" +
-			"`error`, the message must succeed. The exit status is 1 if a message ends differently.\n\n" +
+			"`error`, the message must succeed. The exit status is 1 if a message ends differently. The handler gets\n" +
+			"`headers` and `subject` with the message.\n\n" +
 			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
 			"The fields " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
@@ -83,6 +84,7 @@ type expectation struct {
 	Result  standin.Content
 	Error   string // a substring of the error's text
 	Headers map[string]string
+	Subject string
 	calls   map[string][]standin.Call // the expected calls, by the name of their capability
 	sends   []sampleSend              // nil if the sample says nothing about follow-up messages
 }
@@ -236,6 +238,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		if s.payload, err = limit.Read(s.file); err != nil {
 			return false, cli.Fail(cli.ExitUsage, "", err)
 		}
+		f.subject = s.want.Subject
 		f.headers = nil
 		for name, value := range s.want.Headers {
 			f.headers = append(f.headers, name+"="+value)

@@ -36,6 +36,7 @@ const (
 // not be known to those who can read the module.
 type Sample struct {
 	Name, ID string
+	Subject  string `json:",omitempty"`
 	Headers  drivers.Header
 	Payload  []byte
 	KV       bool // the handler had a bucket
@@ -52,7 +53,8 @@ type section struct {
 
 // Of returns what a rehearsal needs of a record.
 func Of(name string, r *tape.Record, took time.Duration) Sample {
-	s := Sample{Name: name, ID: r.ID, Headers: r.Headers, Payload: r.Payload, KV: r.KV, Began: time.Unix(0, r.Began).UTC(), Took: took}
+	s := Sample{Name: name, ID: r.ID, Subject: r.Subject, Headers: r.Headers, Payload: r.Payload, KV: r.KV,
+		Began: time.Unix(0, r.Began).UTC(), Took: took}
 	for _, c := range r.Calls {
 		kept := capability.Call{Name: c.Name, Target: c.Target}
 		if c.Answer != nil {
@@ -147,5 +149,5 @@ func Differ(all []Sample) bool {
 func (s *Sample) Record(at time.Time, timeout time.Duration) tape.Record {
 	const maxAttempts = 5
 	return tape.Record{ID: s.ID, Queue: "invoke", MaxAttempts: maxAttempts, EnqueuedAt: at, Headers: s.Headers, Payload: s.Payload,
-		KV: s.KV, Calls: s.Calls, Began: at.UnixNano(), Deadline: at.Add(timeout).UnixNano(), Reseeded: true}
+		Subject: s.Subject, KV: s.KV, Calls: s.Calls, Began: at.UnixNano(), Deadline: at.Add(timeout).UnixNano(), Reseeded: true}
 }

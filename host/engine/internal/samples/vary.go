@@ -40,6 +40,7 @@ func Vary(all []Sample, fixed func(*capability.Call) bool) []Variation {
 			add(s, e.change, func(s *Sample) { s.Payload = e.apply(s.Payload) })
 		}
 		add(s, "with slow answers", (*Sample).slowDown)
+		add(s, "with another subject", func(s *Sample) { s.Subject += "other" })
 		for _, name := range s.Headers.Names() {
 			add(s, "without the header "+name, func(s *Sample) {
 				s.Headers = maps.Clone(s.Headers)

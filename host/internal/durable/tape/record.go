@@ -23,6 +23,7 @@ type Record struct {
 	State          []byte // the state that an earlier run has left
 	Mark           string `json:",omitempty"` // tells the message from others with its id and payload
 	QueueARN       string `json:",omitempty"`
+	Subject        string `json:",omitempty"` // where the message came from; "" stands for Job
 
 	Start           Origin // the origin of the memory that the run began with
 	Seed            []byte // the seed of the random numbers

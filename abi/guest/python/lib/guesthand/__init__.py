@@ -226,6 +226,11 @@ class Message:
         return self._attribute("queue") or ""
 
     @property
+    def subject(self) -> str:
+        """The NATS subject or routing key of the message, or else the job that it names."""
+        return self._attribute("subject") or ""
+
+    @property
     def attempt(self) -> int:
         """The number of this run, starting at 1. The next four count how earlier runs ended."""
         return self._number("attempt")

@@ -69,7 +69,7 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
     such as attempt=3."""
     from ._run import run as run_handler
     host.payload_bytes = _bytes(payload if isinstance(payload, (str, bytes)) else json.dumps(payload))
-    host.attributes = {"id": "test", "job": "test", "queue": "test", "attempt": 1}
+    host.attributes = {"id": "test", "job": "test", "queue": "test", "subject": attributes.get("job", "test"), "attempt": 1}
     host.attributes |= attributes | {"headers": "\n".join(headers or {})}
     for prefix, items in (("header.", headers), ("config.", config), ("secret.", secrets)):
         host.attributes |= {prefix + name: value for name, value in (items or {}).items()}
