@@ -82,6 +82,8 @@ type fairQueue struct {
 
 	second  atomic.Pointer[secondStream] // nil until it is open
 	opening sync.Mutex                   // locked while the second stream is opened or closed
+	// hidden is true if the user's permissions leave out the second stream. A queue with the user's own streams works without it.
+	hidden bool
 }
 
 // secondStream is the stream of the subqueues.
@@ -127,6 +129,7 @@ func (q *queue) withSubqueues(ctx context.Context) (drivers.Queue, error) {
 	case q.o.Fair:
 		_, err = f.openSecond(ctx)
 	case q.streams.foreignDead.Load():
+		f.hidden, err = q.d.denies(ctx, q.d.apiSubject("STREAM.INFO."+fairPrefix+q.n.queue), "")
 		if err := f.notice(ctx); err != nil {
 			q.auditor.addFinding(true, "replayed messages may wait in stream %s: %v", fairPrefix+q.n.queue, err)
 		}
@@ -207,7 +210,7 @@ func (d *Driver) markFair(ctx context.Context, deadStream string) error {
 func (f *fairQueue) notice(ctx context.Context) error {
 	name := f.n.deadStream
 	switch foreign := f.streams.foreignDead.Load(); {
-	case f.second.Load() != nil, foreign && !f.o.Create:
+	case f.second.Load() != nil, f.hidden:
 		return nil
 	case foreign: // the user's stream of dead letters has no mark
 		name = fairPrefix + f.n.queue

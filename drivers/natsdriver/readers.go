@@ -150,6 +150,8 @@ func (f *fairQueue) againFindings(ctx context.Context) {
 	switch {
 	case denied:
 		remedy = "let the user publish to guesthand-fair.>"
+	case f.hidden:
+		remedy = "give the user the permissions of docs/brokers/nats.md"
 	case missing && !f.o.Create:
 		remedy = mayCreate
 	case missing && err == nil && f.d.account.MaxStreams > 0:

@@ -205,6 +205,36 @@ func TestCheckWarnsIfTheSecondStreamIsOutOfReach(t *testing.T) {
 	}
 }
 
+// useOwnDeadStream gives the queue a stream for dead letters that has no mark of guesthand.
+func (o *shop) useOwnDeadStream() {
+	o.addStream(streamConfig{Name: "GRAVE", Subjects: []string{"guesthand.dead.orders.>"}})
+	o.options.Names["dead_stream"] = "GRAVE"
+}
+
+func TestQueueWorksWithoutPermissionForTheSecondStream(t *testing.T) {
+	t.Parallel()
+	s := permitting(t, `publish: { deny: ["$JS.API.STREAM.INFO.guesthand-fair_orders"] }`)
+	_, js := client(t, s)
+	o := &shop{t, s, js, theirs(t, js, "orders", streamConfig{}, nil)}
+	o.useOwnDeadStream()
+	q := o.open()
+	o.bury(q)
+	queuetest.HasCounts(t, q, drivers.Counts{Dead: 1})
+}
+
+func TestCopiesRunAfterCreateIsSwitchedOff(t *testing.T) {
+	t.Parallel()
+	o := newShop(t, streamConfig{})
+	o.useOwnDeadStream()
+	o.addConsumer(consumerConfig{Durable: "billing"})
+	q := o.open()
+	o.bury(q)
+	o.replay(q)
+	queuetest.Close(t, q)
+	o.options.Create = false
+	o.receive(o.open())
+}
+
 // A host that may not see the other consumers must assume that there are some.
 func TestUnknownReadersCount(t *testing.T) {
 	t.Parallel()

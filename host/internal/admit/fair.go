@@ -55,6 +55,7 @@ type fair struct {
 	started   time.Time // when the latest run began
 	subqueues int       // about how many subqueues exist at the broker
 	sweeping  bool      // true if messages were set aside when the last batch arrived
+	short     bool      // true if the last batch has left no memory for another message
 	direct    int       // how many held messages came from the main queue, not from a subqueue
 	leaving   int       // how many messages are being returned to the broker
 	bytes     int       // the payload size of all messages that are held or being returned
@@ -75,6 +76,7 @@ type customer struct {
 	running int
 	turn    uint64    // the value of fair.turns when the customer last got a slot
 	served  time.Time // when the customer's last run began; before its first run, when the customer appeared
+	size    int64     // the estimated size of its next messages; 0 until one has arrived
 	starts  [2]int    // how many runs began in the current tick, and in the previous tick
 
 	filled    bool // true if the customer's subqueue may have messages
@@ -165,6 +167,7 @@ func (f *fair) sort(ms []*Message) {
 		clear(f.seen)
 	}
 	before := f.leaving
+	f.short = r.memory.isFull()
 	for i, name := range names {
 		f.seen[name]++
 		f.add(ms[i], f.customer(name), false)
@@ -183,13 +186,21 @@ func (f *fair) add(m *Message, c *customer, fetched bool) {
 		return
 	}
 	m.fairEntry.Store(&fairEntry{c: c, fetched: fetched})
-	if c.suspended || !fetched && c.isSetAside() {
+	c.size = estimate(c.size, []*Message{m})
+	if c.suspended || !fetched && (c.isSetAside() || f.blocksOthers(m, c)) {
 		f.giveBack(m, c.name)
 		return
 	}
 	c.held = append(c.held, m)
 	f.countHeld(m, 1)
 	f.update(c)
+}
+
+// blocksOthers reports whether a new message must go to a subqueue although a slot may be free for it. That is so if it would take
+// the last of the queue's memory, and its customer is already being served. The queue could then not reach other customers.
+func (f *fair) blocksOthers(m *Message, c *customer) bool {
+	served := c.running > 0 || c.next != nil || len(c.held) > 0
+	return f.short && m.bytes > smallPayload && served && f.getSubqueue(c)
 }
 
 // countHeld updates the counters when a message is added to (n = 1) or removed from (n = -1) a customer's held
@@ -253,10 +264,15 @@ func (f *fair) dispatch() {
 	r.wakeOne()
 	r.slotFree.Signal()
 	if f.subqueues > 0 {
-		select {
-		case f.wake <- struct{}{}:
-		default:
-		}
+		f.wakeFetch()
+	}
+}
+
+// wakeFetch needs no lock.
+func (f *fair) wakeFetch() {
+	select {
+	case f.wake <- struct{}{}:
+	default:
 	}
 }
 

@@ -37,7 +37,7 @@ func (r *Room) emptySubqueues(ctx context.Context) error {
 			clock.Sleep(ctx, leftoversTick)
 			continue
 		}
-		n, answered := r.memory.ask(n)
+		n, answered := r.memory.ask(n, 1)
 		if n == 0 {
 			clock.Sleep(ctx, leftoversTick)
 			continue

@@ -17,7 +17,7 @@ import (
 const (
 	// messageCost is what the host and the driver need for a message beside its contents, in bytes.
 	messageCost = 1 << 10
-	// guessedSize is the size that is assumed for the first message of a queue.
+	// guessedSize is the default limit of a payload.
 	guessedSize = 8 << 20
 	// sizeMemory is after about how many messages a queue's estimate of their size has fallen by half.
 	sizeMemory = 64
@@ -27,7 +27,11 @@ const (
 	// leastShare is what a queue of small messages may hold in any case, so that large messages elsewhere do not stop it.
 	leastShare = 256 << 10
 	// askedFor is how long the memory for a request stays reserved. A request that takes longer has probably found its queue empty.
-	askedFor = 500 * time.Millisecond
+	// The first requests wait less, or a host with many empty queues would be slow to start.
+	askedFor      = 500 * time.Millisecond
+	firstAskedFor = 100 * time.Millisecond
+	// A fair queue asks its main queue for one of directParts of its room, because it fetches from subqueues at the same time.
+	directParts = 4
 	// memoryTick is how often a queue without memory looks again.
 	memoryTick = 10 * time.Millisecond
 	// warnAfter is how long slots must be idle for lack of memory before the host logs that.
@@ -46,6 +50,7 @@ type Memory struct {
 
 // request reserves memory for messages that may be on their way.
 type request struct {
+	by    *share
 	bytes int64
 	until time.Time
 }
@@ -61,13 +66,16 @@ func (mem *Memory) Count(bytes int64) { mem.used.Add(bytes) }
 // heldBound bounds the payloads of the messages that all rules hold together, and of those that one fair queue prefetches.
 func (mem *Memory) heldBound() int64 { return min(maxHeldBytes, mem.size/4) }
 
-// free returns the bytes that are neither used nor reserved. The caller holds mu.
-func (mem *Memory) free() int64 {
+// guess returns the size to assume for the first message of a queue or a subqueue.
+func (mem *Memory) guess() int64 { return min(guessedSize, mem.size/4) }
+
+// freeFor returns the bytes that are neither used, nor reserved by other queues. The caller holds mu.
+func (mem *Memory) freeFor(s *share) int64 {
 	free := mem.size - mem.used.Load()
 	for r := range mem.asked {
 		if time.Now().After(r.until) {
 			delete(mem.asked, r)
-		} else {
+		} else if r.by != s {
 			free -= r.bytes
 		}
 	}
@@ -112,7 +120,7 @@ func (s *share) add(bytes int64) {
 	s.used.Add(bytes)
 }
 
-// received counts a batch of messages. The estimate rises at once and falls slowly.
+// received counts a batch of messages.
 func (s *share) received(ms []*Message) {
 	if len(ms) == 0 {
 		return
@@ -123,8 +131,17 @@ func (s *share) received(ms []*Message) {
 		total += m.bytes
 	}
 	s.add(total)
+	s.usual.Store(estimate(s.usual.Load(), ms))
+}
+
+// estimate returns the size to expect after a batch of messages, which is not empty. It rises at once and falls slowly.
+func estimate(earlier int64, ms []*Message) int64 {
+	var total int64
+	for _, m := range ms {
+		total += m.bytes
+	}
 	n := int64(len(ms))
-	s.usual.Store(max(total/n, s.usual.Load()*sizeMemory/(sizeMemory+n)))
+	return max(total/n, earlier*sizeMemory/(sizeMemory+n))
 }
 
 func sizeOf(d *drivers.Delivery) int64 {
@@ -147,42 +164,69 @@ func (s *share) left(m *Message) {
 	m.resultBytes = 0
 }
 
-// ask returns how many of want messages fit, which may be none. The caller must call answered once it has given the messages that
-// came to the room.
-func (s *share) ask(want int) (n int, answered func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	size := s.usual.Load()
-	if size == 0 {
-		size = guessedSize
-		want = 1
-	}
-	own := s.own.Load()
-	free := s.free()
-	fit := (freeFactor*free - own) / ((freeFactor + 1) * size)
+// fit returns how many messages of a size the queue may receive, beside planned bytes that it also asks for. The caller holds mu.
+func (s *share) fit(size, planned int64) int64 {
+	own := s.own.Load() + planned
+	free := s.freeFor(s) - planned
+	n := max(0, (freeFactor*free-own)/((freeFactor+1)*size))
 	switch {
 	case size <= smallPayload:
-		return int(min(int64(want), max(0, fit, (leastShare-own)/size))), func() {}
-	case own <= leastShare && free > 0: // a message larger than the memory goes ahead, and then nothing is free for other large ones
-		fit = max(fit, 1)
-	case fit <= 0:
-		return 0, func() {}
+		return max(n, (leastShare-own)/size)
+	case own <= s.size/8 && free > 0: // a message larger than the memory goes ahead, and then nothing is free for other large ones
+		return max(n, 1)
+	case own <= s.size/2 && size > s.size/8 && free > size: // one large message must not stop its queue
+		return max(n, 1)
 	}
-	n = int(min(int64(want), fit))
-	r := &request{bytes: int64(n) * size, until: time.Now().Add(askedFor)}
+	return n
+}
+
+// reserve keeps other queues from counting on bytes, until answered is called or the time is over. The caller holds mu.
+func (s *share) reserve(bytes int64, wait time.Duration) (answered func()) {
+	if bytes <= leastShare {
+		return func() {}
+	}
+	r := &request{by: s, bytes: bytes, until: time.Now().Add(wait)}
 	s.asked[r] = struct{}{}
-	return n, func() {
+	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.asked, r)
 	}
 }
 
+// ask returns how many of want messages fit, which may be none. It uses only one of so many parts of the room that is left. The
+// caller must call answered once it has given the messages that came to the room.
+func (s *share) ask(want int, parts int64) (n int, answered func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	size := s.usual.Load()
+	switch {
+	case size == 0:
+		n = int(min(1, s.fit(s.guess(), 0)))
+		return n, s.reserve(int64(n)*s.guess(), firstAskedFor)
+	case size <= smallPayload:
+		return int(min(int64(want), s.fit(size, 0))), func() {}
+	}
+	n = int(min(int64(want), (s.fit(size, 0)+parts-1)/parts))
+	return n, s.reserve(int64(n)*size, askedFor)
+}
+
+// isFull reports whether the queue has no memory for another message.
+func (s *share) isFull() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fit(max(messageCost, s.usual.Load()), 0) == 0
+}
+
 // Ask returns how many of want messages the queue has memory for. The caller must call answered when it has added the messages that
 // came. If there is no memory, Ask waits for a moment and returns 0. Only one goroutine may call it.
 func (r *Room) Ask(ctx context.Context, want int) (n int, answered func()) {
 	s := &r.memory
-	n, answered = s.ask(want)
+	parts := int64(1)
+	if r.fair != nil {
+		parts = directParts
+	}
+	n, answered = s.ask(want, parts)
 	switch {
 	case n > 0 || !r.hasIdleSlot():
 		s.starved = time.Time{}

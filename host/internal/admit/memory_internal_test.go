@@ -88,15 +88,15 @@ func TestQueuesShareMemory(t *testing.T) {
 // Queues that begin at the same time cannot all count on the same memory. A queue that is empty keeps none.
 func TestRequestsReserveMemory(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := hostOf(2 * guessedSize)
+		h := hostOf(4 * guessedSize)
 		ask := func() int {
 			n, _ := newQueue(h, config.Queue{}).Ask(t.Context(), 16)
 			return n
 		}
-		if got := [3]int{ask(), ask(), ask()}; got != [3]int{1, 1, 0} {
-			t.Errorf("three new queues may ask for %d messages", got)
+		if got := [5]int{ask(), ask(), ask(), ask(), ask()}; got != [5]int{1, 1, 1, 1, 0} {
+			t.Errorf("five new queues may ask for %d messages", got)
 		}
-		pass(askedFor)
+		pass(firstAskedFor)
 		if n := ask(); n != 1 {
 			t.Errorf("after the others have got nothing, a queue may ask for %d messages", n)
 		}
@@ -177,13 +177,66 @@ func TestLargeMessagesInAFairQueue(t *testing.T) {
 		if q.fair.leaving != 4 {
 			t.Fatalf("%d of 4 messages are set aside", q.fair.leaving)
 		}
-		q.finishAll()
+	})
+}
+
+// So they do if the memory is full before the slots are.
+func TestCustomerLeavesMemoryToOthers(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(hostOf(32*mib), config.Queue{Concurrency: 16})
+		q.fair = newFair(q.Room, "header:Tenant", nil)
+		q.length = time.Minute
+		q.work(t)
+		for _, id := range numbered(10) {
+			n, answered := q.Ask(t.Context(), q.Want())
+			if n == 0 {
+				t.Fatalf("the queue receives nothing after %s messages", id)
+			}
+			q.receive(make([]byte, 7*mib), id)
+			answered()
+			if s, back := q.back[id]; back && s.Subqueue != "" {
+				q.Left(&q.owners[id].Message)
+			}
+		}
+		if want, answered := q.fair.plan(); len(q.ran) != 2 || len(q.back) != 8 || len(want) > 0 {
+			t.Errorf("%d messages run, %d are set aside, and the queue fetches %v", len(q.ran), len(q.back), want)
+			answered()
+		}
+		<-q.fair.wake
+		q.Left(&q.owners["0"].Message)
+		if want, answered := q.fair.plan(); len(want) != 1 || len(q.fair.wake) != 1 {
+			t.Errorf("after one has left, the queue fetches %v", want)
+		} else {
+			answered()
+		}
+	})
+}
+
+// Each subqueue gives at least one message, so the queue asks only a few of those whose messages may be large.
+func TestSubqueuesOfUnknownSize(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(hostOf(64*mib), config.Queue{})
+		q.fair = newFair(q.Room, "header:Tenant", nil)
+		q.memory.usual.Store(messageCost)
 		q.idle = 100
-		q.fair.listed(numbered(100))
+		q.fair.listed(numbered(50))
+		for _, name := range numbered(20) {
+			q.fair.customers[name].size = messageCost
+		}
 		want, answered := q.fair.plan()
 		defer answered()
-		if len(want) != 11 {
-			t.Errorf("the queue fetches from %d subqueues, want as many as have room for a message", len(want))
+		if len(want) < 20+4 || len(want) > 20+5 {
+			t.Errorf("the queue fetches from %d subqueues, want the 20 with small messages and 4 or 5 others", len(want))
+		}
+	})
+}
+
+func TestOneLargeMessageDoesNotStopItsQueue(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(hostOf(32*mib), config.Queue{})
+		q.receive(make([]byte, 15*mib), "large")
+		if got := q.fill(2 << 10); got < 1000 {
+			t.Errorf("beside it, the queue has received only %d small messages", got)
 		}
 	})
 }

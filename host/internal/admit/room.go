@@ -261,7 +261,11 @@ func (r *Room) Pass(m *Message) { r.fair.pass(m) }
 
 // Left must be called for each message that leaves this host, either after Pass or after the room's own settlement.
 func (r *Room) Left(m *Message) {
+	large := m.bytes > smallPayload
 	r.memory.left(m)
+	if large && r.fair != nil {
+		r.fair.wakeFetch()
+	}
 	r.host.suspects.remove(m)
 	r.fair.givenBack(m)
 	if m.claim != nil {

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -143,7 +144,6 @@ func (f *fair) plan() (want map[string]int, answered func()) {
 		return nil, func() {}
 	}
 	window := f.window()
-	fitting, answered := f.r.memory.ask(int(drivers.Levels) * window)
 	left := [drivers.Levels]int{window, window, window}
 	var waiting []*customer
 	for c := range f.filled {
@@ -156,19 +156,34 @@ func (f *fair) plan() (want map[string]int, answered func()) {
 	}
 	slices.SortFunc(waiting, byTurn)
 	want = map[string]int{}
+	memory := &f.r.memory
+	memory.mu.Lock()
+	defer memory.mu.Unlock()
+	var planned int64
+	passed := false // a customer's large messages do not fit, and those of later customers must not take their turn
 	for _, c := range waiting {
 		pace := max(c.starts[0], c.starts[1])
-		n := min(1+min(pace/4, window/len(waiting)), fitting)
-		if n == 0 || left[c.level] <= 0 || len(c.held) > n/2 || c.blocked && pace == 0 {
+		n := 1 + min(pace/4, window/len(waiting))
+		size := cmp.Or(c.size, memory.guess())
+		if left[c.level] <= 0 || len(c.held) > n/2 || c.blocked && pace == 0 || passed && size > smallPayload {
 			continue
 		}
+		fit := memory.fit(size, planned)
+		if size > smallPayload && memory.own.Load()+planned >= size {
+			fit-- // leaves room to receive from the main queue
+		}
+		if fit <= 0 {
+			passed = true
+			continue
+		}
+		n = int(min(int64(n), fit))
+		planned += int64(n) * size
 		want[c.name] = n
 		left[c.level] -= n
-		fitting -= n
 		f.setFilled(c, false)
 		c.fetching = true
 	}
-	return want, answered
+	return want, memory.reserve(planned, askedFor)
 }
 
 // tick returns to the broker the messages that should not stay in this host: waiting suspects, cancelled messages, and
