@@ -43,6 +43,9 @@ type Setting struct {
 	Most    int      // for an Integer: the largest value
 	Word    string   // for a Duration: a word that is allowed instead, such as "always"
 	Private bool     // for a Secret: refuse a file that other users of the machine can read
+	// Login is for a Text, a Secret or a URL. It says that the driver takes the value from OpenOptions.Source for each new
+	// connection, so that a change needs no restart. Of a URL, only the user and the password change.
+	Login bool
 	// Check refuses a Text or an entry of a List. A Text may do without it. The error continues a sentence
 	// that begins with the value, such as `is not a schema name`.
 	Check func(string) error
@@ -94,4 +97,13 @@ type OpenOptions struct {
 	// Store is the key-value store of [store], or nil. A driver uses it if its broker cannot keep a
 	// message's carry.
 	Store KeyValue
+	// Source has the credentials for new connections. If it is nil, the settings never change.
+	Source Source
+}
+
+// Source follows the credentials of a broker while the broker is open.
+type Source interface {
+	// Current returns the broker's settings, with the present values of those that are a Setting.Login. It reads files, and
+	// returns the last values while one cannot be read. It may be called concurrently. The caller must not change the result.
+	Current() Settings
 }

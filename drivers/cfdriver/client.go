@@ -47,12 +47,21 @@ func newClient(o Options) *client {
 	return &client{
 		account: o.Account, timeout: o.CallTimeout, transport: t, budget: b,
 		service: queues.NewQueueService(
-			option.WithBaseURL(o.URL), option.WithAPIToken(o.Token), option.WithHTTPClient(h),
+			option.WithBaseURL(o.URL), option.WithMiddleware(o.authorize), option.WithHTTPClient(h),
 			// The SDK must not repeat requests. A second pull would lease another batch while the first stays
 			// invisible, and a second push would make another message.
 			option.WithMaxRetries(0),
 		),
 	}
+}
+
+// authorize adds the token to a request. It is the present one, because each request logs in by itself.
+func (o Options) authorize(r *http.Request, next option.MiddlewareNext) (*http.Response, error) {
+	if o.source != nil {
+		o.Token = o.source.Current().Text("token")
+	}
+	r.Header.Set("Authorization", "Bearer "+o.Token)
+	return next(r)
 }
 
 func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

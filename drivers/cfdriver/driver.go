@@ -45,6 +45,8 @@ type Options struct {
 	MaxDelay time.Duration
 	// CallTimeout is the timeout of one request; default 10 s.
 	CallTimeout time.Duration
+
+	source drivers.Source // of the token for each request; may be nil
 }
 
 func (o Options) withDefaults() Options {

@@ -90,6 +90,8 @@ type Options struct {
 	// Journal, if set, opens the journal in which a consumer's started messages are noted. An embedded server needs the
 	// journal, because that server dies together with the worker.
 	Journal func(stream, consumer string) (Journal, error)
+
+	source drivers.Source // of the login for each new connection; may be nil
 }
 
 func (o Options) withDefaults() Options {
@@ -199,14 +201,13 @@ func (d *Driver) connect(ctx context.Context) error {
 		nats.ClosedHandler(func(*nats.Conn) { close(d.ended) }),
 		nats.ErrorHandler(d.asyncError), nats.CustomInboxPrefix(d.o.InboxPrefix + requestInbox),
 	}
-	if d.o.User != "" {
-		opts = append(opts, nats.UserInfo(d.o.User, d.o.Password))
-	}
+	servers, login := d.o.login()
+	opts = append(opts, login...)
 	if d.o.TLS != nil {
 		opts = append(opts, nats.Secure(d.o.TLS))
 	}
-	if d.o.CA != "" {
-		opts = append(opts, nats.RootCAs(d.o.CA))
+	if d.o.CA != "" || d.o.Cert != "" {
+		opts = append(opts, d.o.tlsFiles())
 	}
 	// If it has certificate authorities, the client uses TLS even for ws:// addresses. So those addresses get none.
 	if d.o.TLS == nil && d.o.CA == "" && !strings.Contains(d.o.URL, "ws://") {
@@ -215,16 +216,13 @@ func (d *Driver) connect(ctx context.Context) error {
 			return nil
 		})
 	}
-	if d.o.Cert != "" {
-		opts = append(opts, nats.ClientCert(d.o.Cert, d.o.Key))
-	}
 	if d.o.Credentials != "" {
 		opts = append(opts, nats.UserCredentials(d.o.Credentials))
 	}
 	if d.o.InProcess != nil {
 		opts = append(opts, nats.InProcessServer(d.o.InProcess))
 	}
-	nc, err := nats.Connect(d.o.URL, opts...)
+	nc, err := nats.Connect(servers, opts...)
 	if err != nil {
 		return fmt.Errorf("connect to NATS at %s: %w", d.where(), err)
 	}

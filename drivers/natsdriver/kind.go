@@ -14,34 +14,26 @@ import (
 // Kind describes this driver to the host.
 var Kind = drivers.Kind{
 	Name: "nats", System: "nats", Values: true, Fair: true, Keys: true, Priorities: true,
-	Settings: []drivers.Setting{
-		{Name: "url", Form: drivers.URL, Required: true, Several: true, Example: "nats://127.0.0.1:4222",
+	Settings: settings.WithTLS([]drivers.Setting{
+		{Name: "url", Form: drivers.URL, Login: true, Required: true, Several: true, Example: "nats://127.0.0.1:4222",
 			Schemes: []string{"nats", "tls", "ws", "wss"}},
 		{Name: "credentials", Form: drivers.Path, Example: "nats.creds"},
-		{Name: "user", Example: "guesthand"},
-		{Name: "password", Form: drivers.Secret},
-		{Name: "ca", Form: drivers.Path, Example: "ca.pem"},
-		{Name: "cert", Form: drivers.Path, Example: "client.pem"},
-		{Name: "key", Form: drivers.Path, Example: "client.key"},
+		{Name: "user", Login: true, Example: "guesthand"},
+		{Name: "password", Form: drivers.Secret, Login: true},
 		{Name: "inbox", Example: "_INBOX_guesthand", Check: checkInbox},
 		{Name: "domain", Example: "hub", Check: checkDomain},
 		{Name: "queue_size", Form: drivers.Size, Example: "1GiB"},
 		{Name: "store_size", Form: drivers.Size, Example: "64MiB"},
 		{Name: "replicas", Form: drivers.Integer, Most: 5},
 		settings.Replies(),
-	},
+	}),
 	Names: []string{"stream", "subject", "consumer", "dead_stream"},
 	Check: func(s drivers.Settings) (string, error) {
 		if s.Text("credentials") != "" && s.Text("user") != "" {
 			return "credentials", errors.New("cannot be used together with user and password; remove one of them")
 		}
-		cert := s.Text("cert")
-		key := s.Text("key")
-		switch {
-		case cert != "" && key == "":
-			return "cert", errors.New("needs the file with its private key; add key")
-		case cert == "" && key != "":
-			return "key", errors.New("needs the file with its certificate; add cert")
+		if key, err := settings.CheckTLS(s, ""); err != nil { // the client uses TLS if it has one of the files
+			return key, err
 		}
 		return settings.Login(s)
 	},
@@ -51,7 +43,7 @@ var Kind = drivers.Kind{
 			Replies: s.List("replies"), Replicas: s.Integer("replicas"),
 			CA: s.Text("ca"), Cert: s.Text("cert"), Key: s.Text("key"),
 			Domain: s.Text("domain"), QueueSize: sizeOf(s.Text("queue_size")), StoreSize: sizeOf(s.Text("store_size")),
-			Name: "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger})
+			Name: "guesthand " + o.Broker, Worker: o.Worker, Logger: o.Logger, source: o.Source})
 	},
 }
 

@@ -23,11 +23,18 @@ const dialTimeout = 5 * time.Second
 // leastDescriptions is how many descriptions of statements a connection can keep, even if the URL asks for none.
 const leastDescriptions = 64
 
+// badLogin is the class of the error codes for a login that the server refuses.
+const badLogin = "28"
+
 // readOnly is the error code of a standby for a write.
 const readOnly = "25006"
 
-// poolConfig returns the URL's settings with the other options applied. It reads the files of certificates.
+// poolConfig returns the URL's settings with the other options applied. It reads the files of the login and of certificates.
 func (o Options) poolConfig() (*pgxpool.Config, error) {
+	if o.source != nil {
+		now := o.source.Current()
+		o.URL, o.User, o.Password = now.Text("url"), now.Text("user"), now.Text("password")
+	}
 	c, err := pgxpool.ParseConfig(o.URL)
 	if err != nil {
 		return nil, err
@@ -198,7 +205,8 @@ func uncertain(err error) bool {
 }
 
 // temporary reports whether trying again can help. That is so if the server is starting, stopping or full, if
-// another transaction held a lock, if a statement took too long, and if a failover led us to a standby.
+// another transaction held a lock, if a statement took too long, and if a failover led us to a standby. It is also so
+// for a refused login, because the server and the password's file never change at the same moment.
 func temporary(err error) bool {
 	code := sqlstate(err)
 	switch {
@@ -207,7 +215,7 @@ func temporary(err error) bool {
 	case code == readOnly, code == "55P03": // lock not available
 		return true
 	}
-	for _, class := range []string{"08", "40", "53", "57", "58"} {
+	for _, class := range []string{"08", badLogin, "40", "53", "57", "58"} {
 		if strings.HasPrefix(code, class) {
 			return true
 		}
@@ -228,5 +236,15 @@ func (d *Driver) wrap(what string, err error) error {
 	if d.queues.Closed() && sqlstate(err) == "" && !gaveUp {
 		err = drivers.ErrClosed
 	}
-	return fmt.Errorf("%s: %w", what, err)
+	return fmt.Errorf("%s: %w", what, loginCause(err))
+}
+
+// loginCause returns only the server's reason if it has refused the login. pgx lists all its tries, and the first may have failed
+// only because the server has no TLS.
+func loginCause(err error) error {
+	_, connecting := errors.AsType[*pgconn.ConnectError](err)
+	if refused, ok := errors.AsType[*pgconn.PgError](err); connecting && ok && strings.HasPrefix(refused.Code, badLogin) {
+		return fmt.Errorf("the server refuses the login; check the user and the password: %w", refused)
+	}
+	return err
 }

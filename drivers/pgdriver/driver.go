@@ -60,6 +60,8 @@ type Options struct {
 	visit bool  // a command opens the driver, not a host
 	files fs.FS // has the folder migrations
 
+	source drivers.Source // of the login for each new connection; may be nil
+
 	patience time.Duration // how long a migration tries to get its locks
 }
 
@@ -161,7 +163,7 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 	d := &Driver{o: o, log: o.Logger, sql: newStatements(o.Schema), latest: all.latest(), needed: all.needed(),
 		done: make(chan struct{}), maintain: make(chan struct{}, 1)}
 	if err := d.connect(ctx); err != nil {
-		return nil, fmt.Errorf("postgres at %s: %w", o.where(), err)
+		return nil, fmt.Errorf("postgres at %s: %w", o.where(), loginCause(err))
 	}
 	d.hints = newHints(d)
 	return d, nil

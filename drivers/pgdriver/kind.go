@@ -14,17 +14,17 @@ import (
 var Kind = drivers.Kind{
 	Name: "postgres", System: "postgres", Values: true, Fair: true, Keys: true, Priorities: true,
 	Settings: []drivers.Setting{
-		{Name: "url", Form: drivers.URL, Required: true, Example: "postgres://127.0.0.1:5432/database",
+		{Name: "url", Form: drivers.URL, Login: true, Required: true, Example: "postgres://127.0.0.1:5432/database",
 			Schemes: []string{"postgres", "postgresql"}},
-		{Name: "user", Example: "guesthand"},
-		{Name: "password", Form: drivers.Secret},
+		{Name: "user", Login: true, Example: "guesthand"},
+		{Name: "password", Form: drivers.Secret, Login: true},
 		{Name: "schema", Example: defaultSchema, Default: defaultSchema, Check: checkSchema},
 	},
 	Names: []string{"queue"},
 	Check: settings.Login,
 	Open: func(ctx context.Context, s drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		own := OptionsOf(s, o.Broker)
-		own.Worker, own.Logger, own.visit = o.Worker, o.Logger, o.Visit
+		own.Worker, own.Logger, own.visit, own.source = o.Worker, o.Logger, o.Visit, o.Source
 		return Open(ctx, own)
 	},
 }

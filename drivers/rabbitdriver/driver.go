@@ -50,6 +50,8 @@ type Options struct {
 	MaxDelay time.Duration
 
 	takeEvery time.Duration // see expiry.go
+	files     connect.TLSFiles
+	source    drivers.Source // of the login for each new connection; may be nil
 }
 
 func (o Options) withDefaults() Options {
@@ -69,6 +71,24 @@ func (o Options) withDefaults() Options {
 		o.Heartbeat = heartbeat
 	}
 	return o
+}
+
+// current returns the options with the login that a new connection gets.
+func (o Options) current() Options {
+	if o.source != nil {
+		now := o.source.Current()
+		o.URL, o.User, o.Password = now.Text("url"), now.Text("user"), now.Text("password")
+	}
+	return o
+}
+
+// urls returns the addresses.
+func (o Options) urls() []string {
+	all := strings.Split(o.URL, ",")
+	for i, u := range all {
+		all[i] = strings.TrimSpace(u)
+	}
+	return all
 }
 
 // ClassicCaps is what a classic queue can do. After a crash of the broker it marks every message as redelivered, so
@@ -93,7 +113,6 @@ func Caps() drivers.Caps {
 // Driver is a pair of connections to a RabbitMQ broker.
 type Driver struct {
 	o     Options
-	urls  []string
 	names connect.Names
 	log   *slog.Logger
 
@@ -117,12 +136,10 @@ var _ drivers.Driver = (*Driver)(nil)
 func Open(ctx context.Context, o Options) (*Driver, error) {
 	o = o.withDefaults()
 	d := &Driver{o: o, log: o.Logger}
-	for u := range strings.SplitSeq(o.URL, ",") {
-		u = strings.TrimSpace(u)
+	for _, u := range o.urls() {
 		if _, err := amqp.ParseURI(u); err != nil {
 			return nil, fmt.Errorf("address %s: %w", connect.WithoutSecrets(u), err)
 		}
-		d.urls = append(d.urls, u)
 	}
 	d.stop, d.end = context.WithCancel(context.Background())
 	d.consuming, d.publishing = newLink(d, "consuming"), newLink(d, "publishing")
@@ -163,8 +180,8 @@ func checkVersion(version, where string) error {
 
 // where returns the addresses, without secrets, for messages.
 func (d *Driver) where() string {
-	out := make([]string, len(d.urls))
-	for i, u := range d.urls {
+	out := d.o.urls()
+	for i, u := range out {
 		out[i] = connect.WithoutSecrets(u)
 	}
 	return strings.Join(out, ", ")

@@ -191,9 +191,11 @@ func (l *link) keep(first *session) {
 // dial tries all addresses, starting with a random one.
 func (d *Driver) dial(ctx context.Context, role string) (*session, error) {
 	var errs []error
-	at := rand.IntN(len(d.urls))
-	for i := range d.urls {
-		s, err := d.dialOne(ctx, d.urls[(at+i)%len(d.urls)], role)
+	o := d.o.current()
+	urls := o.urls()
+	at := rand.IntN(len(urls))
+	for i := range urls {
+		s, err := d.dialOne(ctx, o, urls[(at+i)%len(urls)], role)
 		if err == nil {
 			return s, nil
 		}
@@ -204,7 +206,7 @@ func (d *Driver) dial(ctx context.Context, role string) (*session, error) {
 
 // dialOne connects to one address. It makes a new Config each time, because the library removes the credentials
 // from a used one.
-func (d *Driver) dialOne(ctx context.Context, url, role string) (*session, error) {
+func (d *Driver) dialOne(ctx context.Context, o Options, url, role string) (*session, error) {
 	s := &session{ended: make(chan struct{})}
 	c := amqp.Config{
 		Heartbeat:  d.o.Heartbeat,
@@ -223,11 +225,11 @@ func (d *Driver) dialOne(ctx context.Context, url, role string) (*session, error
 		},
 	}
 	c.Properties.SetClientConnectionName(d.o.Name + " " + role)
-	if d.o.User != "" {
-		c.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: d.o.User, Password: d.o.Password}}
+	if o.User != "" {
+		c.SASL = []amqp.Authentication{&amqp.PlainAuth{Username: o.User, Password: o.Password}}
 	}
 	var err error
-	if c.TLSClientConfig, err = systemTLS(url); err != nil {
+	if c.TLSClientConfig, err = tlsConfig(url, o.files); err != nil {
 		return nil, fmt.Errorf("connect to RabbitMQ at %s: %w", connect.WithoutSecrets(url), err)
 	}
 	conn, err := amqp.DialConfig(url, c)

@@ -1,29 +1,25 @@
 package rabbitdriver
 
 import (
+	"cmp"
 	"crypto/tls"
-	"fmt"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
-// systemTLS returns the configuration for a URL that relies on the system's authorities, with the authorities it trusts
-// now. The library would use the ones from the start of the process. For other URLs the result is nil.
-func systemTLS(url string) (*tls.Config, error) {
+// tlsConfig returns the configuration for one connection to a URL, or nil without TLS. The files take the place of those that the
+// URL names. Without a configuration, the library would trust the system's authorities from the start of the process.
+func tlsConfig(url string, files connect.TLSFiles) (*tls.Config, error) {
 	u, err := amqp.ParseURI(url)
-	if err != nil || u.Scheme != "amqps" || u.CACertFile != "" {
-		return nil, nil // the library reads the file, or reports the mistake
+	if err != nil || u.Scheme != "amqps" {
+		return nil, nil // the library reports a mistake
+	}
+	files.CA = cmp.Or(files.CA, u.CACertFile)
+	if files.Cert == "" && u.KeyFile != "" {
+		files.Cert, files.Key = u.CertFile, u.KeyFile
 	}
 	c := &tls.Config{ServerName: u.ServerName, MinVersion: tls.VersionTLS12}
-	if u.CertFile != "" && u.KeyFile != "" {
-		cert, err := tls.LoadX509KeyPair(u.CertFile, u.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("client certificate: %w", err)
-		}
-		c.Certificates = []tls.Certificate{cert}
-	}
-	c.RootCAs, err = connect.SystemRoots()
-	return c, err
+	return c, files.Apply(c)
 }

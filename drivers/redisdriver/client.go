@@ -30,10 +30,34 @@ const (
 	idleTime = 3 * pollEvery
 )
 
-// clientOptions reads the URL. It overrides options in the query that would break the contract: if
-// the client itself repeated a command, the server could carry it out twice.
-func (d *Driver) clientOptions() (*redis.Options, error) {
-	o, err := redis.ParseURL(d.o.URL)
+// current returns the options with the login that a new connection gets.
+func (o Options) current() Options {
+	if o.source != nil {
+		now := o.source.Current()
+		o.URL, o.User, o.Password = now.Text("url"), now.Text("user"), now.Text("password")
+		o.SentinelUser, o.SentinelPassword = now.Text("sentinel_user"), now.Text("sentinel_password")
+	}
+	return o
+}
+
+// login is the client's hook for the user and the password of a new connection.
+func (o Options) login(context.Context) (user, password string, err error) {
+	o = o.current()
+	inURL, err := parseURL(o.URL)
+	if err != nil {
+		return "", "", err
+	}
+	return cmp.Or(o.User, inURL.Username), cmp.Or(o.Password, inURL.Password), nil
+}
+
+// sentinelLogin is login for a connection to a Sentinel.
+func (o Options) sentinelLogin(context.Context) (user, password string, err error) {
+	o = o.current()
+	return o.SentinelUser, o.SentinelPassword, nil
+}
+
+func parseURL(text string) (*redis.Options, error) {
+	o, err := redis.ParseURL(text)
 	if err != nil {
 		var bad *url.Error
 		if errors.As(err, &bad) {
@@ -41,12 +65,17 @@ func (d *Driver) clientOptions() (*redis.Options, error) {
 		}
 		return nil, fmt.Errorf("url: %w", err)
 	}
-	if d.o.User != "" {
-		o.Username = d.o.User
+	return o, nil
+}
+
+// clientOptions reads the URL. It overrides options in the query that would break the contract: if
+// the client itself repeated a command, the server could carry it out twice.
+func (d *Driver) clientOptions() (*redis.Options, error) {
+	o, err := parseURL(d.o.URL)
+	if err != nil {
+		return nil, err
 	}
-	if d.o.Password != "" {
-		o.Password = d.o.Password
-	}
+	o.CredentialsProviderContext = d.o.login
 	o.ClientName, o.OnConnect = "", d.name
 	o.Protocol = 2
 	o.DisableIdentity = true
@@ -90,6 +119,12 @@ func (d *Driver) do(ctx context.Context, cmds ...redis.Cmder) {
 		if err == nil {
 			_, err = pipe.Exec(ctx)
 		}
+		// If the server refuses the login of a new connection, the client sends nothing, but gives the commands no error.
+		if err != nil && !slices.ContainsFunc(cmds, func(c redis.Cmder) bool { return c.Err() != nil }) {
+			for _, c := range cmds {
+				c.SetErr(err)
+			}
+		}
 	}
 	if caller.Err() == nil { // if the caller gave up, that says nothing about the connection
 		d.note(begun, err)
@@ -122,10 +157,10 @@ func isTimeout(err error) bool {
 }
 
 var temporaryErrors = []string{"LOADING", "READONLY", "MASTERDOWN", "BUSY", "OOM", "TRYAGAIN", "CLUSTERDOWN",
-	"NOREPLICAS", "MISCONF", "UNBLOCKED", "ERR max number of clients"}
+	"NOREPLICAS", "MISCONF", "UNBLOCKED", "ERR max number of clients", "WRONGPASS", "NOAUTH"}
 
 // temporary reports whether the server will accept the command later: it is starting, failing over,
-// busy or full.
+// busy or full. A refused login counts too, because the server and the password's file never change at the same moment.
 func temporary(err error) bool {
 	if err == nil {
 		return false
@@ -156,9 +191,9 @@ func (d *Driver) dialer(config *tls.Config) connect.Dial {
 	if config == nil {
 		return plain
 	}
-	return func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		fresh := config.Clone()
-		if fresh.RootCAs, err = connect.SystemRoots(); err != nil {
+		if err := d.o.files.Apply(fresh); err != nil {
 			return nil, err
 		}
 		if fresh.ServerName == "" {

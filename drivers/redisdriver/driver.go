@@ -58,6 +58,9 @@ type Options struct {
 	ReapEvery time.Duration
 	// NoWake: workers poll instead of subscribing to be woken.
 	NoWake bool
+
+	files  connect.TLSFiles
+	source drivers.Source // of the login for each new connection; may be nil
 }
 
 func (o Options) withDefaults() Options {

@@ -14,20 +14,23 @@ import (
 // Kind describes this driver to the host.
 var Kind = drivers.Kind{
 	Name: "redis", System: "redis", Values: true, Fair: true, Keys: true, Priorities: true,
-	Settings: []drivers.Setting{
-		{Name: "url", Form: drivers.URL, Required: true, Example: "redis://127.0.0.1:6379/0",
+	Settings: settings.WithTLS([]drivers.Setting{
+		{Name: "url", Form: drivers.URL, Login: true, Required: true, Example: "redis://127.0.0.1:6379/0",
 			Schemes: []string{"redis", "rediss"}},
-		{Name: "user", Example: "guesthand"},
-		{Name: "password", Form: drivers.Secret},
+		{Name: "user", Login: true, Example: "guesthand"},
+		{Name: "password", Form: drivers.Secret, Login: true},
 		{Name: "sentinels", Form: drivers.List, Example: "a.example:26379", Check: checkSentinel},
-		{Name: "sentinel_user", Example: "guesthand"},
-		{Name: "sentinel_password", Form: drivers.Secret},
+		{Name: "sentinel_user", Login: true, Example: "guesthand"},
+		{Name: "sentinel_password", Form: drivers.Secret, Login: true},
 		{Name: "copies", Form: drivers.Integer, Most: 9},
-	},
+	}),
 	Names:   []string{"prefix", "list", "separator", "visibility_timeout"},
 	Formats: []string{celery.Format},
 	Results: true,
 	Check: func(s drivers.Settings) (string, error) {
+		if key, err := settings.CheckTLS(s, "rediss"); err != nil {
+			return key, err
+		}
 		switch {
 		case s.Text("sentinel_user") != "" && s.Text("sentinel_password") == "":
 			return "sentinel_user", errors.New(`needs a password; add sentinel_password = "env:NAME"`)
@@ -42,7 +45,7 @@ var Kind = drivers.Kind{
 		return Open(ctx, Options{URL: s.Text("url"), User: s.Text("user"), Password: s.Text("password"),
 			Sentinels: s.List("sentinels"), SentinelUser: s.Text("sentinel_user"),
 			SentinelPassword: s.Text("sentinel_password"), Copies: s.Integer("copies"),
-			Name: "guesthand-" + o.Broker, Worker: o.Worker, Logger: o.Logger})
+			Name: "guesthand-" + o.Broker, Worker: o.Worker, Logger: o.Logger, files: settings.TLSFiles(s), source: o.Source})
 	},
 }
 

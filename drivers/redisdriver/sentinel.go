@@ -42,7 +42,7 @@ func newSentinels(o Options, server redis.Options, dial connect.Dial) *sentinels
 	for _, addr := range o.Sentinels {
 		c := server
 		c.Addr, c.DB, c.Dialer = addr, 0, dial
-		c.Username, c.Password = o.SentinelUser, o.SentinelPassword
+		c.CredentialsProviderContext = o.sentinelLogin
 		s.clients = append(s.clients, redis.NewSentinelClient(&c))
 	}
 	return s

@@ -126,6 +126,9 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 	if cfg.Region == "" {
 		cfg.Region = "us-east-1" // emulators ignore it, but signatures need a region
 	}
+	if hasKeysInFiles(cfg) {
+		cfg.Credentials = &fileKeys{load: load, provider: cfg.Credentials}
+	}
 	d := &Driver{o: o, log: o.Logger, c: newClient(cfg, o)}
 	if err := d.Ping(ctx); err != nil {
 		return nil, err
