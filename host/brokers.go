@@ -7,9 +7,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	internal "github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/deadroom"
 	"github.com/guesthand/guesthand/host/internal/diagnose/health"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -33,6 +35,7 @@ type Brokers struct {
 	options drivers.OpenOptions
 	queues  drivers.QueueOptions
 	brokers map[string]*connection
+	logins  atomic.Pointer[config.Config] // config with the logins of the last reload
 }
 
 // connection is a broker with its open queues. Its lock is held while one of them is opened, so a broker that
@@ -51,6 +54,7 @@ type connection struct {
 // KeepSettings to only read.
 func NewBrokers(c *config.Config, o drivers.OpenOptions, q drivers.QueueOptions) *Brokers {
 	b := &Brokers{config: c, options: o, queues: q, brokers: map[string]*connection{}}
+	b.logins.Store(c)
 	for name := range c.Brokers {
 		b.brokers[name] = &connection{queues: map[string]drivers.Queue{}}
 	}
@@ -126,6 +130,7 @@ func (b *Brokers) broker(ctx context.Context, name string) (d drivers.Driver, er
 			o.Logger.Warn("other users could write to the broker's directory until now", "dir", dir)
 		}
 	}
+	o.Source = internal.Follow(func() config.Resource { return internal.LoginOfBroker(b.logins.Load(), name) }, o.Logger)
 	if d, err = c.Kind.Open(ctx, c.Settings, o); err != nil {
 		return nil, &UnreachableError{Broker: name, Err: err}
 	}

@@ -38,7 +38,7 @@ func (b Broker) dirKey() string {
 }
 
 // readBroker reads the driver key first, because the other keys depend on it.
-func readBroker(n Node) Broker {
+func (c *Config) readBroker(n Node) Broker {
 	b := Broker{Name: n.Name(), Kind: &drivers.Kind{}, Settings: drivers.Settings{}}
 	if !queueName.MatchString(b.Name) {
 		n.Fail("is not a broker name; %s", QueueNameRule)
@@ -61,7 +61,12 @@ func readBroker(n Node) Broker {
 	}
 	b.Kind = n.kinds[i]
 	before := len(n.issues)
-	readSettings(n, known, b.Driver+" broker", b.Kind.Settings, b.Settings)
+	if o := readWithOrigin(n, known, b.Driver+" broker", b.Kind.Settings, b.Settings); len(o.keys) > 0 {
+		if c.brokerOrigins == nil {
+			c.brokerOrigins = map[string]*origin{}
+		}
+		c.brokerOrigins[b.Name] = o
+	}
 	if b.Kind.Check != nil && len(n.issues) == before {
 		if key, err := b.Kind.Check(b.Settings); err != nil {
 			n.Key(key).Fail("%v", err)
@@ -93,15 +98,6 @@ func readSettings(n Node, known Fields, owner string, described []drivers.Settin
 		if s.Required && !given[s.Name] {
 			n.Fail("has no %s; add one such as %s = %q", s.Name, s.Name, s.Example)
 		}
-	}
-}
-
-// Described returns the Setter of a feature's key that has one of the forms of a driver's settings.
-func Described(owner string, s drivers.Setting, p *string) Setter {
-	return func(n Node) {
-		into := drivers.Settings{}
-		readSetting(owner, s, into)(n)
-		*p = into.Text(s.Name)
 	}
 }
 
@@ -164,15 +160,20 @@ func readSetting(owner string, s drivers.Setting, into drivers.Settings) Setter 
 	}
 }
 
-// brokerURL reads the URL of a broker or a resource. No issue shows it, because it may hold a password.
+// brokerURL reads the URL of a broker or a resource, which may be written as a secret. No issue shows it, because it may hold a password.
 func brokerURL(p *string, owner string, s drivers.Setting) Setter {
 	return func(n Node) {
-		Text(p, s.Example)(n)
-		servers := []string{*p}
-		if s.Several {
-			servers = strings.Split(*p, ",")
+		switch written, _ := n.Value.(string); {
+		case !strings.HasPrefix(written, "file:") && !strings.HasPrefix(written, "env:"):
+			Text(p, s.Example)(n)
+		case n.needed():
+			secret(p)(n)
+		default:
+			if _, ok := n.placeholder(); ok {
+				n.lack("is a secret, which is not read on this machine")
+			}
 		}
-		for _, server := range servers {
+		for _, server := range serversOf(s, *p) {
 			u, err := url.Parse(strings.TrimSpace(server))
 			if *p == "" || err == nil && u.Hostname() != "" && slices.Contains(s.Schemes, u.Scheme) {
 				continue
@@ -188,6 +189,14 @@ func brokerURL(p *string, owner string, s drivers.Setting) Setter {
 			return
 		}
 	}
+}
+
+// serversOf returns the URLs in the value of a setting.
+func serversOf(s drivers.Setting, urls string) []string {
+	if s.Several {
+		return strings.Split(urls, ",")
+	}
+	return []string{urls}
 }
 
 // brokerNames reads [queues.NAME.DRIVER].

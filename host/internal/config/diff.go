@@ -24,6 +24,16 @@ func Diff(old, new *Config) (applies, needsRestart []string) {
 	for _, r := range new.Resources {
 		both[toml.Key{r.Table, r.Name}.String()] = setting{live: slices.ContainsFunc(old.Resources, r.sameButLogin)}
 	}
+	for key, r := range new.logins {
+		both[key] = setting{live: r.sameButLogin(old.logins[key]) && reflect.DeepEqual(old.own[key], new.own[key])}
+	}
+	for name, broker := range old.Brokers {
+		if broker.sameButLogin(new.Brokers[name]) {
+			for _, key := range loginKeys(broker.Kind.Settings) {
+				both[toml.Key{"brokers", name, key.Name}.String()] = setting{live: true}
+			}
+		}
+	}
 	both["admin.token"] = setting{live: old.Admin.tokensReload(new.Admin)}
 	both["admin.tokens"] = both["admin.token"]
 	for _, key := range slices.Sorted(maps.Keys(both)) {
@@ -86,7 +96,7 @@ func (c *Config) settings() map[string]setting {
 		}
 	}
 	for key, values := range c.own {
-		fixed(values, key)
+		fixed([]any{values, c.logins[key].Settings}, key)
 	}
 	for key, values := range c.live {
 		live(values, key)

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -95,6 +96,9 @@ func (n Node) resolveSecret(ref string) (v variable, err error) {
 	}
 	if v.value == "" {
 		return v, fmt.Errorf("%s is empty", ref)
+	}
+	if n.secrets != nil {
+		n.secrets.digests[ref] = sha256.Sum256([]byte(v.value))
 	}
 	return v, nil
 }

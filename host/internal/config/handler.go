@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"math"
 	"path/filepath"
 	"reflect"
@@ -270,7 +271,11 @@ func (r *reader) sidecar(data []byte, trusted bool) (*Sidecar, error) {
 			known[key] = func(n Node) { n.Fail("can only be set in config.toml, under [handlers.%s]", s.Job) }
 		}
 	}
+	r.secrets = &sidecarSecrets{dir: r.dir, digests: map[string][sha256.Size]byte{}}
 	s.handler.given = root.Table(known)
+	if len(r.secrets.digests) > 0 {
+		s.handler.fromSidecar = r.secrets
+	}
 	s.at = func(key ...string) Issue { return root.Key(key...).issue("") }
 	for _, key := range grants() {
 		if s.handler.given[key] {
@@ -319,6 +324,7 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 		allowed, r.Warnings = c.capped(s, own.given)
 		r.Warnings = append(r.Warnings, s.warnings...)
 		h.overlay(&allowed)
+		h.fromSidecar = s.handler.fromSidecar
 	}
 	h.overlay(&own)
 	h.Redact = redacted

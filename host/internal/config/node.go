@@ -31,8 +31,9 @@ type reader struct {
 	noEnv    bool // refuse ${NAME}, because the file's author must not see the environment
 	kinds    []*drivers.Kind
 	features []Settings
-	named    []string // the files and folders that the document names for the host
-	part     *part    // nil if everything that the document refers to must exist
+	named    []string        // the files and folders that the document names for the host
+	part     *part           // nil if everything that the document refers to must exist
+	secrets  *sidecarSecrets // nil unless the document is a sidecar
 	lines    lines
 	issues   []Issue
 	warnings []Issue

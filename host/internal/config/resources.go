@@ -41,18 +41,15 @@ func (c *Config) withResources(known Fields) Fields {
 
 func readResource(n Node, d *capability.Resources) Resource {
 	r, before := Resource{Table: d.Table, Name: n.Name(), Settings: drivers.Settings{}}, len(n.issues)
-	var done func()
-	r.origin, done = originOf(n)
-	defer done()
 	if !queueName.MatchString(r.Name) {
 		n.Fail("is not a %s name; %s", d.Key, QueueNameRule)
 	}
-	if readSettings(n, Fields{}, d.Key, d.Settings, r.Settings); len(n.issues) == before {
+	r.origin = readWithOrigin(n, Fields{}, d.Key, d.Settings, r.Settings)
+	if len(n.issues) == before {
 		if key, err := d.Check(r.Settings); err != nil {
 			n.Key(key).Fail("%v", err)
 		}
 	}
-	r.origin.first = maps.Clone(r.Settings)
 	return r
 }
 

@@ -76,7 +76,7 @@ func (c *Config) read(root Node) {
 		"memory":         Size(&c.Memory, 64<<20, 1<<50),
 		"loaded":         Integer(&c.Loaded, 1, 1_000_000),
 		"trust_sidecars": Boolean(&c.TrustSidecars),
-		"brokers":        Named(c.Brokers, readBroker),
+		"brokers":        Named(c.Brokers, c.readBroker),
 		"queues":         Named(c.Queues, readQueue),
 		"handlers":       Named(c.Handlers, readHandler),
 		"plans":          func(n Node) { readPlans(n, c) },

@@ -31,9 +31,6 @@ func KeepLive[T any](c *Config, key string, values *T) {
 	c.live[key] = values
 }
 
-// TakeLive gives c the values that KeepLive has stored in a newer configuration.
-func TakeLive(c, newer *Config) { c.live = newer.live }
-
 // Own returns what Keep or KeepLive has stored for a key. If a program has made the Config itself, Own returns zero values.
 func Own[T any](c *Config, key string) *T {
 	if values, ok := cmp.Or(c.own[key], c.live[key]).(*T); ok {

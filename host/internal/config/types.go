@@ -56,6 +56,9 @@ type Config struct {
 	part *part          // nil unless the file was read offline
 	own  map[string]any // see Keep
 	live map[string]any // see KeepLive
+
+	logins        map[string]Resource // see ReadWithLogin
+	brokerOrigins map[string]*origin
 }
 
 // Queue is [queues.NAME].
@@ -140,6 +143,8 @@ type Handler struct {
 	Optimize      bool
 
 	given Keys // the keys that were written, because a written zero also wins over a sidecar
+
+	fromSidecar *sidecarSecrets // nil unless its sidecar refers to secrets
 }
 
 // Rate is N runs per Per.

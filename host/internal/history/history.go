@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -39,6 +40,7 @@ type History struct {
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	h := &History{site: s}
 	if o, set := OptionsOf(s.Config()); set {
+		o.Source = config.Follow(func() config.Resource { return config.LoginOf(s.Config(), Key) }, s.Log)
 		h.store = pghistory.New(o)
 	}
 	h.roster = newRoster(s, h.store)

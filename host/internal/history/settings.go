@@ -27,27 +27,26 @@ var (
 	schemaName = lazy.Regexp(`^[a-z_][a-z0-9_]{0,62}$`)
 )
 
-// own is [history].
+// login describes the keys that say where and as whom the host connects.
+var login = []drivers.Setting{
+	{Name: "url", Form: drivers.URL, Login: true, Required: true, Schemes: []string{"postgres", "postgresql"},
+		Example: "postgres://history@db.example/app"},
+	{Name: "password", Form: drivers.Secret, Login: true},
+}
+
+// own is the rest of [history].
 type own struct {
-	URL, Password config.Secret
-	Schema        string
-	Keep          time.Duration
+	Schema string
+	Keep   time.Duration
 }
 
 func readSettings(n config.Node, c *config.Config) {
-	const example = "postgres://history@db.example/app"
 	s := &own{Schema: "guesthand_history", Keep: 30 * day}
-	given := n.Table(config.Fields{
-		"url": config.Described("database", drivers.Setting{Name: "url", Form: drivers.URL, Schemes: []string{"postgres", "postgresql"},
-			Example: example}, (*string)(&s.URL)),
-		"password": config.Described("database", drivers.Setting{Name: "password", Form: drivers.Secret}, (*string)(&s.Password)),
+	config.ReadWithLogin(n, c, config.Fields{
 		"schema": config.Parsed(&s.Schema, "guesthand_history",
 			config.Must(schemaName.MatchString, "is not a schema name; use up to 63 lower-case letters, digits and _")),
 		"keep": config.DurationFrom(&s.Keep, day),
-	})
-	if !given["url"] {
-		n.Fail("has no url; add one such as url = %q", example)
-	}
+	}, "database", login)
 	if s.Keep > maxKeep {
 		n.Key("keep").Fail("is too long; write at most 400d")
 	}
@@ -63,5 +62,7 @@ func checkSettings(n config.Node, c *config.Config) {
 // OptionsOf returns the database of a configuration, if it has one.
 func OptionsOf(c *config.Config) (o pghistory.Options, set bool) {
 	s := config.Own[own](c, Key)
-	return pghistory.Options{URL: string(s.URL), Password: string(s.Password), Schema: s.Schema, Keep: s.Keep}, s.URL != ""
+	at := config.LoginOf(c, Key).Settings
+	o = pghistory.Options{URL: at.Text("url"), Password: at.Text("password"), Schema: s.Schema, Keep: s.Keep}
+	return o, o.URL != ""
 }

@@ -51,8 +51,9 @@ var Kind = &capability.Kind{
 	Resources: &capability.Resources{
 		Table: "databases", Key: "database", Check: checkDatabase, Open: openDatabase, Inherited: inherited,
 		Settings: []drivers.Setting{
-			{Name: "url", Form: drivers.URL, Required: true, Schemes: []string{"postgres", "postgresql"}, Example: "postgres://app@db.example/app"},
-			{Name: "password", Form: drivers.Secret},
+			{Name: "url", Form: drivers.URL, Login: true, Required: true, Schemes: []string{"postgres", "postgresql"},
+				Example: "postgres://app@db.example/app"},
+			{Name: "password", Form: drivers.Secret, Login: true},
 			{Name: "pool", Form: drivers.Integer, Most: 1000, Default: 10},
 			{Name: "inbox", Example: "guesthand", Default: "guesthand", Check: checkSchema},
 			{Name: "keep", Form: drivers.Duration, Default: 7 * 24 * time.Hour},

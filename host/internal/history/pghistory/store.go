@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/capability/sql/pool"
 )
 
@@ -24,6 +26,22 @@ type Options struct {
 	URL, Password string
 	Schema        string
 	Keep          time.Duration
+	// Source, if it is not nil, has the url and the password for each new connection.
+	Source drivers.Source
+}
+
+// login returns the configuration of a new connection. It reads the files of the password and of certificates.
+func (o Options) login() (*pgconn.Config, error) {
+	if o.Source != nil {
+		now := o.Source.Current()
+		o.URL, o.Password = now.Text("url"), now.Text("password")
+	}
+	c, err := pool.Config(o.URL, o.Password) // its errors lack the URL
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(c.RuntimeParams, func(name, _ string) bool { return strings.HasPrefix(name, "pool_") })
+	return c, nil
 }
 
 const (
@@ -85,20 +103,20 @@ func (c *connections) open(o Options) (*pgxpool.Pool, error) {
 	if c.pool != nil {
 		return c.pool, nil
 	}
-	login, err := pool.Config(o.URL, o.Password) // its errors lack the URL
-	if err != nil {
+	if _, err := o.login(); err != nil {
 		return nil, err
 	}
 	config, err := pgxpool.ParseConfig(o.URL)
 	if err != nil {
 		return nil, errors.New("the url has a wrong parameter of pgx")
 	}
-	for name := range login.RuntimeParams {
-		if strings.HasPrefix(name, "pool_") {
-			delete(login.RuntimeParams, name)
+	config.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
+		login, err := o.login()
+		if err == nil {
+			c.Config = *login
 		}
+		return err
 	}
-	config.ConnConfig.Config = *login
 	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // so each plan is made for its values and partitions
 	config.MaxConns = c.most
 	config.MaxConnIdleTime = time.Minute
@@ -120,6 +138,14 @@ var ErrUnreachable = errors.New("the database does not answer")
 type unreachable struct{ err error }
 
 func (u unreachable) Error() string {
+	// If the server has answered one of pgx's tries, its reason is the cause. An earlier try may have failed only for lack of TLS.
+	if refused, ok := errors.AsType[*pgconn.PgError](u.err); ok {
+		text := "the database refuses the connection: " + refused.Message
+		if strings.HasPrefix(refused.Code, "28") { // invalid authorization
+			text += "; check the user and the password under [history]"
+		}
+		return text
+	}
 	text, _, _ := strings.Cut(strings.ReplaceAll(u.err.Error(), ":\n\t", ": "), "\n") // pgx has a line for each try
 	return ErrUnreachable.Error() + ": " + text
 }

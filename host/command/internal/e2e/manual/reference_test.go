@@ -93,13 +93,18 @@ func TestReferenceDefaults(t *testing.T) {
 
 // The examples for keys without a default are valid, all of them together.
 func TestReferenceExamples(t *testing.T) {
-	c := reference(t, func(text string) string {
+	examples := func(text string) string {
 		text = strings.Replace(text, `# roots =`, `#  roots =`, 1) // the file does not exist
 		text = strings.Replace(text, `# certificates =`, `#  certificates =`, 1)
 		text = strings.Replace(text, `# folders =`, `#  folders =`, 1)
 		text = strings.Replace(text, `# unique =`, `#  unique =`, 1) // it excludes debounce
 		return uncomment(defaultLine, exampleLine)(text)
-	})
+	}
+	c := reference(t, examples)
+	// Otherwise status would note a change for ever.
+	if applies, restart := config.Diff(c, reference(t, examples)); len(applies)+len(restart) > 0 {
+		t.Errorf("the same file differs from itself in %q and %q", applies, restart)
+	}
 	if len(c.Brokers) != 9 || len(c.Queues) != 10 || c.Queues["orders"].Names["stream"] != "ORDERS" {
 		t.Errorf("brokers %v, queues %v", c.Brokers, c.Queues)
 	}
