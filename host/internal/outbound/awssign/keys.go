@@ -1,12 +1,14 @@
 package awssign
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,10 +21,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 )
 
-// keys finds the host's credentials. The SDK keeps and renews them.
+// keys finds the host's credentials. The SDK keeps and renews them, but it reads the access keys in its shared files only once.
 type keys struct {
 	mu       sync.Mutex
 	provider aws.CredentialsProvider // nil until the SDK's configuration could be read
+	files    string                  // the text of the shared files if provider has its keys from them, else ""
 }
 
 func (k *keys) get(ctx context.Context, g *Grant) (aws.Credentials, error) {
@@ -41,13 +44,20 @@ func (k *keys) get(ctx context.Context, g *Grant) (aws.Credentials, error) {
 func (k *keys) load(ctx context.Context, g *Grant) (aws.CredentialsProvider, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.provider != nil {
+	if k.provider != nil && (k.files == "" || k.files == sharedFiles()) {
 		return k.provider, nil
 	}
+	files := sharedFiles()
 	early := func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = time.Minute } // a signed request may have to wait
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(g.Profile),
 		config.WithDefaultRegion(g.Regions[0]), config.WithCredentialsCacheOptions(early))
-	if err != nil {
+	switch {
+	case err == nil && hasKeysInFiles(cfg):
+		k.files = files
+	case k.provider != nil:
+		// The last keys stay while a file is being replaced. Without keys, the SDK would turn to the machine's role.
+		return k.provider, nil
+	case err != nil:
 		return nil, err
 	}
 	k.provider = cfg.Credentials
@@ -56,6 +66,26 @@ func (k *keys) load(ctx context.Context, g *Grant) (aws.CredentialsProvider, err
 		k.provider = aws.NewCredentialsCache(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), g.Role, named), early)
 	}
 	return k.provider, nil
+}
+
+// sharedFiles returns the text of AWS's shared files. A file that cannot be read counts as empty, as it does for the SDK.
+func sharedFiles() string {
+	credentials, _ := os.ReadFile(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()))
+	profiles, _ := os.ReadFile(cmp.Or(os.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename()))
+	return string(credentials) + string(profiles)
+}
+
+// hasKeysInFiles reports whether the chosen profile has access keys, or the profile from which it assumes its role.
+func hasKeysInFiles(cfg aws.Config) bool {
+	for _, source := range cfg.ConfigSources {
+		if profile, ok := source.(config.SharedConfig); ok {
+			for profile.Source != nil {
+				profile = *profile.Source
+			}
+			return profile.Credentials.HasKeys()
+		}
+	}
+	return false
 }
 
 // maxError is the largest body of an error, in bytes. That of a cancelled DynamoDB transaction can have 4 MB of items.
