@@ -126,6 +126,7 @@ func (h *Host) fullReport(ctx context.Context) peers.Report {
 	own := h.ownProblems(h.brokers.Ping(ctx))
 	r := h.report()
 	r.Problems, r.Batches, r.Failures = own, h.batches.List(), map[string]worker.Failure{}
+	r.Notes = h.Features().Notes()
 	for job := range r.Handlers {
 		if f, ok := h.worker.LastFailure(job); ok {
 			r.Failures[job] = f

@@ -44,7 +44,8 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 		return nil, err
 	}
 	all := []Problem{problems.New(NoHost, "", "", "no host is running on "+o.config().Data, time.Time{})}
-	all = slices.Concat(all, queueProblems(queues, nil), peers.Take(ctx, o.peers).Problems())
+	others := peers.Take(ctx, o.peers)
+	all = slices.Concat(all, queueProblems(queues, nil), others.Problems(), others.Notes())
 	for _, q := range queues {
 		if q.Dead == 0 {
 			continue
@@ -68,6 +69,7 @@ func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
 		return nil, err
 	}
 	list := h.problems(queues, away, others)
+	list = append(list, problems.ByUrgency(append(h.Features().Notes(), others.Notes()...))...)
 	return list, problems.AddBeginnings(ctx, h.ledger, list)
 }
 

@@ -53,7 +53,9 @@ type Part struct {
 	// Problems returns what a person should look at on this host, without waiting for a broker. away has the errors of the
 	// brokers that do not answer, which are a problem already.
 	Problems func(away map[string]error) []problems.Problem
-	Metrics  prometheus.Collector
+	// Notes returns what `status` should mention although nothing is wrong. Metrics and the dashboard leave notes out.
+	Notes   func() []problems.Problem
+	Metrics prometheus.Collector
 
 	// Close is called when Run and Serve have returned, and before the brokers are closed.
 	Close func(context.Context) error

@@ -196,3 +196,13 @@ func RunEach[T interface{ Run(context.Context) }](stores map[string]T) func(cont
 		return nil
 	}
 }
+
+// Notes calls each Part.Notes.
+func (parts Parts) Notes() (all []problems.Problem) {
+	for _, p := range parts {
+		if p.Notes != nil {
+			all = append(all, p.Notes()...)
+		}
+	}
+	return all
+}

@@ -45,6 +45,8 @@ type Report struct {
 	Problems []problems.Problem        `json:"problems,omitempty"`
 	Batches  []dead.Batch              `json:"batches,omitempty"`
 	Failures map[string]worker.Failure `json:"failures,omitempty"` // the latest failure of each job
+	// Notes are apart from Problems, because an older host would count them as such.
+	Notes []problems.Problem `json:"notes,omitempty"`
 
 	behind, ahead time.Duration // how far the host's clock is at least behind, or ahead of, this host's clock
 }

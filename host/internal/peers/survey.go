@@ -85,6 +85,14 @@ func (s *Survey) Problems() (all []problems.Problem) {
 	return append(all, s.splits...)
 }
 
+// Notes lists the notes that other hosts reported.
+func (s *Survey) Notes() (all []problems.Problem) {
+	for _, r := range s.Items {
+		all = append(all, r.Notes...)
+	}
+	return all
+}
+
 // Hosts asks the other hosts for their status. own has this host's report, and is empty if the caller is not a host.
 func Hosts(ctx context.Context, others ask.Peers, own ...Report) (list ask.Gathered[HostStatus], err error) {
 	all, err := reports(ctx, others, ask.Question{Report: true}, own...)

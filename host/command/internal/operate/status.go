@@ -24,8 +24,9 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, databases that are\n" +
 			"lost or slow, modules that cannot be used, wrong records of deploys, hosts that keep serving different versions,\n" +
 			"jobs that keep failing or have no handler, runs that catch a refusal or keep being interrupted, jobs that spend\n" +
-			"most of their time starting, dead letters by their cause, and pauses without an end.\n" +
-			"The exit status is 0 if there are none or only slow starts, and otherwise 1.",
+			"most of their time starting, dead letters by their cause, and pauses without an end. A note names changed\n" +
+			"settings and secrets that still need a reload or a restart.\n" +
+			"The exit status is 0 if there are no problems or only slow starts, and otherwise 1. Notes do not count.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, done, err := g.Connect(c.Context())
 			if err != nil {
@@ -39,15 +40,28 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 			if g.JSON {
 				err = cli.JSONLines(c.OutOrStdout(), problems)
 			} else {
-				err = printProblems(c.OutOrStdout(), problems)
+				err = printStatus(c.OutOrStdout(), problems)
 			}
 			// A job that only starts slowly does its work, so it must not fail a health check.
-			if err == nil && slices.ContainsFunc(problems, func(p host.Problem) bool { return p.Kind != host.Starting }) {
+			if err == nil && slices.ContainsFunc(problems, func(p host.Problem) bool { return p.Kind != host.Starting && !isNote(p) }) {
 				return cli.ErrNotFine
 			}
 			return err
 		},
 	}
+}
+
+func isNote(p host.Problem) bool { return p.Kind == problems.Pending }
+
+// printStatus prints the problems, and then the notes.
+func printStatus(w io.Writer, all []host.Problem) error {
+	err := printProblems(w, slices.DeleteFunc(slices.Clone(all), isNote))
+	for _, p := range all {
+		if isNote(p) && err == nil {
+			_, err = fmt.Fprintf(w, "\nnote: %s\n    %s\n", cli.Printable(p.Text), cli.Printable(numbers(p)))
+		}
+	}
+	return err
 }
 
 // printedProblems is the most problems that status prints for people.

@@ -21,6 +21,8 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	routes "github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/diagnose/pending"
+	"github.com/guesthand/guesthand/host/internal/feature"
 )
 
 // LockWait is how long run waits for the embedded broker's directory while another host is stopping.
@@ -76,6 +78,7 @@ func run(early context.Context, g *cli.Globals) error {
 	case err != nil:
 		return err
 	}
+	feature.Of[pending.Watch](h.Features()).Compare(func() (*config.Config, error) { return config.Load(c.File, g.Kinds()) })
 	n := openNotifier(log)
 	defer n.close()
 	api := admin.NewServer(h, c.Admin, log)

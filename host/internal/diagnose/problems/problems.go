@@ -39,6 +39,7 @@ const (
 	DeadLetter  ProblemKind = "dead"        // dead letters with one cause
 	Starting    ProblemKind = "starting"    // a job spends most of its time on starting instances
 	Paused      ProblemKind = "paused"      // a person paused a queue or job, without an end
+	Pending     ProblemKind = "config"      // a note: the configuration or a secret has changed, and is not in force yet
 )
 
 // Problem is something that a person should look at. Count is how many messages or runs it concerns, and First is
@@ -81,7 +82,7 @@ func ByUrgency(all []Problem) []Problem {
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
 	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Database, WrongKey, Stuck, Broken, Deployed, Split, Failing, NoHandler,
-		Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused}
+		Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused, Pending}
 	rank := func(p Problem) int {
 		if i := slices.Index(order, p.Kind); i >= 0 {
 			return i

@@ -6,6 +6,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/customers"
 	"github.com/guesthand/guesthand/host/internal/deadroom"
 	"github.com/guesthand/guesthand/host/internal/diagnose/brokerwatch"
+	"github.com/guesthand/guesthand/host/internal/diagnose/pending"
 	"github.com/guesthand/guesthand/host/internal/durable/signals"
 	"github.com/guesthand/guesthand/host/internal/feature"
 	"github.com/guesthand/guesthand/host/internal/followup/trees"
@@ -26,6 +27,7 @@ var All = feature.List{
 	history.Feature,
 	deadroom.Feature,
 	brokerwatch.Feature,
+	pending.Feature,
 	results.Feature,
 	usage.Feature,
 	cohorts.Feature,
