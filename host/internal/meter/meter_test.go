@@ -285,16 +285,14 @@ func (r rawJSON) MarshalJSON() ([]byte, error) { return []byte(r), nil }
 
 func TestWrongQueries(t *testing.T) {
 	for want, q := range map[string]Query{
-		`month: "May" is not a month`:      {Month: "May"},
-		"month: does not work with":        {Month: "last", Since: "1h"},
-		"until: needs since":               {Until: "1h"},
-		`since: "2026" is not a time`:      {Since: "2026"},
-		"since: is not before the end":     {Since: "1h", Until: "2h"},
-		"since: usage is kept by the hour": {Since: time.Now().Add(-9*day).UTC().Format(time.DateOnly) + "T12:00:00Z", Until: "2200-01-01"},
-		"until: usage is kept by the hour": {Since: "2020-01-01", Until: "2200-01-01T00:00:00+05:30"},
-		"usage is kept for 400 days":       {Month: "1999-01"},
-		`by: "host" is not one of`:         {By: "job,host"},
-		`top: "0" is not a number abov`:    {Top: "0"},
+		`month: "May" is not a month`:   {Month: "May"},
+		"month: does not work with":     {Month: "last", Since: "1h"},
+		"until: needs since":            {Until: "1h"},
+		`since: "2026" is not a time`:   {Since: "2026"},
+		"since: is not before the end":  {Since: "1h", Until: "2h"},
+		"usage is kept for 400 days":    {Month: "1999-01"},
+		`by: "host" is not one of`:      {By: "job,host"},
+		`top: "0" is not a number abov`: {Top: "0"},
 	} {
 		if _, err := Read(t.Context(), Sources{}, q); !errors.Is(err, drivers.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("Read(%s) = %v, want an error with %q", q.Values().Encode(), err, want)

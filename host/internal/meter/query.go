@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/times"
 )
 
@@ -82,7 +83,7 @@ func (q Query) Validate() error {
 	if q.Top != "" && q.top() < 1 {
 		return fmt.Errorf("top: %.40q is not a number above zero", q.Top)
 	}
-	_, _, err := q.period(time.Now())
+	_, err := q.period(time.Now())
 	return err
 }
 
@@ -100,10 +101,15 @@ func (q Query) selects(a Account) bool {
 	return matches(q.Queue, a.Queue) && matches(q.Job, a.Job) && matches(q.Customer, a.Customer) && (q.Visible == nil || q.Visible(a))
 }
 
-// period returns the period that the query names. A period that depends on now is widened to the hours or days for which there
-// are sums.
-func (q Query) period(now time.Time) (since, until time.Time, err error) {
-	dated := false
+// period is a time for which there are sums.
+type period struct {
+	since, until time.Time
+	widened      bool // it begins earlier or ends later than the query says
+}
+
+// period returns the period that the query names, widened to the hours or days for which there are sums.
+func (q Query) period(now time.Time) (_ period, err error) {
+	var since, until time.Time
 	switch {
 	case q.Since == "" && q.Until == "":
 		since, err = parseMonth(q.Month, now)
@@ -115,18 +121,17 @@ func (q Query) period(now time.Time) (since, until time.Time, err error) {
 	default:
 		from, fromErr := parseTime("since", q.Since, now)
 		to, toErr := parseTime("until", cmp.Or(q.Until, "now"), now)
-		since, until, err = from.Time, to.Time, cmp.Or(fromErr, toErr)
-		dated = !from.FromNow && !to.FromNow
+		since, until, err = from, to, cmp.Or(fromErr, toErr)
 	}
 	if err != nil {
-		return since, until, err
+		return period{}, err
 	}
 	if !since.Before(until) {
-		return since, until, errors.New("since: is not before the end of the period; that ends where until begins, so for one day, name the next")
+		return period{}, errors.New("since: is not before the end of the period; that ends where until begins, so for one day, name the next")
 	}
 	oldest := dayOf(now.Add(-keepDays))
 	if !until.After(oldest) {
-		return since, until, fmt.Errorf("since: usage is kept for %d days, and the period is older", keepDays/day)
+		return period{}, fmt.Errorf("since: usage is kept for %d days, and the period is older", keepDays/day)
 	}
 	if since.Before(oldest) {
 		since = oldest
@@ -137,23 +142,9 @@ func (q Query) period(now time.Time) (since, until time.Time, err error) {
 		}
 		return day
 	}
-	// Bills follow each other. If their periods were widened, they would overlap.
-	if dated {
-		if err := cmp.Or(checkEdge("since", since, grain(since)), checkEdge("until", until, grain(until))); err != nil {
-			return since, until, err
-		}
-	}
-	return since.UTC().Truncate(grain(since)), until.UTC().Add(grain(until) - 1).Truncate(grain(until)), nil
-}
-
-// checkEdge refuses a time that lies within an hour or a day, whichever the sums of that time have as their grain.
-func checkEdge(name string, t time.Time, grain time.Duration) error {
-	before := t.UTC().Truncate(grain)
-	if t.Equal(before) {
-		return nil
-	}
-	return fmt.Errorf("%s: usage is kept by the hour for %d days, and then by the day in UTC, so no sum ends at %s; write %s or %s",
-		name, keepHours/day, t.Format(time.RFC3339), before.Format(time.RFC3339), before.Add(grain).Format(time.RFC3339))
+	p := period{since: since.UTC().Truncate(grain(since)), until: until.UTC().Add(grain(until) - 1).Truncate(grain(until))}
+	p.widened = p.since.Before(since) || (q.Until != "" && p.until.After(until))
+	return p, nil
 }
 
 func parseMonth(text string, now time.Time) (time.Time, error) {
@@ -171,10 +162,14 @@ func parseMonth(text string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-func parseTime(name, text string, now time.Time) (times.Time, error) {
+func parseTime(name, text string, now time.Time) (time.Time, error) {
 	t, err := times.Read(text, now.UTC())
-	if err != nil {
-		return t, fmt.Errorf("%s: %w", name, err)
+	if err == nil {
+		return t, nil
 	}
-	return t, nil
+	// Release 0.5.0 read a number with a sign or a space, such as +90, as seconds.
+	if d, bad := config.ParseDuration(text); bad == nil && d > 0 && strings.ContainsAny(text, "+ ") {
+		return now.Add(-d), nil
+	}
+	return now, fmt.Errorf("%s: %w", name, err)
 }

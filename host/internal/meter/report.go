@@ -22,9 +22,10 @@ const (
 
 // Report is the answer to a Query.
 type Report struct {
-	// Since and Until are the period that was added up. It can be longer than the query's.
-	Since time.Time `json:"since"`
-	Until time.Time `json:"until"`
+	// Since and Until are the period that was added up. Widened is true if it begins earlier or ends later than the query says.
+	Since   time.Time `json:"since"`
+	Until   time.Time `json:"until"`
+	Widened bool      `json:"widened,omitempty"`
 	// Items has the groups in the order of their days. Within a day, the largest comes first.
 	Items []Item `json:"items"`
 	// More is how many groups Query.Top has left out. Total includes them.
@@ -95,9 +96,9 @@ type Sources struct {
 // reading is a report in the making.
 type reading struct {
 	Sources
-	query        Query
-	by           []string
-	since, until time.Time
+	period
+	query Query
+	by    []string
 
 	mu       sync.Mutex
 	groups   map[Group]*exactSum
@@ -113,15 +114,15 @@ func Read(ctx context.Context, from Sources, q Query) (Report, error) {
 		return Report{}, fmt.Errorf("%w: %w", drivers.ErrInvalid, err)
 	}
 	now := time.Now()
-	since, until, err := q.period(now)
+	p, err := q.period(now)
 	if err != nil {
 		return Report{}, err
 	}
-	r := &reading{Sources: from, query: q, by: q.by(), since: since, until: until,
+	r := &reading{Sources: from, query: q, by: q.by(), period: p,
 		groups: map[Group]*exactSum{}, troubles: map[string]error{}}
 	var days sync.WaitGroup
 	free := make(chan struct{}, daysAtOnce)
-	for date := dayOf(since); date.Before(until) && date.Before(now.Add(day)); date = date.Add(day) { // a clock may be ahead
+	for date := dayOf(p.since); date.Before(p.until) && date.Before(now.Add(day)); date = date.Add(day) { // a clock may be ahead
 		free <- struct{}{}
 		days.Go(func() {
 			r.readDay(ctx, date)
@@ -244,7 +245,8 @@ func (r *reading) hasFailed(s Shelf) bool {
 }
 
 func (r *reading) report() Report {
-	all := Report{Since: r.since, Until: r.until, Items: []Item{}, Total: r.total.sum(), Silent: slices.Clone(r.Silent), CutShort: r.cutShort}
+	all := Report{Since: r.since, Until: r.until, Widened: r.widened, Items: []Item{}, Total: r.total.sum(),
+		Silent: slices.Clone(r.Silent), CutShort: r.cutShort}
 	for g, sum := range r.groups {
 		all.Items = append(all.Items, Item{g, sum.sum()})
 	}

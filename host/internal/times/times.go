@@ -14,31 +14,24 @@ import (
 // Examples is for errors and help texts.
 const Examples = `10m for so long ago, today, 09:00, 2026-01-31, or "2026-01-31 12:00"`
 
-// Time is a time that was read.
-type Time struct {
-	time.Time
-	// FromNow is true if the text counts back from now.
-	FromNow bool
-}
-
 // Read reads a time. A text without a zone is in the zone of now. The error quotes the text.
-func Read(text string, now time.Time) (Time, error) {
+func Read(text string, now time.Time) (time.Time, error) {
 	words := strings.Join(strings.Fields(strings.Trim(text, ` "'`)), " ")
 	if t, ok := readDated(strings.ToUpper(words), now); ok {
-		return Time{Time: t}, nil
+		return t, nil
 	}
 	if strings.EqualFold(words, "now") {
-		return Time{now, true}, nil
+		return now, nil
 	}
 	words = strings.TrimSuffix(words, " ago")
 	d, err := config.ParseDuration(words)
 	switch hasUnit := strings.Trim(words, "+0123456789") != ""; { // 2026 would be seconds
 	case err != nil || !hasUnit:
-		return Time{}, fmt.Errorf("%.40q is not a time; write %s", text, Examples)
+		return time.Time{}, fmt.Errorf("%.40q is not a time; write %s", text, Examples)
 	case d <= 0:
-		return Time{}, fmt.Errorf("%.40q must be more than 0; write %s", text, Examples)
+		return time.Time{}, fmt.Errorf("%.40q must be more than 0; write %s", text, Examples)
 	}
-	return Time{now.Add(-d), true}, nil
+	return now.Add(-d), nil
 }
 
 var (

@@ -33,7 +33,7 @@ func (p period) read(follows bool) (since, until time.Time, err error) {
 		if year := min(max(t.Year(), 1970), 2261); year != t.Year() { // the ledger counts nanoseconds in 64 bits
 			return time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 		}
-		return t.Time
+		return t
 	}
 	since, until = one("since", p.since), one("until", p.until)
 	switch {

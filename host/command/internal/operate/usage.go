@@ -21,8 +21,8 @@ func NewUsage(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "usage", Short: "Show the processor time of jobs and customers on all hosts", Args: cobra.NoArgs,
 		Long: "Show the processor time of jobs and customers on all hosts, by default for this month. Months and times are in UTC.\n" +
-			"There are sums for whole hours, and after a week for whole days. A period between two times must fit them, and other periods are\n" +
-			"widened. The exit status is 1 if a host did not answer.",
+			"There are sums for whole hours, and after a week for whole days. A period that does not fit them is widened, with a\n" +
+			"note. The exit status is 1 if a host did not answer.",
 		Example: "  guesthand usage --month last --by customer --json\n  guesthand usage --since 24h --by job",
 		RunE: func(c *cobra.Command, _ []string) error {
 			q.Since, q.Until = when.since, when.until
@@ -47,7 +47,7 @@ func NewUsage(g *cli.Globals) *cobra.Command {
 			} else {
 				err = printUsage(c.OutOrStdout(), report, q.Groupings())
 			}
-			return errors.Join(err, noteMissingUsage(c.ErrOrStderr(), report))
+			return errors.Join(err, noteOnUsage(c.ErrOrStderr(), report))
 		},
 	}
 	fl := c.Flags()
@@ -62,13 +62,14 @@ func NewUsage(g *cli.Globals) *cobra.Command {
 
 func printUsageJSON(w io.Writer, r meter.Report) error {
 	type line struct {
-		Since time.Time `json:"since"`
-		Until time.Time `json:"until"`
+		Since   time.Time `json:"since"`
+		Until   time.Time `json:"until"`
+		Widened bool      `json:"widened,omitempty"`
 		meter.Item
 	}
 	lines := make([]line, len(r.Items))
 	for i, item := range r.Items {
-		lines[i] = line{r.Since, r.Until, item}
+		lines[i] = line{r.Since, r.Until, r.Widened, item}
 	}
 	return cli.JSONLines(w, lines)
 }
@@ -103,8 +104,12 @@ func printUsage(w io.Writer, r meter.Report, by []string) error {
 	return err
 }
 
-// noteMissingUsage names what a report lacks. It returns an error if a later report may have more.
-func noteMissingUsage(w io.Writer, r meter.Report) error {
+// noteOnUsage names what a report lacks, or has in excess. It returns an error if a later report may have more.
+func noteOnUsage(w io.Writer, r meter.Report) error {
+	if r.Widened {
+		fmt.Fprintf(w, "note: the period is widened, to run from %s until %s, because there are sums only for whole hours, "+
+			"and after a week for whole days\n", r.Since.Format(time.RFC3339), r.Until.Format(time.RFC3339))
+	}
 	for _, c := range r.CutShort {
 		fmt.Fprintf(w, "note: host %s has ended abruptly, so its usage after %s is missing\n", cli.Printable(c.Host), c.After.Format(time.RFC3339))
 	}
