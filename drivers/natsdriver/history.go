@@ -105,6 +105,8 @@ const newerTallyDelay = 30 * time.Second
 func (hi *history) stalls(t *token, rec *record) int {
 	accounted := uint64(0)
 	inc := hi.inc.Load()
+	// A restore makes the stream and its consumer again, with the old messages and their delivery counts.
+	restored := t.stamp < inc.stream
 	switch {
 	case hi.session != nil:
 		if rec != nil && rec.E == hi.session.epoch() && rec.N < t.deliveries {
@@ -113,7 +115,7 @@ func (hi *history) stalls(t *token, rec *record) int {
 		}
 		accounted = hi.session.accounted(t.seq, t.deliveries)
 		t.tracked = true
-	case rec != nil && rec.C == inc.consumer && rec.N < t.deliveries:
+	case rec != nil && (rec.C == inc.consumer || restored) && rec.N < t.deliveries:
 		accounted = rec.N
 	case rec != nil && rec.C == inc.consumer:
 		accounted = t.deliveries - 1 // the server's delivery count went back, as it can after a crash
