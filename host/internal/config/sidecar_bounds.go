@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/limit"
 )
 
-// This file has the bounds of a sidecar that hold in every plan. They refuse only new deploys, and ResolveInPlan does not apply them:
+// This file has the bounds of a sidecar that hold in every plan. They refuse only new sidecars, and ResolveInPlan does not apply them:
 // a handler that was deployed before a bound existed needs its whole lists, above all the names to redact.
 
 // listBounds has the most entries of each list or table, and the most bytes of an entry or its name. Reading the sidecar already
@@ -19,7 +19,7 @@ var listBounds = map[string]struct{ entries, bytes int }{
 	randomAtStart: {100, 256},
 }
 
-// CheckNewInPlan returns an *Error if the sidecar of a new version is wrong, exceeds a bound, or asks for more than its plan allows.
+// CheckNewInPlan returns an *Error if a new sidecar is wrong, exceeds a bound, or asks for more than its plan allows.
 func CheckNewInPlan(c *Config, plan, job string, sidecar []byte) error {
 	file := &reader{file: job + ".toml", noEnv: true}
 	if root, ok := file.decode(sidecar); ok {
@@ -30,6 +30,11 @@ func CheckNewInPlan(c *Config, plan, job string, sidecar []byte) error {
 	if err := file.result(); err != nil { // this comes first, because long lists are slow to resolve
 		return err
 	}
+	return CheckInPlan(c, plan, job, sidecar)
+}
+
+// CheckInPlan is CheckNewInPlan without the bounds, for a sidecar that the handler has already.
+func CheckInPlan(c *Config, plan, job string, sidecar []byte) error {
 	_, excess, err := c.ResolveInPlan(plan, job, sidecar)
 	if len(excess) > 0 {
 		return &Error{Issues: excess}

@@ -3,6 +3,7 @@ package shipping
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
@@ -35,4 +36,19 @@ func (s *Shipper) CheckVersions(ctx context.Context, r record.Record, v record.V
 // TrimAfterDeploy is trimAfterDeploy.
 func (s *Shipper) TrimAfterDeploy(ctx context.Context, r *record.Record, keep int) {
 	s.counts.trimAfterDeploy(ctx, r, keep)
+}
+
+// ServeUnchecked gives the serving module of a job a sidecar without any check, as a release without today's bounds may have done.
+func (s *Shipper) ServeUnchecked(ctx context.Context, job string, module, sidecar []byte) error {
+	r, deployed := s.records.of(job)
+	serving, _ := r.Version(r.Serving)
+	s.contents.inUse.RLock()
+	defer s.contents.inUse.RUnlock()
+	v, err := s.contents.keep(ctx, serving.Digest, module, sidecar, origin{})
+	if err != nil {
+		return err
+	}
+	v.Owner = r.Owner.ID
+	_, err = s.publisher.apply(ctx, r, deployed, func(next *record.Record) { next.Serve(next.Add(v), time.Now().UTC()) })
+	return err
 }

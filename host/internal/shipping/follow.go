@@ -275,6 +275,16 @@ func (f *following) watchedNames() []string {
 	return slices.Sorted(maps.Keys(f.watched))
 }
 
+// forgetTold makes the watcher report on each job again.
+func (f *following) forgetTold() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for name, j := range f.all {
+		j.told = report{}
+		f.watched[name] = true
+	}
+}
+
 // look returns a copy of a job's state, and whether this host knows the job.
 func (f *following) look(name string) (job, bool) {
 	f.mu.Lock()

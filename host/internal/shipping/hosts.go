@@ -1,6 +1,7 @@
 package shipping
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
 	"github.com/guesthand/guesthand/host/internal/shipping/record"
 	"github.com/guesthand/guesthand/host/internal/shipping/seal"
@@ -77,7 +79,20 @@ type reporter struct {
 	store    *store
 	records  *records
 	jobs     *following
+	last     lastReport
 }
+
+// lastReport is the latest report that this host has stored. A store that has gone back to a backup loses the latest data first, so
+// it has all other reports while it has this one. Only the watcher uses it.
+type lastReport struct {
+	key, text       []byte
+	stored, checked time.Time
+	// inDoubt is true if the last check has failed. A later report must not take this one's place then, or it would hide a loss.
+	inDoubt bool
+}
+
+// isShown reports whether other hosts may still read the report.
+func (l *lastReport) isShown() bool { return time.Since(l.stored) < reportsShown }
 
 // understands reports whether this host and another can each read what the other writes.
 func (rp *reporter) understands(p Peer) bool {
@@ -124,6 +139,8 @@ const (
 	reportsShown = 45 * time.Minute
 	// reportAgain is how often a host repeats its report during a canary, which may outlast a report, or the store's data.
 	reportAgain = 30 * time.Second
+	// checkReports is how often a host looks whether the store still has its reports.
+	checkReports = 2 * time.Second
 )
 
 // report is what a host tells the others about one job.
@@ -181,7 +198,26 @@ func (rp *reporter) tell(ctx context.Context, name string, j job, r report) (tol
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
 	err = rp.store.board.Put(ctx, []byte(key), text, reportLife)
+	if err == nil && !rp.last.inDoubt {
+		rp.last.key, rp.last.text, rp.last.stored = []byte(key), text, time.Now()
+	}
 	return err == nil, err
+}
+
+// noticeLoss has all reports told again if the store has lost some.
+func (rp *reporter) noticeLoss(ctx context.Context) error {
+	if !rp.last.inDoubt && (!rp.last.isShown() || time.Since(rp.last.checked) < checkReports) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestBudget)
+	defer cancel()
+	text, err := cas.Read(ctx, rp.store.board, rp.last.key)
+	rp.last.checked, rp.last.inDoubt = time.Now(), err != nil
+	if err == nil && !bytes.Equal(text, rp.last.text) {
+		rp.last = lastReport{}
+		rp.jobs.forgetTold()
+	}
+	return err
 }
 
 // states returns the state of each living host, with this one first. It is empty if a deployed job has no canary, and

@@ -209,10 +209,23 @@ func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Recor
 			return nil, err
 		}
 	}
-	if err := config.CheckNewInPlan(ow.config(), o.Plan, u.Job, sidecar); err != nil {
+	check := config.CheckNewInPlan
+	if runsWith(r, sidecar) { // it may be older than a bound, and its customer must still be able to ship a fix
+		check = config.CheckInPlan
+	}
+	if err := check(ow.config(), o.Plan, u.Job, sidecar); err != nil {
 		return nil, &refusal{job: u.Job, cause: err}
 	}
 	return sidecar, nil
+}
+
+// runsWith reports whether the serving version of a job, or its running canary, has exactly this sidecar.
+func runsWith(r record.Record, sidecar []byte) bool {
+	has := func(number int) bool {
+		v, ok := r.Version(number)
+		return ok && v.Sidecar == sidecarID(sidecar)
+	}
+	return has(r.Serving) || (r.Running() != nil && has(r.Canary.Version))
 }
 
 // ownedBy tells the plug-in directory whose share of the loads an assignment takes, and returns the assignment.

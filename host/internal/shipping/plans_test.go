@@ -212,3 +212,23 @@ func TestSecretsAfterAChangeOfTheKey(t *testing.T) {
 	stagetest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"KEY": "second"}}))(t)
 	a.await('A')
 }
+
+func TestBoundsSpareTheSidecarThatAHandlerHas(t *testing.T) {
+	a := planning(t).join("")
+	a.deployInPlan('A', shipping.Upload{Customer: "acme"})
+	old := []byte("timeout = '5s'\nlimits = [{ running = 1, key = 'header:Shop' }]\nredact = ['" + strings.Repeat("x", 200) + "']\n")
+	stagetest.OK(t, "ServeUnchecked()", a.ServeUnchecked(t.Context(), "job", lettered(t, 'A'), old))
+	a.deployInPlan('B', shipping.Upload{Sidecar: old})
+	a.deployInPlan('C', shipping.Upload{})
+	a.await('C')
+	stagetest.Equal(t, "the timeout", a.timeout(), 5*time.Second)
+
+	changed := shipping.Upload{Sidecar: append(old, "memory = '1MiB'"...)}
+	wantError(t, "a changed sidecar", errorOf(a.try('D', changed)), shipping.ErrRefused, "cannot have a key")
+	a.reloadPlans("[plans.basic]\ntimeout = '1s'")
+	wantError(t, "the sidecar in a lowered plan", errorOf(a.try('D', shipping.Upload{})), shipping.ErrRefused, "more than plan basic allows")
+	a.reloadPlans(twoPlans)
+	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	again := shipping.Upload{Plan: "basic", Customer: "acme", Sidecar: old}
+	wantError(t, "the sidecar of a removed handler", errorOf(a.try('D', again)), shipping.ErrRefused, "cannot have a key")
+}

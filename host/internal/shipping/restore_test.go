@@ -42,6 +42,17 @@ func TestDeployToARestoredStoreKeepsNumbersApart(t *testing.T) {
 	hosttest.Eventually(t, patience, "the lost module", func() bool { return errorOf(b.Module(t.Context(), "job", "4")) == nil })
 }
 
+func TestHostsReportAgainToARestoredStore(t *testing.T) {
+	f := sharing(t)
+	a := f.join("")
+	a.deploy('A')
+	backup := f.board.Snapshot() // it has the record, but no report of the next host
+	f.join("")
+	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	f.board.Restore(backup)
+	stagetest.Equal(t, "the hosts after the restore", a.settled(), "ready, ready")
+}
+
 func TestNewHostAsksForEvictedModules(t *testing.T) {
 	f := sharing(t)
 	a := f.join("")

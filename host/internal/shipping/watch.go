@@ -23,6 +23,9 @@ func (w *watcher) run(ctx context.Context) {
 	for {
 		w.jobs.follow()
 		var errs []error
+		if err := w.hosts.noticeLoss(ctx); err != nil && ctx.Err() == nil {
+			errs = append(errs, err)
+		}
 		for _, name := range w.jobs.watchedNames() {
 			if err := w.watchJob(ctx, name); err != nil {
 				errs = append(errs, err)
@@ -36,10 +39,13 @@ func (w *watcher) run(ctx context.Context) {
 		}
 		failed = len(errs) > 0
 		var again <-chan time.Time
-		if failed {
+		switch {
+		case failed:
 			again = time.After(troubleTick)
-		} else if len(w.jobs.watchedNames()) > 0 {
+		case len(w.jobs.watchedNames()) > 0:
 			again = time.After(tick)
+		case w.hosts.last.isShown():
+			again = time.After(checkReports)
 		}
 		select {
 		case <-again:
