@@ -39,6 +39,11 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	if s.Host == nil {
 		return feature.Part{}, nil
 	}
+	w := newWatch(s)
+	return feature.Part{Stages: []stage.Stage{{Settled: w.settled}}, Run: w.run, Problems: w.problems}, nil
+}
+
+func newWatch(s *feature.Site) *watch {
 	c := s.Config()
 	w := &watch{site: s, pulses: map[string]*pulse{}, evictions: map[string]*eviction{}, dead: map[string]*letters{}}
 	for name, q := range c.Queues {
@@ -46,11 +51,20 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		store := c.BucketBroker(name)
 		w.evictions[q.Broker] = &eviction{}
 		w.evictions[store] = &eviction{}
-		if b := c.Brokers[store]; !b.NeedsStore() && !b.Alone() { // the host's own broker is restored only while the host is stopped
-			w.pulses[store] = &pulse{bucket: s.Bucket(store, drivers.BucketOptions{Name: fleet.Bucket}), log: s.Log.With(logkey.Broker, store)}
+		w.addPulse(store, false)
+		if q.Create { // otherwise the operator alone decides what is at that broker
+			w.addPulse(q.Broker, q.Broker != store)
 		}
 	}
-	return feature.Part{Stages: []stage.Stage{{Settled: w.settled}}, Run: w.run, Problems: w.problems}, nil
+	return w
+}
+
+// addPulse watches a broker for restores, if it can keep values. The host's own broker is restored only while the host is stopped.
+func (w *watch) addPulse(broker string, optional bool) {
+	if b := w.site.Config().Brokers[broker]; !b.NeedsStore() && !b.Alone() {
+		w.pulses[broker] = &pulse{bucket: w.site.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket}), optional: optional,
+			log: w.site.Log.With(logkey.Broker, broker)}
+	}
 }
 
 func (w *watch) run(ctx context.Context) error {
@@ -67,7 +81,14 @@ func (w *watch) run(ctx context.Context) error {
 		})
 	}
 	for broker, p := range w.pulses {
-		repeat(lookEvery, "the pulse of broker "+broker, p.beat)
+		ping := func(ctx context.Context) error {
+			d, err := w.site.Host.Broker(ctx, broker)
+			if err != nil {
+				return err
+			}
+			return d.Ping(ctx)
+		}
+		repeat(lookEvery, "the pulse of broker "+broker, func(ctx context.Context) error { return p.look(ctx, ping) })
 	}
 	for broker, e := range w.evictions {
 		repeat(askEvery, "the settings of broker "+broker, func(ctx context.Context) error { return e.ask(ctx, w.site.Host, broker) })

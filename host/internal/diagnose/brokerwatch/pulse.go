@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/cas"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -22,6 +23,11 @@ type pulse struct {
 	text   []byte // the value as last seen; only beat uses it, and seen
 	seen   count
 	gap    atomic.Pointer[gap]
+
+	// optional is true if the host keeps no other value at this broker, and so may lack the right to.
+	optional bool
+	rest     time.Duration // the pause after the last beat, if the broker has refused it
+	next     time.Time     // when that pause ends
 }
 
 const (
@@ -29,6 +35,9 @@ const (
 	pulseFormat = 1
 	// gapLasts is how long a gap stays a problem.
 	gapLasts = time.Hour
+	// A broker that has never taken a beat is asked again after firstRest. Each further refusal doubles the pause, up to longestRest.
+	firstRest   = 2 * time.Minute
+	longestRest = time.Hour
 )
 
 // count is the value of pulseKey.
@@ -51,6 +60,31 @@ func (g gap) String() string {
 		lost = "has gone back to its state of about " + g.From.Format(time.RFC3339)
 	}
 	return fmt.Sprintf("%s; send again what was sent to it from then until %s, and has not run", lost, g.Noticed.Format(time.RFC3339))
+}
+
+// look is beat, but it rarely repeats an optional beat that the broker refuses: drivers and brokers log each refusal, and status
+// would take frequent ones for a stuck queue. ping tells a refusal from a broker that is away.
+func (p *pulse) look(ctx context.Context, ping func(context.Context) error) error {
+	if time.Now().Before(p.next) {
+		return nil
+	}
+	beating, cancel := context.WithTimeout(ctx, lookEvery/5*4) // NATS refuses by not answering, and the ping needs time too
+	defer cancel()
+	err := p.beat(beating)
+	if err == nil || errors.Is(err, cas.ErrConflict) || !p.optional || ping(ctx) != nil {
+		p.rest = 0
+		return err
+	}
+	least := lookEvery // it has worked before, so the broker may be in the middle of a restore
+	if p.text == nil {
+		least = firstRest
+	}
+	if p.text == nil && p.rest == 0 {
+		p.log.Warn("cannot keep a value at the broker, so a restore of it would go unnoticed; allow the bucket "+fleet.Bucket, logkey.Error, err)
+	}
+	p.rest = min(max(2*p.rest, least), longestRest)
+	p.next = time.Now().Add(p.rest)
+	return err
 }
 
 // beat raises the counter, unless another host has done that since the last call.
