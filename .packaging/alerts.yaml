@@ -101,6 +101,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.handler }} cannot be loaded on {{ $labels.instance }}; its messages wait"
+      - alert: GuesthandDisk
+        expr: guesthand_problems{kind="disk"} > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} is full, or its ledger cannot write; guesthand status names the cause"
       - alert: GuesthandLedgerDrops
         expr: increase(guesthand_ledger_dropped_total[15m]) > 0
         labels: { severity: ticket }

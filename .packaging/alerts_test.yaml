@@ -99,6 +99,7 @@ tests:
       - { series: 'guesthand_canary{handler="orders", instance="a"}', values: "1x1500" }
       - { series: 'guesthand_problems{kind="eviction", instance="a"}', values: "1x20" }
       - { series: 'guesthand_problems{kind="restored", instance="a"}', values: "1x20" }
+      - { series: 'guesthand_problems{kind="disk", instance="a"}', values: "1x20" }
       - { series: 'guesthand_problems{kind="paused", instance="a"}', values: "1x70" }
     alert_rule_test:
       - eval_time: 15m
@@ -136,6 +137,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations: { summary: "a broker has lost its latest data; guesthand status says from when" }
+      - eval_time: 15m
+        alertname: GuesthandDisk
+        exp_alerts:
+          - exp_labels: { severity: page, kind: disk, instance: a }
+            exp_annotations: { summary: "the disk of a is full, or its ledger cannot write; guesthand status names the cause" }
       - eval_time: 61m
         alertname: GuesthandPaused
         exp_alerts:

@@ -4,6 +4,7 @@ package host
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -155,6 +156,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	runtag.Of(&reporting).Hold = h.held.Count
 	h.events = events.New(reporting)
 	if err := h.open(ctx, o); err != nil {
+		err = errors.Join(err, fullDisk(o.Config)) // SQLite, for one, says only "disk I/O error"
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
 	}
 	return h, nil
@@ -164,6 +166,9 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	c := h.Config()
 	if err := os.MkdirAll(c.Data, 0o700); err != nil {
 		return fmt.Errorf("data directory: %w", err)
+	}
+	if err := makeRoom(ctx, c, h.log); err != nil {
+		return err
 	}
 	data := c.Data
 	scratch.UseData(func() string { return data })
@@ -175,7 +180,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
 		return err
 	}
-	if h.ledger, err = openLedger(ctx, c, h.ledgerLog(c), func() bool { return len(h.Config().Plans) > 0 }); err != nil {
+	forHost := ledger.HostOptions{HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(c.Memory)}
+	if h.ledger, err = openLedger(ctx, c, h.ledgerLog(c), forHost); err != nil {
 		return err
 	}
 	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
@@ -302,12 +308,18 @@ func (h *Host) recording(job string) config.Handler { return h.Config().Handlers
 // CacheDir returns where compiled modules are kept.
 func CacheDir(c *config.Config) string { return filepath.Join(c.Data, "cache") }
 
+// ledgerRoom returns how many bytes the rows that wait for the ledger may take, on a host with this setting memory.
+func ledgerRoom(memory uint64) int {
+	const most = 64 << 20
+	return int(min(cmp.Or(memory/16, most), most))
+}
+
 // openLedger opens the configured ledger. For "none" it returns nil, which records nothing.
-func openLedger(ctx context.Context, c *config.Config, log *slog.Logger, hasPlans func() bool) (*ledger.Ledger, error) {
+func openLedger(ctx context.Context, c *config.Config, log *slog.Logger, forHost ledger.HostOptions) (*ledger.Ledger, error) {
 	if c.Ledger.Driver == "none" {
 		return nil, nil
 	}
-	l, err := ledger.OpenShared(ctx, ledger.Options{Path: c.Ledger.Path, Keep: c.Ledger.Keep, MaxBytes: c.Ledger.Max, Logger: log}, hasPlans)
+	l, err := ledger.OpenForHost(ctx, ledger.Options{Path: c.Ledger.Path, Keep: c.Ledger.Keep, MaxBytes: c.Ledger.Max, Logger: log}, forHost)
 	if err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}

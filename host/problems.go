@@ -110,7 +110,7 @@ func queueProblems(queues []QueueStatus, away map[string]error) (all []Problem) 
 // ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
 func (h *Host) ownProblems(away map[string]error) []Problem {
 	all := slices.Concat(problems.OfHandlers(h.worker, h.refusedAt), h.stuckProblems(away), problems.OfDatabases(h.resources),
-		h.Features().Problems(away), h.stores.Problems(), h.journals.watch.Problems())
+		h.Features().Problems(away), h.stores.Problems(), h.journals.watch.Problems(), h.diskProblems())
 	for broker, err := range away {
 		all = append(all, problems.New(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
 	}

@@ -1,5 +1,5 @@
-// Package ledger keeps a record of every run in a SQLite file, for people and tools to read. It
-// never makes a run wait, and its errors never stop the host. So it can lack any run, and the host
+// Package ledger keeps a record of every run in a SQLite file, for people and tools to read. A
+// disk that fails or hangs holds up no run, and errors never stop the host. So it can lack any run, and the host
 // must not need a row to treat a message correctly.
 //
 // Record only appends to a bounded buffer, and one goroutine writes the buffer to the file in

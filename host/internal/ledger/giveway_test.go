@@ -28,7 +28,7 @@ func TestLargestHolderLosesItsOldestRuns(t *testing.T) {
 			const limit = 2 << 20
 			path, p := filepath.Join(t.TempDir(), "ledger.db"), &probe.Probe{Dropped: func(int) {}}
 			o := ledger.Options{Path: path, MaxBytes: limit, Logger: p.In(slog.New(slog.DiscardHandler))}
-			l, err := ledger.OpenShared(t.Context(), o, func() bool { return true })
+			l, err := ledger.OpenForHost(t.Context(), o, ledger.HostOptions{HasPlans: func() bool { return true }})
 			if err != nil {
 				t.Fatal(err)
 			}

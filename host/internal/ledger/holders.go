@@ -28,11 +28,11 @@ type usage struct{ rows, bytes int }
 // counts the row. The caller holds mu.
 func (l *Ledger) crowdsOut(r *Row, success bool) bool {
 	b := &l.waiting
-	has, most := usage{len(b.others), b.othersBytes}, usage{maxOthers, maxOtherBytes}
+	has, most := usage{len(b.others), l.held()}, usage{maxOthers, l.room(success)}
 	if success {
-		has, most = usage{len(b.successes), b.successBytes}, usage{maxSuccesses, maxSuccessBytes}
+		has.rows, most.rows = len(b.successes), maxSuccesses
 	}
-	if has.rows < most.rows/4*3 && has.bytes < most.bytes/4*3 {
+	if has.rows < most.rows/4*3 && (has.bytes < most.bytes/4*3 || l.mayWait()) {
 		return false
 	}
 	of := l.holders.of.Load()
@@ -47,7 +47,7 @@ func (l *Ledger) crowdsOut(r *Row, success bool) bool {
 	if b.reserve == nil {
 		b.reserve = map[reserveKey]usage{}
 	}
-	b.reserve[key] = usage{own.rows + 1, own.bytes + r.size()}
+	b.reserve[key] = usage{own.rows + 1, own.bytes + r.memory()}
 	return false
 }
 

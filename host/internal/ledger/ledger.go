@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,12 +23,21 @@ type Options struct {
 	ReadOnly bool
 }
 
+// HostOptions has the options that only a host sets.
+type HostOptions struct {
+	// While HasPlans returns true, the ledger deletes no run for room before SetOwners was called. It may be nil.
+	HasPlans func() bool
+	// MaxWaiting bounds the bytes of all rows that are not in the file yet. One larger row is taken if it is alone. So that a tight
+	// bound costs no rows, Record then waits for a writer that works. With 0, the bound is 128 MiB, and Record never waits.
+	MaxWaiting int
+}
+
 // Bounds for the rows that wait for the writer, and when it writes them.
 const (
 	maxSuccesses     = 32 << 10
-	maxSuccessBytes  = 64 << 20
 	maxOthers        = 128 << 10
-	maxOtherBytes    = 64 << 20
+	defaultWaiting   = 128 << 20              // bytes; see HostOptions.MaxWaiting
+	roomWait         = 2 * time.Second        // the longest time that Record waits for the writer
 	batchRows        = 4096                   // write at once if this many rows are waiting
 	batchBytes       = 4 << 20                // or this many bytes
 	batchWait        = 200 * time.Millisecond // fewer rows wait this long for others
@@ -39,13 +49,18 @@ const (
 // Ledger is an open ledger. Its methods may be called concurrently. On a nil Ledger they do
 // nothing, so a host without a ledger needs no special case.
 type Ledger struct {
-	o       Options
-	log     *slog.Logger
-	store   atomic.Pointer[store]
-	holders holders
+	o          Options
+	log        *slog.Logger
+	store      atomic.Pointer[store]
+	holders    holders
+	maxWaiting int // as in HostOptions
 
 	mu      sync.Mutex
 	waiting batch
+	taken   int           // the bytes of the rows that the writer has taken, and has not written yet
+	written chan struct{} // closed when the next write ends; nil while no Record waits for that
+	slow    bool          // the last write took longer than roomWait, or this one does
+	trouble Trouble
 	closed  bool
 	loaded  []Version
 	origins []Origin
@@ -76,15 +91,16 @@ type batch struct {
 	reserve                   map[reserveKey]usage // see crowdsOut
 }
 
-func (b *batch) empty() bool { return len(b.successes)+len(b.others) == 0 }
+func (b *batch) rows() int { return len(b.successes) + len(b.others) }
+
+func (b *batch) bytes() int { return b.successBytes + b.othersBytes }
 
 // Open opens a ledger and creates the file if it is missing. A damaged file is renamed and replaced
 // by a new one. A file from a newer version is an error. ctx bounds only the opening.
-func Open(ctx context.Context, o Options) (*Ledger, error) { return OpenShared(ctx, o, nil) }
+func Open(ctx context.Context, o Options) (*Ledger, error) { return OpenForHost(ctx, o, HostOptions{}) }
 
-// OpenShared is Open for a host that may have plans. While hasPlans returns true, the ledger deletes no run for room before
-// SetOwners was called. hasPlans may be nil.
-func OpenShared(ctx context.Context, o Options, hasPlans func() bool) (*Ledger, error) {
+// OpenForHost is Open for a running host.
+func OpenForHost(ctx context.Context, o Options, forHost HostOptions) (*Ledger, error) {
 	if o.Path == "" {
 		return nil, errors.New("open ledger: no path")
 	}
@@ -94,15 +110,16 @@ func OpenShared(ctx context.Context, o Options, hasPlans func() bool) (*Ledger, 
 	}
 	o.Path = path
 	l := &Ledger{
-		o:       o,
-		log:     o.Logger,
-		holders: holders{exist: hasPlans},
-		wake:    make(chan struct{}, 1),
-		full:    make(chan struct{}, 1),
-		flushes: make(chan chan error),
-		damage:  make(chan damage, 1),
-		closing: make(chan struct{}),
-		done:    make(chan struct{}),
+		o:          o,
+		log:        o.Logger,
+		holders:    holders{exist: forHost.HasPlans},
+		maxWaiting: forHost.MaxWaiting,
+		wake:       make(chan struct{}, 1),
+		full:       make(chan struct{}, 1),
+		flushes:    make(chan chan error),
+		damage:     make(chan damage, 1),
+		closing:    make(chan struct{}),
+		done:       make(chan struct{}),
 	}
 	if l.log == nil {
 		l.log = slog.Default()
@@ -138,15 +155,15 @@ func (l *Ledger) setAside(damage error) error {
 	return nil
 }
 
-// Record queues a row for writing. It never waits and does no I/O. The caller must not change
+// Record queues a row for writing. It does no I/O, and never waits unless HostOptions says so. The caller must not change
 // r.Result, r.Message or r.Links afterwards.
 func (l *Ledger) Record(r Row) {
 	if l == nil {
 		return
 	}
-	success := r.plainSuccess()
+	success, size := r.plainSuccess(), r.memory()
 	l.mu.Lock()
-	if l.closed || l.o.ReadOnly || l.crowdsOut(&r, success) || !l.waiting.put(r, success) {
+	if l.o.ReadOnly || l.crowdsOut(&r, success) || !l.awaitRoom(size, success) || l.closed || !l.waiting.put(r, size, success) {
 		l.mu.Unlock()
 		if success {
 			l.droppedSuccesses.Add(1)
@@ -155,22 +172,64 @@ func (l *Ledger) Record(r Row) {
 		}
 		return
 	}
-	n := len(l.waiting.successes) + len(l.waiting.others)
-	bytes := l.waiting.successBytes + l.waiting.othersBytes
+	n, bytes := l.waiting.rows(), l.waiting.bytes()
 	l.mu.Unlock()
 	if n == 1 {
 		signal(l.wake)
 	}
-	if n == batchRows || bytes >= batchBytes && bytes-r.size() < batchBytes {
+	if whole := min(batchBytes, l.room(false)/8); n == batchRows || (bytes >= whole && bytes-size < whole) {
 		signal(l.full)
 	}
 }
 
-// put appends a row. It returns false if the buffer has no room for rows of this kind.
-func (b *batch) put(r Row, success bool) bool {
-	size := r.size()
+// room returns how many bytes all unwritten rows may have with a further one. Successes leave a quarter to the other rows.
+func (l *Ledger) room(success bool) int {
+	all := cmp.Or(l.maxWaiting, defaultWaiting)
 	if success {
-		if len(b.successes) >= maxSuccesses || b.successBytes+size > maxSuccessBytes {
+		return all / 4 * 3
+	}
+	return all
+}
+
+// held returns the bytes of all unwritten rows. The caller holds mu.
+func (l *Ledger) held() int { return l.taken + l.waiting.bytes() }
+
+// mayWait reports whether Record waits for room. A disk that fails or is slow must not hold up messages. The caller holds mu.
+func (l *Ledger) mayWait() bool {
+	return l.maxWaiting > 0 && !l.closed && !l.slow && l.trouble.Err == nil
+}
+
+// awaitRoom reports whether a row fits, if possible after it has waited for the writer. The caller holds mu, which is released meanwhile.
+func (l *Ledger) awaitRoom(size int, success bool) bool {
+	var late <-chan time.Time
+	for l.held() > 0 && l.held()+size > l.room(success) {
+		if !l.mayWait() {
+			return false
+		}
+		if late == nil {
+			late = time.After(roomWait)
+		}
+		if l.written == nil {
+			l.written = make(chan struct{})
+		}
+		written := l.written
+		l.mu.Unlock()
+		signal(l.full)
+		select {
+		case <-written:
+			l.mu.Lock()
+		case <-late:
+			l.mu.Lock()
+			l.slow = true
+		}
+	}
+	return true
+}
+
+// put appends a row. It returns false if the buffer has too many rows of this kind.
+func (b *batch) put(r Row, size int, success bool) bool {
+	if success {
+		if len(b.successes) >= maxSuccesses {
 			return false
 		}
 		if n := len(b.successes); n == cap(b.successes) {
@@ -180,7 +239,7 @@ func (b *batch) put(r Row, success bool) bool {
 		b.successBytes += size
 		return true
 	}
-	if len(b.others) >= maxOthers || b.othersBytes+size > maxOtherBytes {
+	if len(b.others) >= maxOthers {
 		return false
 	}
 	b.others = append(b.others, r)
@@ -201,6 +260,22 @@ func (l *Ledger) Dropped() (successes, others uint64) {
 		return 0, 0
 	}
 	return l.droppedSuccesses.Load(), l.droppedOthers.Load()
+}
+
+// Trouble says why a ledger cannot write, and since when. It is zero if the last write has worked.
+type Trouble struct {
+	Err   error
+	Since time.Time
+}
+
+// TroubleOf returns the present trouble of a ledger, which may be nil.
+func TroubleOf(l *Ledger) Trouble {
+	if l == nil {
+		return Trouble{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.trouble
 }
 
 // Flush waits until everything that was recorded before the call is in the file, and returns the

@@ -19,7 +19,14 @@ func (r *Row) plainSuccess() bool {
 	return r.Outcome == abi.Success.String() && r.Settlement == Acked && r.Attempt <= 1
 }
 
-// size returns roughly how many bytes of memory a buffered row takes.
+// memory returns roughly how many bytes a buffered row takes. Its struct is larger than its stored form, and its result may be the
+// beginning of a larger array.
+func (r *Row) memory() int {
+	const extra = 256
+	return r.size() + extra + cap(r.Result) - len(r.Result)
+}
+
+// size returns roughly how many bytes a row has.
 func (r *Row) size() int {
 	const fixed = 256
 	return fixed + len(r.ID) + len(r.Key) + len(r.Error) + len(r.Log) + len(r.Result) + len(r.Customer) + len(r.Awaits) + len(r.Name) +

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -81,6 +82,7 @@ func (l *Ledger) writer(ctx context.Context) {
 // meanwhile are left for the next call, or a busy host might never return. Rows whose write failed
 // are kept. The buffer then fills up and drops new rows, successes first.
 func (w *writing) write(ctx context.Context) error {
+	began := time.Now()
 	wanted := w.historyWanted.Swap(false) // before the rows are taken, or the history could lack some that its reader recorded
 	err := w.renew(ctx)
 	if err == nil {
@@ -102,7 +104,24 @@ func (w *writing) write(ctx context.Context) error {
 		w.failed(err)
 		w.historyWanted.CompareAndSwap(false, wanted)
 	}
+	w.noteWrite(began, err)
 	return err
+}
+
+// noteWrite tells TroubleOf, and the calls of Record that wait for room, how a write has ended.
+func (w *writing) noteWrite(began time.Time, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.taken, w.slow = w.pending.bytes(), time.Since(began) > roomWait
+	if err == nil {
+		w.trouble = Trouble{}
+	} else {
+		w.trouble = Trouble{err, cmp.Or(w.trouble.Since, began)}
+	}
+	if w.written != nil {
+		close(w.written)
+		w.written = nil
+	}
 }
 
 // writeLast is the last write. It notes in the file that no row was left behind.
@@ -127,7 +146,7 @@ func (w *writing) noteDrops(ctx context.Context) error {
 }
 
 func (w *writing) writePending(ctx context.Context) error {
-	if w.pending.empty() {
+	if w.pending.rows() == 0 {
 		return nil
 	}
 	if err := w.add(ctx, w.pending); err != nil {
@@ -144,6 +163,7 @@ func (w *writing) take() batch {
 	defer w.mu.Unlock()
 	b := w.waiting
 	w.waiting, w.spare = w.spare, batch{}
+	w.taken = b.bytes()
 	return b
 }
 
@@ -227,6 +247,10 @@ func (w *writing) reportDrops(now time.Time) {
 	w.reported = now
 	w.reportedSuccesses = successes
 	w.reportedOthers = others
+	if err := TroubleOf(w.Ledger).Err; err != nil {
+		w.log.Error("the ledger could not write and dropped runs", "others", newOthers, "successes", newSuccesses, "error", err)
+		return
+	}
 	if newOthers > 0 {
 		w.log.Error("the ledger could not keep up and dropped runs that did not succeed", "others", newOthers, "successes", newSuccesses)
 		return

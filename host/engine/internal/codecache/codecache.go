@@ -17,6 +17,7 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
@@ -43,7 +44,8 @@ type Cache struct {
 	pruned time.Time
 }
 
-// Open opens the cache in a directory. If dir is "", or cannot be used, the cache keeps nothing on disk.
+// Open opens the cache in a directory. If dir is "", or cannot be used, the cache keeps nothing on disk. On a full disk, Open
+// deletes the oldest entries.
 func Open(dir string, logger *slog.Logger) *Cache {
 	c, err := open(dir, logger)
 	if err != nil {
@@ -64,6 +66,9 @@ func open(dir string, logger *slog.Logger) (*Cache, error) {
 		return nil, fmt.Errorf("code cache: %w", err)
 	}
 	c.sweep(false)
+	if full := disk.Full(dir); full != nil {
+		c.makeRoom(full, disk.Measure)
+	}
 	c.prune()
 	var err error
 	if c.wazero, err = wazero.NewCompilationCacheWithDir(dir); err != nil {
@@ -232,11 +237,32 @@ func (c *Cache) grown() {
 	}
 }
 
+// code lists the files that count for maxCache, oldest first.
+func (c *Cache) code() []Entry {
+	list := slices.Concat(c.Entries(), c.files(patchDir+"/*"), c.files(meteredDir+"/*"))
+	slices.SortFunc(list, byAge)
+	return list
+}
+
+// makeRoom deletes the oldest files until a full disk has room to spare. Trials are small, so they go last.
+func (c *Cache) makeRoom(full error, measure func(dir string) (disk.Space, error)) {
+	deleted := 0
+	for _, e := range append(c.code(), c.files(trialDir+"/*")...) {
+		if space, err := measure(c.dir); err != nil || space.Ample() {
+			break
+		}
+		c.remove(e.Path)
+		deleted++
+	}
+	if deleted > 0 {
+		c.logger.Warn("deleted compiled code to make room, compiling again", "files", deleted, logkey.Reason, full)
+	}
+}
+
 func (c *Cache) prune() {
 	c.pruned = time.Now()
 	c.pruneTrials()
-	list := slices.Concat(c.Entries(), c.files(patchDir+"/*"), c.files(meteredDir+"/*"))
-	slices.SortFunc(list, byAge)
+	list := c.code()
 	total := int64(0)
 	for _, e := range list {
 		total += e.size

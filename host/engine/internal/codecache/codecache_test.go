@@ -13,6 +13,7 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
@@ -89,5 +90,29 @@ func TestCoreOfAKnownFileIsNotHashedAgain(t *testing.T) {
 	again, other := c.CoreDigest([sha256.Size]byte{1}, core), c.CoreDigest([sha256.Size]byte{2}, core)
 	if first != want || again != want || other != sha256.Sum256(core) {
 		t.Errorf("CoreDigest() = %.4x, then %.4x, and %.4x for another file; want %.4x twice, then another", first, again, other, want)
+	}
+}
+
+func TestRoomOnAFullDiskCostsTheOldestFiles(t *testing.T) {
+	c := &Cache{dir: t.TempDir(), logger: slog.New(slog.DiscardHandler)}
+	order := []string{meteredDir + "/old", "wazero-1/code", patchDir + "/new", trialDir + "/last"}
+	for i, name := range order {
+		written := time.Now().Add(time.Duration(i%3-3) * time.Hour)
+		if err := errors.Join(c.keep(name, nil), os.Chtimes(filepath.Join(c.dir, name), written, written)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for kept := len(order); kept >= 0; kept-- {
+		c.makeRoom(errors.New("full"), func(string) (disk.Space, error) {
+			if len(c.files("*/*")) > kept {
+				return disk.Space{Total: 1 << 30}, nil
+			}
+			return disk.Space{Free: 1 << 30, Total: 1 << 30, Files: 1000}, nil
+		})
+		for i, name := range order {
+			if _, err := os.Stat(filepath.Join(c.dir, name)); (err == nil) != (i >= len(order)-kept) {
+				t.Errorf("with room for %d files, looking for %s gives %v", kept, name, err)
+			}
+		}
 	}
 }

@@ -22,6 +22,7 @@ const (
 	Restored    ProblemKind = "restored"    // a broker has lost its latest data, as in a restore
 	Evicting    ProblemKind = "eviction"    // a broker is set to delete data when it is full
 	Database    ProblemKind = "database"    // a database of handlers does not answer, is slow, or lacks what they need
+	Disk        ProblemKind = "disk"        // a host's disk is full, or its ledger cannot write
 	WrongKey    ProblemKind = "key"         // the store has values that a host cannot read with its keys
 	Stuck       ProblemKind = "stuck"       // a broker answers, but messages do not get on
 	Broken      ProblemKind = "handler"     // the newest module of a job cannot be used
@@ -81,8 +82,8 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Database, WrongKey, Stuck, Broken, Deployed, Split, Failing, NoHandler,
-		Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused, Pending}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Database, WrongKey, Stuck, Disk, Broken, Deployed, Split, Failing,
+		NoHandler, Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused, Pending}
 	rank := func(p Problem) int {
 		if i := slices.Index(order, p.Kind); i >= 0 {
 			return i

@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
 )
@@ -49,7 +50,7 @@ type Options struct {
 type Store struct {
 	o       Options
 	key     []byte
-	space   func(dir string) (free, total int64, err error)
+	space   func(dir string) (disk.Space, error)
 	warning rate.Sometimes
 
 	mu        sync.Mutex
@@ -66,7 +67,7 @@ type entry struct {
 
 // Open finds the images that have outlasted the last process, and deletes all other files in the folder.
 func Open(o Options) *Store {
-	s := &Store{o: o, key: o.Key, space: diskSpace, warning: rate.Sometimes{Interval: time.Minute},
+	s := &Store{o: o, key: o.Key, space: disk.Measure, warning: rate.Sometimes{Interval: time.Minute},
 		entries: map[string]*entry{}, customers: map[string]int64{}}
 	if s.key == nil {
 		s.key = []byte(rand.Text() + rand.Text())
@@ -191,11 +192,11 @@ func (s *Store) reserve(job string, size int64) bool {
 
 // spare returns how many more bytes the images may take of the disk. It is negative if they must give some back.
 func (s *Store) spare() int64 {
-	free, total, err := s.space(filepath.Dir(s.o.Dir))
+	space, err := s.space(filepath.Dir(s.o.Dir))
 	if err != nil { // a write then finds out whether there is room
 		return s.o.Max
 	}
-	return free - min(total/10, mostReserve)
+	return space.Free - min(space.Total/10, mostReserve)
 }
 
 // shrinkLocked deletes images until they take at most bound bytes, and reports whether that was possible.

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/disk"
 )
 
 const large = 2*partSize + 100
@@ -32,7 +34,7 @@ func open(t *testing.T, o Options) *fixture {
 		o.Max = 1 << 30
 	}
 	f := &fixture{Store: Open(o), t: t, disk: 1 << 40}
-	f.space = func(string) (free, total int64, err error) { return 100 + f.disk - f.Used(), 1000, nil }
+	f.space = func(string) (disk.Space, error) { return disk.Space{Free: 100 + f.disk - f.Used(), Total: 1000}, nil }
 	return f
 }
 

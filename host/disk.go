@@ -1,0 +1,66 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/disk"
+	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+)
+
+// fullDisk returns an error if the disk of the data directory, the ledger or an embedded broker is full.
+func fullDisk(c *config.Config) error {
+	dirs := []string{c.Data}
+	if c.Ledger.Driver != "none" {
+		dirs = append(dirs, filepath.Dir(c.Ledger.Path))
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Brokers)) {
+		if dir := c.Brokers[name].Dir(); dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	for _, dir := range dirs {
+		if err := disk.Full(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// makeRoom frees a part of a full disk for the start. An engine does that when it opens its cache, but the host's own engine is opened
+// only after the first writes.
+func makeRoom(ctx context.Context, c *config.Config, log *slog.Logger) error {
+	if disk.Full(CacheDir(c)) == nil {
+		return nil
+	}
+	e, err := engine.New(engine.Options{CacheDir: CacheDir(c), Logger: log})
+	if err != nil {
+		return err
+	}
+	return e.Close(ctx)
+}
+
+// diskProblems reports a full disk, and a ledger that cannot write, for example because of a quota.
+func (h *Host) diskProblems() []Problem {
+	const loss = "runs wait in memory, and are dropped when too many wait or the host stops"
+	var text string
+	c, trouble := h.Config(), ledger.TroubleOf(h.ledger)
+	switch full := fullDisk(c); {
+	case full != nil && trouble.Err != nil:
+		text = fmt.Sprintf("%v. The ledger cannot write: %s", full, loss)
+	case full != nil:
+		text = full.Error()
+	case trouble.Err != nil:
+		text = fmt.Sprintf("the ledger cannot write to %s: %v; check its disk, quota and permissions. Until then, %s", c.Ledger.Path, trouble.Err, loss)
+	default:
+		return nil
+	}
+	return []Problem{problems.New(problems.Disk, "", "", text, trouble.Since)}
+}
