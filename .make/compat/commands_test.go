@@ -43,6 +43,9 @@ var changingCommands = []commandCase{
 	{"pause work/steps --for 1h", 0}, {"resume work/steps", 0}, {"pause held --here", 0}, {"resume held --here", 0},
 	{"promote work postponed", 0}, {"promote work none", 1}, {"cancel work unwanted", 0}, {"cancel work put", 1},
 	{"signal work go-await --payload yes", 0}, {"schedules run yearly", 0}, {"schedules run none", 1},
+	{"schedules set sync --every 24h --queue work --job probe", 0}, {"schedules pause sync", 0}, {"schedules show sync", 0},
+	{"schedules resume sync", 0}, {"schedules remove sync", 0}, {"schedules show sync", 1},
+	{"signals work", 0}, {"values probe", 0}, {"values probe expiring", 0}, {"values probe once --delete", 0}, {"values probe once", 1},
 	{"resend dead-2", 0}, {"resend none", 1},
 	{"dead replay work dead-0", 0}, {"dead drop work dead-1", 0}, {"dead drop work --all", 0},
 	{"deploy ping.wasm", 0}, {"reload", 0}, {"init other", 0},
@@ -121,7 +124,7 @@ func TestCommands(t *testing.T) {
 // A new command of a release needs a case in this file.
 func TestEveryCommandIsRun(t *testing.T) {
 	t.Parallel()
-	cases := slices.Concat(lookingCommands, changingCommands, postgresCommands, hostlessCommands)
+	cases := slices.Concat(lookingCommands, changingCommands, postgresCommands, hostlessCommands, planCommands)
 	for _, name := range slices.Sorted(maps.Keys(releasedCommands(t))) {
 		run := slices.ContainsFunc(cases, func(c commandCase) bool { return strings.HasPrefix(c.line+" ", name+" ") })
 		if name != "" && !run && commandsNotRun[name] == "" {

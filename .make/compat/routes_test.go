@@ -49,6 +49,10 @@ var routeCases = []routeCase{
 	{"POST /v1/queues/work/messages/unwanted/cancel", "", 200}, {"POST /v1/queues/work/messages/put/cancel", "", 409},
 	{"POST /v1/queues/work/signals/go-await", "yes", 200}, {"POST /v1/queues/work/signals/with/slash", "", 200},
 	{"POST /v1/schedules/yearly/run", "", 200}, {"POST /v1/schedules/none/run", "", 404}, {"GET /v1/schedules", "", 200},
+	{"PUT /v1/schedules/sync", `{"cron":"0 0 29 2 *","timezone":"Europe/Paris","queue":"work","job":"probe","payload":"0"}`, 200},
+	{"PUT /v1/schedules/sync", `{"cron":"never"}`, 400}, {"POST /v1/schedules/sync/pause", "", 200}, {"GET /v1/schedules/sync", "", 200},
+	{"POST /v1/schedules/sync/resume", "", 200}, {"DELETE /v1/schedules/sync", "", 200}, {"GET /v1/schedules/sync", "", 404},
+	{"GET /v1/queues/work/signals", "", 200}, {"GET /v1/tree?id=forward", "", 200}, {"POST /v1/tree/cancel?id=forward", "", 200},
 	{"POST /v1/queues/work/pause?job=probe&for=10m", "", 200}, {"POST /v1/queues/work/resume", "", 200},
 	{"PUT /v1/handlers/ping", "", 403}, {"POST /v1/reload", "", 200},
 
@@ -67,6 +71,8 @@ var shippingCases = []routeCase{
 	{"POST /v1/handlers/job/versions?canary=10", "C", 200}, {"POST /v1/handlers/job/canary/accept", "", 200},
 	{"POST /v1/handlers/job/rollback", "", 200}, {"GET /v1/handlers/job/versions", "", 200},
 	{"POST /v1/handlers/job/secrets", `{"delete":["KEY"]}`, 422}, {"DELETE /v1/handlers/job", "", 200},
+	{"GET /v1/handlers/probe/values", "", 200}, {"GET /v1/handlers/probe/value?key=expiring", "", 200},
+	{"DELETE /v1/handlers/probe/value?key=once", "", 200}, {"GET /v1/handlers/probe/value?key=once", "", 404},
 }
 
 // lettered returns a module whose result is "version " and the letter.
@@ -85,22 +91,32 @@ func TestRoutes(t *testing.T) {
 			ask: func(h *host) output { return p.ask(t, h, method, fillIn(t, h, path), c.body, secret) }})
 	}
 	for _, c := range shippingCases {
-		method, path, _ := strings.Cut(c.line, " ")
-		r := request{method: method, path: path, body: c.body}
-		if len(c.body) == 1 {
-			r.header = map[string]string{"Content-Type": "multipart/form-data; boundary=edge"}
-			r.body = "--edge\r\nContent-Disposition: form-data; name=\"module\"\r\n\r\n" + lettered(t, c.body) + "\r\n--edge--\r\n"
-		}
-		p.compare(t, question{name: c.line, status: c.status, repeat: method == "GET", facts: shapeOf, ask: func(h *host) output {
-			out, err := h.try(r)
-			check(t, err)
-			return out
-		}})
+		p.compareAtSocket(t, c, c.request(t))
 	}
 	p.compare(t, question{name: "a wrong token", status: 401, facts: shapeOf,
 		ask: func(h *host) output { return p.ask(t, h, "GET", "/v1/queues", "", "wrong") }})
 	p.compare(t, question{name: "GET /metrics", status: 200, repeat: true, facts: metricsOf,
 		ask: func(h *host) output { return p.ask(t, h, "GET", "/metrics", "", secret) }})
+}
+
+// request returns the request of a case. A body of one letter becomes a form.
+func (c routeCase) request(t *testing.T) request {
+	method, path, _ := strings.Cut(c.line, " ")
+	r := request{method: method, path: path, body: c.body, header: map[string]string{}}
+	if len(c.body) == 1 {
+		r.header["Content-Type"] = "multipart/form-data; boundary=edge"
+		r.body = "--edge\r\nContent-Disposition: form-data; name=\"module\"\r\n\r\n" + lettered(t, c.body) + "\r\n--edge--\r\n"
+	}
+	return r
+}
+
+func (p *pair) compareAtSocket(t *testing.T, c routeCase, r request) {
+	t.Helper()
+	p.compare(t, question{name: c.line, status: c.status, repeat: r.method == "GET", facts: shapeOf, ask: func(h *host) output {
+		out, err := h.try(r)
+		check(t, err)
+		return out
+	}})
 }
 
 // ask sends a request to a host's address.
@@ -163,7 +179,7 @@ func TestEveryRouteIsCalled(t *testing.T) {
 		t.Fatalf("the release's api.md has no heading for GET /metrics, only %v", missing)
 	}
 	delete(missing, "GET /metrics") // has no case, because it is not JSON
-	for _, c := range slices.Concat(routeCases, shippingCases) {
+	for _, c := range slices.Concat(routeCases, shippingCases, planRoutes) {
 		method, path, _ := strings.Cut(c.line, " ")
 		_, pattern := routes.Handler(httptest.NewRequest(method, path, nil))
 		delete(missing, pattern)
