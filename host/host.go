@@ -4,7 +4,6 @@ package host
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -108,6 +107,7 @@ var _ Service = (*Host)(nil)
 const (
 	messagesPart = 8  // messages until they are settled; the embedded broker and some clients hold further copies
 	fetchesPart  = 32 // what the requests of all queues bring at once, if their messages are larger than expected
+	ledgerPart   = 16 // rows that wait for the ledger
 	leastFetch   = 256 << 10
 )
 
@@ -180,7 +180,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
 		return err
 	}
-	forHost := ledger.HostOptions{HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(c.Memory)}
+	forHost := ledger.HostOptions{HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(h.memory)}
 	if h.ledger, err = openLedger(ctx, c, h.ledgerLog(c), forHost); err != nil {
 		return err
 	}
@@ -308,11 +308,8 @@ func (h *Host) recording(job string) config.Handler { return h.Config().Handlers
 // CacheDir returns where compiled modules are kept.
 func CacheDir(c *config.Config) string { return filepath.Join(c.Data, "cache") }
 
-// ledgerRoom returns how many bytes the rows that wait for the ledger may take, on a host with this setting memory.
-func ledgerRoom(memory uint64) int {
-	const most = 64 << 20
-	return int(min(cmp.Or(memory/16, most), most))
-}
+// ledgerRoom returns how many bytes of a host's memory the rows that wait for the ledger may take.
+func ledgerRoom(memory uint64) int { return min(sysmem.Part(memory, ledgerPart), 64<<20) }
 
 // openLedger opens the configured ledger. For "none" it returns nil, which records nothing.
 func openLedger(ctx context.Context, c *config.Config, log *slog.Logger, forHost ledger.HostOptions) (*ledger.Ledger, error) {
