@@ -74,6 +74,8 @@ type Options struct {
 	// Merge has, by the name of a bucket, what Import does with a key that the cluster has already. The function returns
 	// the new value. In other buckets the cluster's value stays.
 	Merge map[string]func(moved, present []byte) ([]byte, error)
+
+	source drivers.Source // of the producers' present password; may be nil
 }
 
 func (o Options) withDefaults() Options {
@@ -166,7 +168,7 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 		return nil, err
 	}
 	if o.Listen != "" {
-		if d.relay, err = listenFor(d.server, d.admit, o.Listen, o.Logger); err != nil {
+		if d.relay, err = listenFor(d.server, d.admit, o); err != nil {
 			return nil, err
 		}
 	}

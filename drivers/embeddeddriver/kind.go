@@ -16,7 +16,7 @@ var Kind = drivers.Kind{
 		{Name: "sync", Form: drivers.Duration, Word: "always"},
 		{Name: "listen", Form: drivers.Address},
 		{Name: "user", Example: "guesthand"},
-		{Name: "password", Form: drivers.Secret},
+		{Name: "password", Form: drivers.Secret, Login: true},
 		{Name: "peers", Form: drivers.List, Example: "a.example:6222", Check: checkPeer},
 		{Name: "self", Example: "a.example:6222"},
 		{Name: "secret", Form: drivers.Secret, Private: true},
@@ -36,6 +36,7 @@ var Kind = drivers.Kind{
 		own := OptionsOf(s)
 		own.LockWait, own.Worker, own.Logger = o.LockWait, o.Worker, o.Logger
 		own.Visit = o.Visit
+		own.source = o.Source
 		return Open(ctx, own)
 	},
 }

@@ -39,6 +39,7 @@ const (
 type relay struct {
 	server   *running
 	admit    func(bytes int, continues bool) error
+	password password
 	listener net.Listener
 	log      *lineLimit
 	closed   chan struct{}
@@ -59,13 +60,13 @@ type producer struct {
 	size    int // bytes in pending, and those being written
 }
 
-func listenFor(s *running, admit func(int, bool) error, addr string, log *slog.Logger) (*relay, error) {
-	l, err := net.Listen("tcp", addr)
+func listenFor(s *running, admit func(int, bool) error, o Options) (*relay, error) {
+	l, err := net.Listen("tcp", o.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for producers: %w", err)
 	}
 	r := &relay{
-		server: s, admit: admit, listener: l, log: newLineLimit(log),
+		server: s, admit: admit, password: password{o.Password, o.source}, listener: l, log: newLineLimit(o.Logger),
 		closed: make(chan struct{}), producers: map[*producer]struct{}{},
 	}
 	r.working.Go(r.accept)
@@ -151,7 +152,13 @@ func (r *relay) passOn(to *bufio.Writer, line []byte, payload io.Reader, group s
 	}
 	size := int64(0)
 	switch words[0] = strings.ToUpper(words[0]); words[0] {
-	case "CONNECT", "PING", "PONG", "UNSUB":
+	case "CONNECT":
+		line, err := r.password.translate(line)
+		if err == nil {
+			_, err = to.Write(line)
+		}
+		return err
+	case "PING", "PONG", "UNSUB":
 		_, err := to.Write(line)
 		return err
 	case "SUB":

@@ -52,6 +52,12 @@ func connect(t *testing.T, d *embeddeddriver.Driver, o ...nats.Option) *nats.Con
 // speak opens a connection that sends lines, and reads only when told to.
 func speak(t *testing.T, d *embeddeddriver.Driver, lines ...string) *bufio.Reader {
 	t.Helper()
+	return speakAs(t, d, `CONNECT {"verbose":false,"pedantic":false,"headers":true}`, lines...)
+}
+
+// speakAs is speak with a login.
+func speakAs(t *testing.T, d *embeddeddriver.Driver, login string, lines ...string) *bufio.Reader {
+	t.Helper()
 	c, err := net.Dial("tcp", d.Addr())
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +66,7 @@ func speak(t *testing.T, d *embeddeddriver.Driver, lines ...string) *bufio.Reade
 	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	lines = append([]string{`CONNECT {"verbose":false,"pedantic":false,"headers":true}`}, lines...)
+	lines = append([]string{login}, lines...)
 	if _, err := io.WriteString(c, strings.Join(lines, "\r\n")+"\r\n"); err != nil {
 		t.Fatal(err)
 	}
