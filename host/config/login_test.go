@@ -151,6 +151,10 @@ func TestFollowerKeepsTheLastLogin(t *testing.T) {
 	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "brokers.b.password: file:password is empty") {
 		t.Errorf("the log has %q, want one line with the first cause", text)
 	}
+	f.write("password", "fourth")
+	c = f.load()
+	f.write("password", "")
+	has("after a reload, with an empty file", "fourth")
 }
 
 func TestURLAsASecret(t *testing.T) {

@@ -90,6 +90,9 @@ type customer struct {
 // messages must not overtake those messages.
 func (c *customer) isSetAside() bool { return c.filled || c.fetching || c.leaving > 0 }
 
+// isServed reports whether a message of the customer runs in this host, or waits here.
+func (c *customer) isServed() bool { return c.running > 0 || c.next != nil || len(c.held) > 0 }
+
 // fairEntry links a message in a fair queue to its customer.
 type fairEntry struct {
 	c       *customer
@@ -199,8 +202,7 @@ func (f *fair) add(m *Message, c *customer, fetched bool) {
 // blocksOthers reports whether a new message must go to a subqueue although a slot may be free for it. That is so if it would take
 // the last of the queue's memory, and its customer is already being served. The queue could then not reach other customers.
 func (f *fair) blocksOthers(m *Message, c *customer) bool {
-	served := c.running > 0 || c.next != nil || len(c.held) > 0
-	return f.short && m.bytes > smallPayload && served && f.getSubqueue(c)
+	return f.short && m.bytes > smallPayload && c.isServed() && f.getSubqueue(c)
 }
 
 // countHeld updates the counters when a message is added to (n = 1) or removed from (n = -1) a customer's held

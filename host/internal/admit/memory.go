@@ -113,6 +113,11 @@ type share struct {
 	results atomic.Int64 // the part of own that runs have added
 	usual   atomic.Int64 // the estimated size of the next messages; 0 until one has arrived
 	starved time.Time    // since when the receiver has idle slots and no memory; only Room.Ask uses it
+
+	// If memory is short, a fair queue's main queue and its subqueues take turns. The Memory's lock guards these fields.
+	awaited   int64 // the size of the message for which a subqueue waits, whose customer has none here
+	mainWaits bool  // the last request to the main queue found no memory
+	mainsTurn bool  // a subqueue has taken memory that the main queue waited for
 }
 
 func (s *share) add(bytes int64) {
@@ -199,16 +204,40 @@ func (s *share) reserve(bytes int64, wait time.Duration) (answered func()) {
 func (s *share) ask(want int, parts int64) (n int, answered func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	size := s.usual.Load()
-	switch {
-	case size == 0:
-		n = int(min(1, s.fit(s.guess(), 0)))
-		return n, s.reserve(int64(n)*s.guess(), firstAskedFor)
-	case size <= smallPayload:
-		return int(min(int64(want), s.fit(size, 0))), func() {}
+	spared := s.awaited
+	if s.mainsTurn {
+		spared = 0
 	}
-	n = int(min(int64(want), (s.fit(size, 0)+parts-1)/parts))
-	return n, s.reserve(int64(n)*size, askedFor)
+	switch size := s.usual.Load(); {
+	case size == 0:
+		n = int(min(1, s.fit(s.guess(), spared)))
+		answered = s.reserve(int64(n)*s.guess(), firstAskedFor)
+	case size <= smallPayload:
+		n = int(min(int64(want), s.fit(size, spared)))
+		answered = func() {}
+	default:
+		n = int(min(int64(want), (s.fit(size, spared)+parts-1)/parts))
+		answered = s.reserve(int64(n)*size, askedFor)
+	}
+	s.mainWaits = n == 0
+	s.mainsTurn = s.mainsTurn && s.mainWaits
+	return n, answered
+}
+
+// fitFromSubqueue is fit for a subqueue. served says whether its customer has messages here. Large messages leave room to receive
+// from the main queue, except for the one that a customer without messages gets in its turn. The caller holds mu.
+func (s *share) fitFromSubqueue(size, planned int64, served bool) int64 {
+	n := s.fit(size, planned)
+	switch {
+	case size > smallPayload && s.own.Load()+planned >= size && (n > 1 || served || s.mainsTurn):
+		n = max(0, n-1)
+	case n == 1:
+		s.mainsTurn = s.mainWaits
+	}
+	if n == 0 && !served && s.awaited == 0 {
+		s.awaited = size
+	}
+	return n
 }
 
 // isFull reports whether the queue has no memory for another message.

@@ -225,8 +225,41 @@ func TestSubqueuesOfUnknownSize(t *testing.T) {
 		}
 		want, answered := q.fair.plan()
 		defer answered()
-		if len(want) < 20+4 || len(want) > 20+5 {
-			t.Errorf("the queue fetches from %d subqueues, want the 20 with small messages and 4 or 5 others", len(want))
+		if len(want) < 20+4 || len(want) > 20+6 {
+			t.Errorf("the queue fetches from %d subqueues, want the 20 with small messages and 4 to 6 others", len(want))
+		}
+	})
+}
+
+// Both have a backlog of large messages, and one run ends at a time.
+func TestMainQueueAndSubqueuesTakeTurns(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const size = 7 * mib
+		q := newQueue(hostOf(32*mib), config.Queue{})
+		q.fair = newFair(q.Room, "header:Tenant", nil)
+		q.idle = 16
+		q.fair.listed(numbered(20))
+		for _, c := range q.fair.customers {
+			c.size = size
+		}
+		q.memory.usual.Store(size)
+		q.memory.add(3 * size)
+		direct, fetched := 0, 0
+		for ended := range 11 {
+			if ended > 0 {
+				q.memory.add(-size)
+			}
+			for range 2 {
+				n, _ := q.memory.ask(16, directParts)
+				q.memory.add(int64(n) * size)
+				want, _ := q.fair.plan()
+				q.memory.add(int64(len(want)) * size)
+				direct += n
+				fetched += len(want)
+			}
+		}
+		if direct != 5 || fetched != 5 {
+			t.Errorf("%d messages came from the main queue and %d from subqueues, want 5 of each", direct, fetched)
 		}
 	})
 }

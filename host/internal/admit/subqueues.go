@@ -140,6 +140,10 @@ func (f *fair) fetch(ctx context.Context) error {
 func (f *fair) plan() (want map[string]int, answered func()) {
 	f.r.mu.Lock()
 	defer f.r.mu.Unlock()
+	memory := &f.r.memory
+	memory.mu.Lock()
+	defer memory.mu.Unlock()
+	memory.awaited = 0
 	if len(f.filled) == 0 || !f.wantsMore() {
 		return nil, func() {}
 	}
@@ -156,9 +160,6 @@ func (f *fair) plan() (want map[string]int, answered func()) {
 	}
 	slices.SortFunc(waiting, byTurn)
 	want = map[string]int{}
-	memory := &f.r.memory
-	memory.mu.Lock()
-	defer memory.mu.Unlock()
 	var planned int64
 	passed := false // a customer's large messages do not fit, and those of later customers must not take their turn
 	for _, c := range waiting {
@@ -168,11 +169,8 @@ func (f *fair) plan() (want map[string]int, answered func()) {
 		if left[c.level] <= 0 || len(c.held) > n/2 || c.blocked && pace == 0 || passed && size > smallPayload {
 			continue
 		}
-		fit := memory.fit(size, planned)
-		if size > smallPayload && memory.own.Load()+planned >= size {
-			fit-- // leaves room to receive from the main queue
-		}
-		if fit <= 0 {
+		fit := memory.fitFromSubqueue(size, planned, c.isServed())
+		if fit == 0 {
 			passed = true
 			continue
 		}

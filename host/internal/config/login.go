@@ -111,7 +111,8 @@ type Follower struct {
 
 	mu     sync.Mutex
 	last   drivers.Settings
-	failed bool // the last reading, which was logged
+	origin *origin // of last
+	failed bool    // the last reading, which was logged
 }
 
 // Follow returns a Follower. login returns the table in the configuration that is in force.
@@ -123,7 +124,12 @@ func Follow(login func() Resource, log *slog.Logger) *Follower {
 func (f *Follower) Current() drivers.Settings {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	now, err := f.login().Current()
+	login := f.login()
+	if login.origin != f.origin { // a reload has read a newer login
+		f.last = login.Settings
+		f.origin = login.origin
+	}
+	now, err := login.Current()
 	switch {
 	case err == nil:
 		f.last = now

@@ -27,7 +27,7 @@ type Options struct {
 type HostOptions struct {
 	// While HasPlans returns true, the ledger deletes no run for room before SetOwners was called. It may be nil.
 	HasPlans func() bool
-	// MaxWaiting bounds the bytes of all rows that are not in the file yet. One larger row is taken if it is alone. So that a tight
+	// MaxWaiting bounds the bytes of all rows that are not in the file yet. One larger row is taken beside few others. So that a tight
 	// bound costs no rows, Record then waits for a writer that works. With 0, the bound is 128 MiB, and Record never waits.
 	MaxWaiting int
 }
@@ -218,6 +218,10 @@ func (l *Ledger) awaitRoom(size int, success bool) bool {
 		select {
 		case <-written:
 			l.mu.Lock()
+			// Small rows keep coming during each write, so a large one would never find the buffer empty.
+			if half := l.room(success) / 2; size > half && l.held() <= half {
+				return true
+			}
 		case <-late:
 			l.mu.Lock()
 			l.slow = true
