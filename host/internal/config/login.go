@@ -25,7 +25,7 @@ type origin struct {
 	path      toml.Key
 	keys      []drivers.Setting // those of the login
 	written   map[string]any    // their values in the file
-	first     drivers.Settings  // what was read from the table
+	first     drivers.Settings  // what was read from those values
 	file, dir string
 	envDirs   []string
 	// variables are those that the process's environment has given, which cannot change.
@@ -35,7 +35,7 @@ type origin struct {
 // readWithOrigin is readSettings that also returns where the login came from.
 func readWithOrigin(n Node, known Fields, owner string, described []drivers.Setting, into drivers.Settings) *origin {
 	o := &origin{path: n.path, keys: loginKeys(described), written: map[string]any{}, file: n.file, dir: n.dir, envDirs: n.env.dirs,
-		variables: map[string]string{}}
+		variables: map[string]string{}, first: drivers.Settings{}}
 	table, _ := n.Value.(map[string]any)
 	for _, key := range o.keys {
 		if value, ok := table[key.Name]; ok {
@@ -52,7 +52,9 @@ func readWithOrigin(n Node, known Fields, owner string, described []drivers.Sett
 		return value, ok
 	}
 	readSettings(n, known, owner, described, into)
-	o.first = maps.Clone(into)
+	for _, key := range o.keys {
+		o.first[key.Name] = into.Text(key.Name)
+	}
 	return o
 }
 
