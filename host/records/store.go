@@ -105,7 +105,7 @@ func (s *Store) Add(r *engine.Record, h config.Handler) {
 	if s.waiting.Add(size) <= maxWaitingBytes {
 		select {
 		case s.queue <- item{r, h}:
-			runtag.Of(s).Hold.Count(size)
+			runtag.Of(&s.hostTag).Hold.Count(size)
 			return
 		default:
 		}
@@ -152,7 +152,7 @@ func (s *Store) write() {
 func (s *Store) add(i item) {
 	size := sizeOf(i.record)
 	defer s.waiting.Add(-size)
-	defer runtag.Of(s).Hold.Count(-size)
+	defer runtag.Of(&s.hostTag).Hold.Count(-size)
 	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Redacted(), Record: *i.record}
 	newRedactor(run.Redacted, i.handler.Secrets, i.handler.Injected()).redact(&run.Record)
 	line, err := json.Marshal(run)
