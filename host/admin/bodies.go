@@ -30,7 +30,7 @@ const (
 )
 
 // bodies limits the memory for request bodies. If they fill their room, large ones arrive one after the other, as fast as the host
-// finishes them. Those that stop waiting can reach most bytes together. Then the body is dropped that has been arriving
+// finishes them. Bodies that stop waiting can reach most bytes together. Then the server drops the body that has been arriving
 // for the longest time.
 type bodies struct {
 	room, most int

@@ -63,7 +63,7 @@ func NewMemory(size int64) *Memory {
 // Count adds bytes that the host holds for a message after its settlement. A negative number gives them back.
 func (mem *Memory) Count(bytes int64) { mem.used.Add(bytes) }
 
-// heldBound bounds the payloads of the messages that all rules hold together, and of those that one fair queue prefetches.
+// heldBound bounds the payloads of the messages that all rules hold together, and the payloads that one fair queue prefetches.
 func (mem *Memory) heldBound() int64 { return min(maxHeldBytes, mem.size/4) }
 
 // guess returns the size to assume for the first message of a queue or a subqueue.
@@ -185,7 +185,7 @@ func (s *share) fit(size, planned int64) int64 {
 	return n
 }
 
-// reserve keeps other queues from counting on bytes, until answered is called or the time is over. The caller holds mu.
+// reserve hides bytes from other queues, until answered is called or the time is over. The caller holds mu.
 func (s *share) reserve(bytes int64, wait time.Duration) (answered func()) {
 	if bytes <= leastShare {
 		return func() {}
