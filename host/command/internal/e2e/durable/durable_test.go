@@ -141,6 +141,7 @@ func TestDurableRunAndNewVersion(t *testing.T) {
 			if old == "unreadable at first" {
 				s.Write("data/modules", "not a directory")
 				p = s.Start()
+				s.AwaitLoaded("order") // the new version may take minutes to compile
 				p.WaitFor("could not load the version of the message's earlier runs")
 				if err := errors.Join(os.Symlink(modules+".away", modules+".link"), os.Rename(modules+".link", modules)); err != nil {
 					t.Fatal(err)
