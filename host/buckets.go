@@ -11,8 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/admit/merge"
-	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
 // buckets has the key-value buckets of handlers. A handler has one bucket on the broker of [store], or if there is

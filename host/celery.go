@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/celeryresults"
+	"github.com/guesthand/guesthand/host/internal/pipeline/celeryresults"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 

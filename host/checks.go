@@ -5,9 +5,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
-	"github.com/guesthand/guesthand/host/internal/durable/journalkey"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/config/journalkey"
+	"github.com/guesthand/guesthand/host/internal/fleet/vet"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // CheckQueue compares the broker's own limits for a queue with the policies and timeouts of its handlers, which

@@ -20,8 +20,8 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/cohort"
-	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
 // runAsReleased leaves what a released host leaves when it has run the message "same" of the job t: one member in a cohort. If

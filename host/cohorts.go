@@ -3,9 +3,9 @@ package host
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/cohort"
-	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
-	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/features/cohorts"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 // The fields of these types are those of /v1/cohorts in docs/reference/api.md.

@@ -11,8 +11,8 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/disk"
-	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 // fullDisk returns an error if the disk of the data directory, the ledger or an embedded broker is full.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // mayMount reports whether the test runs in a namespace in which it can mount a disk. If not, it runs the test again in one.

@@ -5,10 +5,10 @@ import (
 	"errors"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/customers"
-	"github.com/guesthand/guesthand/host/internal/durable/parts"
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/stage"
+	"github.com/guesthand/guesthand/host/internal/features/customers"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 	"github.com/guesthand/guesthand/host/journal"
 )
 

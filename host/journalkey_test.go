@@ -14,8 +14,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/keys"
+	"github.com/guesthand/guesthand/host/internal/features/keys"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 )
 
 // onDisk makes the memory broker stand in for an embedded one: it outlives its host, and knows which buckets exist.

@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/policy"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
 )
 
 func TestLimits(t *testing.T) {

@@ -3,12 +3,12 @@ package host
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/history"
-	"github.com/guesthand/guesthand/host/internal/kept"
+	"github.com/guesthand/guesthand/host/internal/features/history"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // History is how runs ended over time: its Items, oldest first, and the Versions of modules that began to serve.

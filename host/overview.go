@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/dead"
-	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
-	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/peers"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // Pause implements Service.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
-	"github.com/guesthand/guesthand/host/internal/peers"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 type (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // searched is a queue that counts the searches for dead letters.

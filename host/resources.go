@@ -8,8 +8,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/outbound/resources"
+	"github.com/guesthand/guesthand/host/internal/config/resources"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // Resources are what the handlers of a configuration share through their capabilities: its databases. Commands use them

@@ -3,8 +3,8 @@ package host
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/schedules"
+	"github.com/guesthand/guesthand/host/internal/features/schedules"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 )
 
 // ScheduleStatus is one line of `guesthand schedules`. Its fields are those of /v1/schedules in docs/reference/api.md.

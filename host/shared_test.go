@@ -8,7 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // A message over a limit waits on every host, without a slot and without a counted attempt. Messages of other groups run.

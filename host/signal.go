@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/durable/signals"
-	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/features/signals"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/journal"
 )
 

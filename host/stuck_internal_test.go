@@ -20,9 +20,9 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/customers"
-	"github.com/guesthand/guesthand/host/internal/followup/trees"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/features/customers"
+	"github.com/guesthand/guesthand/host/internal/features/trees"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // fault is what is wrong with a broker until it is mended. Each field may be empty.

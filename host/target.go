@@ -2,7 +2,7 @@ package host
 
 import (
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // Target selects among the messages of a queue that have the same id.

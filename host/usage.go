@@ -3,9 +3,9 @@ package host
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/meter"
-	"github.com/guesthand/guesthand/host/internal/meter/usage"
+	"github.com/guesthand/guesthand/host/internal/features/usage"
+	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 )
 
 // Usage adds up the processor time of handlers on all hosts, for the API and the commands. Its types are internal, and may change.

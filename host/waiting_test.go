@@ -6,7 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // A message that must wait goes back and forth between broker and host. Its wait does not begin again each time.

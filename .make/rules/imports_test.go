@@ -97,8 +97,8 @@ func TestImportRule(t *testing.T) {
 		{"host/host.go", module + "/host/worker", true},
 		{"host/host.go", module + "/host/admin", false},
 		{"host/worker/queue.go", module + "/host", false},
-		{worker + "/attempt.go", module + "/host/internal/stage", true},
-		{worker + "/attempt.go", module + "/host/internal/cohort", false},
+		{worker + "/attempt.go", module + "/host/internal/pipeline/stage", true},
+		{worker + "/attempt.go", module + "/host/internal/store/cohort", false},
 		{"host/admin/server.go", module + "/host", true},
 		{"host/admin/server.go", module + "/host/config", true},
 		{"host/plugindir/load.go", module + "/host/config", false},
@@ -150,17 +150,17 @@ const commands = "host/command"
 
 // policy decides what becomes of a message, and worker carries that out.
 const (
-	policy = "host/internal/policy"
-	worker = "host/internal/worker"
+	policy = "host/internal/config/policy"
+	worker = "host/internal/pipeline/worker"
 )
 
 // workerMayImport has the packages of the host that the worker uses. None of them is a feature: a feature is a stage.
 var workerMayImport = []string{"host/internal/config", "host/engine", "host/events", "host/internal/ledger", "host/limit", "host/logkey", "host/metrics",
-	"host/plugindir", "host/tracing", "host/internal/admit", "host/internal/capability/builtin", "host/internal/diagnose/health",
-	"host/internal/followup/tree", "host/internal/runtag", "host/internal/stage", policy}
+	"host/plugindir", "host/tracing", "host/internal/pipeline/admit", "host/internal/sandbox/capability/builtin", "host/internal/store/health",
+	"host/internal/store/tree", "host/internal/base/runtag", "host/internal/pipeline/stage", policy}
 
 // features has the list of the features. Its test adds one to a whole host.
-const features = "host/internal/feature/builtin"
+const features = "host/internal/features/builtin"
 
 // builders make modules from source code. They know the names of packages, some of which are those of brokers.
 const builders = "host/internal/build"
@@ -169,10 +169,10 @@ const builders = "host/internal/build"
 func inHost(p string) bool { return under(p, "host") && !under(p, commands) }
 
 // sqlCapability lets handlers use PostgreSQL, whatever their broker is.
-const sqlCapability = "host/internal/capability/sql"
+const sqlCapability = "host/internal/sandbox/capability/sql"
 
 // history keeps the runs of all hosts in PostgreSQL, whatever their broker is.
-const history = "host/internal/history"
+const history = "host/internal/features/history"
 
 // brokerClients are the clients of the brokers, and the packages that may import them. Add a line for a
 // new driver.
@@ -181,7 +181,7 @@ var brokerClients = map[string][]string{
 	"github.com/rabbitmq/":                {"drivers/rabbitdriver"},
 	"github.com/redis/":                   {"drivers/redisdriver"},
 	"github.com/jackc/":                   {"drivers/pgdriver", sqlCapability, history},
-	"github.com/aws/":                     {"drivers/sqsdriver", "host/internal/outbound/awssign"},
+	"github.com/aws/":                     {"drivers/sqsdriver", "host/internal/sandbox/awssign"},
 	"github.com/cloudflare/cloudflare-go": {"drivers/cfdriver"},
 }
 
@@ -243,7 +243,7 @@ func ownBreaks(dir, own string, test bool) string {
 		return "the API is built on the host, never the other way round"
 	case own == "host/config" && inHost(dir) && dir != "host" && !under(dir, "host/admin") && !test:
 		return "host/config adds the features, so the packages below host import host/internal/config"
-	case own == "host" && inHost(dir) && !underAny(dir, []string{"host/admin", "host/internal/service"}) && !test:
+	case own == "host" && inHost(dir) && !underAny(dir, []string{"host/admin", "host/internal/operations/service"}) && !test:
 		return "host imports the packages below it, so of these only the API and its interfaces may import host"
 	case inHost(dir):
 		if underAny(own, []string{"abi", "host"}) || own == "drivers" ||
@@ -269,7 +269,7 @@ func driverBreaks(dir, own string, test bool) string {
 }
 
 // selfCompiler has the one func init of the host. It must run before the main function of a program that embeds the host.
-const selfCompiler = "host/internal/selfcompile/selfcompile.go"
+const selfCompiler = "host/internal/sandbox/selfcompile/selfcompile.go"
 
 // shapeBreaks returns the rule that a file breaks by its package's name or by a func init, or "".
 func shapeBreaks(s source) string {

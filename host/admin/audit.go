@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // audit handles a request that changes something, and logs it with the name of its token.

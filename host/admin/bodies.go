@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // errBodies answers a request whose body was dropped.

@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/cohort/cohorts"
+	"github.com/guesthand/guesthand/host/internal/features/cohorts"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 var _ host.CohortService = (*Client)(nil)

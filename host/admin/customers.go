@@ -7,10 +7,10 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/customers"
-	"github.com/guesthand/guesthand/host/internal/followup/tree"
-	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
-	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/features/customers"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
 // Customers has the operations on customers and stored values, for the commands. Its types are internal, and may change.

@@ -2,7 +2,7 @@ package admin
 
 import (
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // ReconnectBudget is how long a Client waits for a host that went away.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/webhooks"
+	"github.com/guesthand/guesthand/host/internal/features/webhooks"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // The reasons for refusing a request, which are also labels in the metrics.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // hosts handles GET /v1/hosts.

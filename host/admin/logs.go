@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/guesthand/guesthand/host/internal/runlog"
+	"github.com/guesthand/guesthand/host/internal/fleet/runlog"
 )
 
 // logs handles GET /v1/logs?job=JOB&level=warn.

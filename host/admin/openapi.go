@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/internal/api"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // object is a JSON object of the OpenAPI document.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // sendFitting sends the messages, except those whose size would make them dead letters.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // Reloaded is what came of reading the configuration again.

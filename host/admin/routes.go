@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/feature/builtin"
+	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // route is an api.Route that writes its own answer.

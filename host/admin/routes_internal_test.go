@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
@@ -27,7 +27,7 @@ func allRoutes() []route { return (&Server{host: onlyMetrics{}}).routes() }
 // packageSource returns the source of the server and of the features' routes.
 func packageSource(t *testing.T) string {
 	var files []string
-	for _, pattern := range []string{"*.go", "../internal/*/*.go", "../internal/*/*/*.go"} {
+	for _, pattern := range []string{"*.go", "../internal/*/*/*.go", "../internal/*/*/*/*.go"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

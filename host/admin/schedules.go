@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/schedules"
+	"github.com/guesthand/guesthand/host/internal/features/schedules"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // Schedules implements Service.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/durable/signals"
+	"github.com/guesthand/guesthand/host/internal/features/signals"
 )
 
 // signal handles POST /v1/queues/Q/signals/NAME. The body is the payload.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // caller is the client of a request, with what the server's own routes show it.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/guesthand/guesthand/host/internal/followup/trees"
+	"github.com/guesthand/guesthand/host/internal/features/trees"
 )
 
 // Tree describes everything that follows from a message, for the commands. Its types are internal, and may change.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 )
 
 // Usage adds up the processor time of handlers on all hosts, for the commands. Its types are internal, and may change.

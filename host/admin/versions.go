@@ -13,12 +13,12 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/keys"
-	"github.com/guesthand/guesthand/host/internal/service"
-	"github.com/guesthand/guesthand/host/internal/shipping"
-	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
-	"github.com/guesthand/guesthand/host/internal/shipping/drafts"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/drafts"
+	"github.com/guesthand/guesthand/host/internal/features/keys"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/operations/service"
 )
 
 // Shipping returns the calls about versions of handlers, for the commands. Its type is internal, and may change.

@@ -7,8 +7,8 @@ import (
 	"testing/iotest"
 
 	"github.com/guesthand/guesthand/host/admin"
-	"github.com/guesthand/guesthand/host/internal/shipping"
-	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 // Another implementation of Host keeps no versions. The client learns that before it has read the module.

@@ -11,8 +11,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/service"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/operations/service"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // The methods of view that change something, and their checks.

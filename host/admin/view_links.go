@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/feature/builtin"
+	"github.com/guesthand/guesthand/host/internal/features/builtin"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 

@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/internal/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // waiting handles GET /v1/waiting.

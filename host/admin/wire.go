@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/feature/builtin"
+	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // The formats that only the API uses. Everything else looks like the output of --json.

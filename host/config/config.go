@@ -8,7 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/feature/builtin"
+	"github.com/guesthand/guesthand/host/internal/features/builtin"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/guesthand/guesthand/host/internal/outbound/dialer"
+	"github.com/guesthand/guesthand/host/internal/base/dialer"
 )
 
 // reach says whether an address may be reached.

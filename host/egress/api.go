@@ -19,7 +19,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // The ways in which a request can fail. Errors of Do wrap one of them. Their texts contain neither

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/outbound/dialer"
+	"github.com/guesthand/guesthand/host/internal/base/dialer"
 )
 
 // Every connection of a client passes the tests' barrier. Without that, a broken guard would let other tests of this

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/cputime"
-	"github.com/guesthand/guesthand/host/internal/outbound/gunzip"
+	"github.com/guesthand/guesthand/host/internal/base/gunzip"
 )
 
 // negotiate sets a request's Accept-Encoding. It reports whether the response is for decode.

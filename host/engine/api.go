@@ -16,8 +16,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/check"
-	"github.com/guesthand/guesthand/host/internal/runtag"
-	"github.com/guesthand/guesthand/host/internal/startfail"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
 )
 
 // Options configures an Engine. The zero value is usable.

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/draws"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 // An interpreter's start has two parts. The first is the same for all scripts, and its result is a base. The second runs one

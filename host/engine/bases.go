@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/budget"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
-	"github.com/guesthand/guesthand/host/internal/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

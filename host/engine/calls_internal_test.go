@@ -12,12 +12,12 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/capability/dns"
-	"github.com/guesthand/guesthand/host/internal/capability/tcp"
-	"github.com/guesthand/guesthand/host/internal/capability/web"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/dns"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/tcp"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/web"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 // timedSession answers a call with its target, after the call's TTL. It holds the call's body meanwhile, and fails if the

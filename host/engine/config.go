@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 )
 
 // Config holds one handler's settings for the engine. A zero value means the default.

@@ -22,7 +22,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/programtest"
+	"github.com/guesthand/guesthand/host/internal/base/programtest"
 )
 
 // guest is one module of the conformance handler. abi/guest/conformance has the sources, and describes what the

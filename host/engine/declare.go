@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/declared"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/check"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/stop"
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // errEnded unwinds a guest after the host has decided to end the run. wazero passes an ExitError through unchanged,

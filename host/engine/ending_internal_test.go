@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/budget"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/internal/image"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 func TestHowAMessageEnds(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 // environment returns the guest's environment as NAME=VALUE. It is made when the guest first asks for it.

@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/engine/internal/inner"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 // openRun is a run in progress in which the test plays the guest, and calls host functions directly.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/programtest"
+	"github.com/guesthand/guesthand/host/internal/base/programtest"
 )
 
 // goGuest builds a guest in testdata/goguest with the Go version that runs the tests.

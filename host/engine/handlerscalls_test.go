@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 )
 
 // abilities are the rows of the table of capabilities in docs/languages/others.md. Each call of the host must be in one.

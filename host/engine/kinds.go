@@ -2,8 +2,8 @@ package engine
 
 import (
 	"github.com/guesthand/guesthand/host/engine/internal/check"
-	"github.com/guesthand/guesthand/host/internal/instance/builtin"
-	"github.com/guesthand/guesthand/host/internal/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 )
 
 func kindNamed(name Instances) *kind.Kind { return builtin.Named(string(name)) }

@@ -10,10 +10,10 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/crash"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
-	"github.com/guesthand/guesthand/host/internal/diagnose/health"
-	"github.com/guesthand/guesthand/host/internal/folders"
-	"github.com/guesthand/guesthand/host/internal/instance/kind"
-	"github.com/guesthand/guesthand/host/internal/startfail"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/store/health"
 )
 
 // Module is a loaded handler: it is checked and compiled once, and runs any number of messages. Its methods may

@@ -18,8 +18,8 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/draws"
 	"github.com/guesthand/guesthand/host/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 )
 
 func TestImagesDescribeTheFirstSnapshot(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 )
 
 // rigLog keeps each record from the level Info on, as its message followed by its attributes.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // Messages get the warm image only while its preconditions hold. Here the warm image is one whose counter is further on.

@@ -8,7 +8,7 @@ import (
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/programtest"
+	"github.com/guesthand/guesthand/host/internal/base/programtest"
 )
 
 func drawer(t *testing.T) []byte {

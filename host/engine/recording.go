@@ -7,9 +7,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 // recording stands between the guest and everything that could differ between two runs of a message: clocks, random

@@ -7,7 +7,7 @@ import (
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/diagnose/health"
+	"github.com/guesthand/guesthand/host/internal/store/health"
 )
 
 func TestOutcomeAfterARefusal(t *testing.T) {

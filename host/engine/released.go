@@ -8,15 +8,15 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/capability/dns"
-	"github.com/guesthand/guesthand/host/internal/capability/kv"
-	"github.com/guesthand/guesthand/host/internal/capability/send"
-	"github.com/guesthand/guesthand/host/internal/capability/sql"
-	"github.com/guesthand/guesthand/host/internal/capability/tcp"
-	"github.com/guesthand/guesthand/host/internal/capability/web"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/dns"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/kv"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/send"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/sql"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/tcp"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/web"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 // This file keeps released API working: names whose types have moved to other packages, and the fields of Config and Input

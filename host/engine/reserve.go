@@ -6,7 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/internal/budget"
 	"github.com/guesthand/guesthand/host/engine/internal/stop"
-	"github.com/guesthand/guesthand/host/internal/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 )
 
 const (

@@ -3,8 +3,8 @@ package engine
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 // scope hides from host functions whether a Call lives for one message, or for the whole life of a worker instance. The

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 func TestOneCallThatSendsMayExceedTheOpenOnes(t *testing.T) {

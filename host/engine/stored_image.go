@@ -17,9 +17,9 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/samples"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
-	"github.com/guesthand/guesthand/host/internal/declared"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/background"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/instance/kind"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 )
 
 // A worker instance lives like a process. It has one Call of its own for its whole life, and so keeps its sessions and its

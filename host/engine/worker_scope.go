@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // Home has what instances of the kind Worker use while they have no message. Other instances get these things with each

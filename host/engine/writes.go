@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // A success includes the handler's writes. So after the guest has reported one, the run waits for the writes, and the message

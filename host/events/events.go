@@ -19,9 +19,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/followup/tree"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

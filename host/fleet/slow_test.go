@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/peers/ask/asktest"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 )
 
 // A host with many handlers needs more time than a silent host gets. After one missed answer, it must get enough time again.

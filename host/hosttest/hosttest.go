@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/programtest"
+	"github.com/guesthand/guesthand/host/internal/base/programtest"
 )
 
 //go:embed puppet/puppet.wasm

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/durable/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 )
 
 // eraseIfAsked lets the parts of a journal expire within a second, under a context of parts.Erasing. The first part leads to the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/durable/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 )
 
 func TestOnlyAnErasureDeletesAnAbandonedJournal(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
-	"github.com/guesthand/guesthand/host/internal/cas"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
+	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
 // A replay changes the time of a message, and with it the name of its journal. So a dead letter has a grave: a value with that

@@ -8,8 +8,8 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/internal/followup/tree"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
 // Released hosts name a journal after the queue, id, payload and millisecond of its message. Several messages can have all

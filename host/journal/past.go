@@ -5,7 +5,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 func lastRun(steps []engine.Step) *engine.RunStart {

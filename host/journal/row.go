@@ -7,7 +7,7 @@ import (
 	"errors"
 
 	"github.com/guesthand/guesthand/host/internal/base/stored"
-	"github.com/guesthand/guesthand/host/internal/durable/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 )
 
 // row names and encrypts the parts of one journal.

@@ -19,7 +19,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/outbound/dialer"
+	"github.com/guesthand/guesthand/host/internal/base/dialer"
 )
 
 // Record is the environment variable with the file in which a test process and its children record what the

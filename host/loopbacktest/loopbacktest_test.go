@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/outbound/dialer"
+	"github.com/guesthand/guesthand/host/internal/base/dialer"
 )
 
 // part tells the test binary what to do as a child.

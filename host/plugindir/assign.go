@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/runtag"
 )
 
 // Assignment is a version of a job that does not come from the job's files. Do not change it after Assign.

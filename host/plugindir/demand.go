@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/durable/tape"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/declared"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 )
 
 // State says whether a job has a usable handler. The zero State is never returned.

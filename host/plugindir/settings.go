@@ -7,9 +7,9 @@ import (
 
 	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/outbound/awssign"
-	"github.com/guesthand/guesthand/host/internal/runtag"
+	"github.com/guesthand/guesthand/host/internal/sandbox/awssign"
 )
 
 // EngineConfig returns the part of a handler's settings that the engine needs, except for HTTP.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/policy"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
 )
 
 type (

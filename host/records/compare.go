@@ -15,7 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 )
 
 // Replayer repeats recorded runs with one module. Nothing goes out: the record answers every request.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
-	"github.com/guesthand/guesthand/host/internal/fields"
 )
 
 // redacted takes the place of a value.

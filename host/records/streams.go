@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
-	"github.com/guesthand/guesthand/host/internal/capability/builtin"
-	"github.com/guesthand/guesthand/host/internal/fields"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 )
 
 // stream is the bodies that a connection has carried in one direction. A value may be split between them.

@@ -25,8 +25,8 @@ import (
 	api "go.opentelemetry.io/otel/trace"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 )
 
 // Options configures a Tracer.

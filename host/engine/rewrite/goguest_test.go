@@ -10,7 +10,7 @@ import (
 	"github.com/tetratelabs/wazero"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/programtest"
+	"github.com/guesthand/guesthand/host/internal/base/programtest"
 )
 
 var buildGo = sync.OnceValues(func() ([]byte, error) { return programtest.Guest("testdata/goguest", programtest.Library) })

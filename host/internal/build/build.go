@@ -17,8 +17,8 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/build/report"
-	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
 // Request describes one build.

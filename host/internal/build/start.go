@@ -15,11 +15,11 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 	"github.com/guesthand/guesthand/host/internal/build/report"
-	"github.com/guesthand/guesthand/host/internal/declared"
-	"github.com/guesthand/guesthand/host/internal/startfail"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/build/report"
-	"github.com/guesthand/guesthand/host/internal/startfail"
 )
 
 // exception is the error of a start that has looked for these missing variables.

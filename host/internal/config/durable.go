@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 )
 
 // Durable is a handler's durable key: its runs go on where the last one was cut off.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 const exampleFolder = "/srv/uploads"

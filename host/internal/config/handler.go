@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/capability"
-	"github.com/guesthand/guesthand/host/internal/capability/builtin"
-	"github.com/guesthand/guesthand/host/internal/folders"
-	kinds "github.com/guesthand/guesthand/host/internal/instance/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
+	kinds "github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
 	"github.com/guesthand/guesthand/host/policy"
 )
 

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/net/publicsuffix"
 
 	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/internal/outbound/awssign"
+	"github.com/guesthand/guesthand/host/internal/sandbox/awssign"
 	"github.com/guesthand/guesthand/host/saved"
 )
 

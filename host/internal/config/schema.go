@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	kinds "github.com/guesthand/guesthand/host/internal/instance/builtin"
+	kinds "github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/policy"
 )

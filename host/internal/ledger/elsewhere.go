@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/textsearch"
+	"github.com/guesthand/guesthand/host/internal/ledger/textsearch"
 )
 
 // This file lets another store keep rows, and answer filters as a ledger does.

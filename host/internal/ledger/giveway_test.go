@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Each batch has a run of the quiet customer among those of the greedy one. Small batches become plain rows, and large ones blocks.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/internal/textsearch"
+	"github.com/guesthand/guesthand/host/internal/ledger/textsearch"
 )
 
 // searchedResult is how much of a result a search reads, in bytes.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Retention works in small steps between batches, so that rows do not wait long for it.

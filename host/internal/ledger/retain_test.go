@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Small batches become plain rows, and large ones blocks. In any mix of them, a full ledger keeps exactly its newest runs.

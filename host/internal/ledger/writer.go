@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // writing is the state of the writer goroutine. No other goroutine uses it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/standin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 
 // The text for people shows this many sent messages, and this many bytes of each payload. --json has all.

@@ -17,8 +17,8 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	"github.com/guesthand/guesthand/host/internal/capability/kv"
-	"github.com/guesthand/guesthand/host/internal/capability/kv/kvstage"
+	"github.com/guesthand/guesthand/host/internal/pipeline/kvstage"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/kv"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/plugindir"
 )

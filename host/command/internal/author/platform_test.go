@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/programtest"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
-	"github.com/guesthand/guesthand/host/internal/programtest"
 )
 
 func platformEngine(t *testing.T) *engine.Engine {

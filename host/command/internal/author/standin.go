@@ -14,7 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/internal/standin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 
 // sampled returns the capabilities whose calls a sample can list, each with its possible errors. sql is not among them,

@@ -25,7 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	"github.com/guesthand/guesthand/host/internal/standin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 
 // ExpectedFile is the name of the file that says how the sample messages in its folder must end.

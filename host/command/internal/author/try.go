@@ -14,10 +14,10 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/operate"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	"github.com/guesthand/guesthand/host/internal/shipping"
-	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
-	"github.com/guesthand/guesthand/host/internal/shipping/drafts"
-	"github.com/guesthand/guesthand/host/internal/standin"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/drafts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 
 type tryFlags struct {

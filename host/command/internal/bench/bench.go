@@ -28,7 +28,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
-	"github.com/guesthand/guesthand/host/internal/instance/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
 )
 
 // benchHandler is the default handler. It adds up the bytes of its payload.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 // CompleteNames lets the shell complete queues and jobs, for all commands that take them.

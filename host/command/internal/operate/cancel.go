@@ -9,8 +9,8 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/followup/trees"
-	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/features/trees"
+	"github.com/guesthand/guesthand/host/internal/operations/service"
 )
 
 // NewCancel returns the command `cancel`.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/customers"
+	"github.com/guesthand/guesthand/host/internal/features/customers"
 )
 
 // NewCustomers returns the command `customers`.

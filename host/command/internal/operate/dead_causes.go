@@ -11,8 +11,8 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/dead"
-	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
+	"github.com/guesthand/guesthand/host/internal/operations/service"
 )
 
 // listCauses prints the causes of a queue's dead letters, or those of all queues for "".

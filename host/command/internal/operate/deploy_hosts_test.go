@@ -13,7 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 // twoHosts returns the versions of a shared job whose version 2 should serve on the hosts a and b.

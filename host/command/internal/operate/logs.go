@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/runlog"
+	"github.com/guesthand/guesthand/host/internal/fleet/runlog"
 )
 
 // NewLogs returns the command `logs`.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/times"
+	"github.com/guesthand/guesthand/host/internal/config/times"
 )
 
 // period is the flags --since and --until.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/service"
+	"github.com/guesthand/guesthand/host/internal/operations/service"
 )
 
 // NewPromote returns the command `promote`.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/keys"
-	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
-	"github.com/guesthand/guesthand/host/internal/shipping/seal"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
+	"github.com/guesthand/guesthand/host/internal/features/keys"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 )
 
 // NewRekey returns the command `rekey`.

@@ -19,7 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hint"
-	"github.com/guesthand/guesthand/host/internal/quota"
+	"github.com/guesthand/guesthand/host/internal/features/quota"
 )
 
 // SendBatch is the number of messages in one call.

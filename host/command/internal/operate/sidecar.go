@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/saved"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/durable/signals"
+	"github.com/guesthand/guesthand/host/internal/features/signals"
 )
 
 // NewSignals returns the command `signals`.

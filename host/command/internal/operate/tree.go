@@ -14,8 +14,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/followup/trees"
+	"github.com/guesthand/guesthand/host/internal/features/trees"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 )
 
 // This file has `runs --tree` and `cancel --tree`.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/meter"
-	"github.com/guesthand/guesthand/host/internal/meter/usage"
+	"github.com/guesthand/guesthand/host/internal/features/usage"
+	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 )
 
 // NewUsage returns the command `usage`.

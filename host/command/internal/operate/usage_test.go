@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 )
 
 func TestUsageSaysIfItsPeriodIsWidened(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/customers"
+	"github.com/guesthand/guesthand/host/internal/features/customers"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // NewValues returns the command `values`.

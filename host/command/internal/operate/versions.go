@@ -15,10 +15,10 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/internal/shipping"
-	"github.com/guesthand/guesthand/host/internal/shipping/deploys"
-	"github.com/guesthand/guesthand/host/internal/shipping/record"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // NewVersions returns the command `versions`.

@@ -20,9 +20,9 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	routes "github.com/guesthand/guesthand/host/internal/api"
-	"github.com/guesthand/guesthand/host/internal/diagnose/pending"
-	"github.com/guesthand/guesthand/host/internal/feature"
+	"github.com/guesthand/guesthand/host/internal/features/pending"
+	routes "github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 )
 
 // LockWait is how long run waits for the embedded broker's directory while another host is stopping.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/history"
-	"github.com/guesthand/guesthand/host/internal/history/pghistory"
+	"github.com/guesthand/guesthand/host/internal/features/history"
+	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 )
 
 // checkHistory tries the database of [history], and compares its role with those of the handlers. Offline, it compares only the URLs.

@@ -6,9 +6,9 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/diagnose/problems"
-	"github.com/guesthand/guesthand/host/internal/feature"
-	"github.com/guesthand/guesthand/host/internal/keys"
+	"github.com/guesthand/guesthand/host/internal/features/keys"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 // checkKeys names what the store has that the configured keys cannot read.

@@ -17,7 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/history"
+	"github.com/guesthand/guesthand/host/internal/features/history"
 )
 
 // Migrated is one line of output: an applied step, or the version if there was nothing to do.

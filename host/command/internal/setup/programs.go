@@ -12,8 +12,8 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build/report"
-	"github.com/guesthand/guesthand/host/internal/declared"
-	"github.com/guesthand/guesthand/host/internal/diagnose/vet"
+	"github.com/guesthand/guesthand/host/internal/fleet/vet"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 

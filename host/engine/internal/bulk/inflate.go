@@ -13,7 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/coro"
 	"github.com/guesthand/guesthand/host/internal/base/cputime"
-	"github.com/guesthand/guesthand/host/internal/outbound/gunzip"
+	"github.com/guesthand/guesthand/host/internal/base/gunzip"
 )
 
 const (

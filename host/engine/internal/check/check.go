@@ -5,7 +5,7 @@ package check
 import (
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
-	"github.com/guesthand/guesthand/host/internal/startfail"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
 )
 
 // The dialects.

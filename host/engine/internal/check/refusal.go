@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/startfail"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
 )
 
 // Refusal says why a module cannot be loaded, and what to change. The engine returns it as a RefusedError.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/base/disk"
-	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/disk"
-	"github.com/guesthand/guesthand/host/internal/diagnose/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 

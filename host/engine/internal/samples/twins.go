@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // Trace is what the outside can see of a run.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
 // If all samples set a variable, but not all messages do, the samples cannot show that it stays. A variation that lacks a

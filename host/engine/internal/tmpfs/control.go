@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 // This file has what WASI lacks: permissions and locks. Guests reach it with the call "file", which abi/ABI.md describes.

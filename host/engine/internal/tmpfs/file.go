@@ -3,7 +3,7 @@ package tmpfs
 import (
 	"math"
 
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 const (

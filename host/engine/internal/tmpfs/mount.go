@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 // DiskOwner is an Owner whose handler has granted folders.

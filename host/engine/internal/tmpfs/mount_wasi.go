@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 // diskPathFuncs take the place of PathFuncs in a granted folder.

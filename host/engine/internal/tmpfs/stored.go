@@ -3,7 +3,7 @@ package tmpfs
 import (
 	"io/fs"
 
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 // Stored is an FS without granted folders, in fields that gob can encode.

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/base/holding"
-	"github.com/guesthand/guesthand/host/internal/folders"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 // Errno is an error number of WASI preview 1. 0 is success.

@@ -20,7 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/selfcompile"
+	"github.com/guesthand/guesthand/host/internal/sandbox/selfcompile"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/internal/declared"
-	"github.com/guesthand/guesthand/host/internal/startfail"
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 )
 
 // Starter starts a module once with the given settings.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/internal/declared"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 )
 
 // AddDeclared adds what the started program has said about itself. If the program has named its queues, that replaces the

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/build/limits"
-	"github.com/guesthand/guesthand/host/internal/declared"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 )
 
 // Report holds what one build has found. The zero value is an empty report. The methods ignore repeated entries, and are not

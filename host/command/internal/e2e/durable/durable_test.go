@@ -16,7 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/durable/signals"
+	"github.com/guesthand/guesthand/host/internal/features/signals"
 )
 
 // A host is killed while it waits for the label. The next one asks only for the label, with the same key and body.

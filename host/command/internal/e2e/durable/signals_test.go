@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/internal/durable/signals"
+	"github.com/guesthand/guesthand/host/internal/features/signals"
 )
 
 func TestTraceOfASignalKeepsSecrets(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/schedules"
+	"github.com/guesthand/guesthand/host/internal/features/schedules"
 )
 
 func setSchedule(s *sitetest.Site, name string, d schedules.Definition) (done schedules.Detail) {

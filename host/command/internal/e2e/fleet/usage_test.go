@@ -14,8 +14,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/meter"
-	"github.com/guesthand/guesthand/host/internal/worker"
+	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // usageOf returns the sum of `guesthand usage` for a filter.

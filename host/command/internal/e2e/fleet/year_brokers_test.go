@@ -24,7 +24,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // yearBroker is a server with what TestYear needs to know of its kind.

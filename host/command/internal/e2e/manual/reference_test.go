@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/policy"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
 )
 
 var (

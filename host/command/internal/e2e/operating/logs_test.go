@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/runlog"
+	"github.com/guesthand/guesthand/host/internal/fleet/runlog"
 )
 
 // logsConfig needs the broker's table, the address of the API and the URL of a server.

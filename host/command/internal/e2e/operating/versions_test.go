@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 // shipSite is one host with the job hello. Its folder has the modules A.wasm to Z.wasm, puppet.wasm, and the damaged bad.wasm.

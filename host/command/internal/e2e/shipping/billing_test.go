@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/meter"
+	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 )
 
 const billingConfig = `

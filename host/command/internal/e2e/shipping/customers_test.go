@@ -27,8 +27,8 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/shipping"
-	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 // The plan's proxy stands in for the servers of all customers, so each handler has a server name of its own on loopback.

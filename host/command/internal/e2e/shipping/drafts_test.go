@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/build/report"
-	"github.com/guesthand/guesthand/host/internal/meter"
-	"github.com/guesthand/guesthand/host/internal/shipping/drafts"
+	"github.com/guesthand/guesthand/host/internal/features/drafts"
+	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 )
 
 const draftsConfig = sitetest.Embedded + `

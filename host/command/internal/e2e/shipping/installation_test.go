@@ -26,9 +26,9 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/shipping"
-	"github.com/guesthand/guesthand/host/internal/shipping/modules"
-	"github.com/guesthand/guesthand/host/internal/shipping/pieces"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/modules"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/pieces"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 // storeServer is a broker that hosts use as their store.

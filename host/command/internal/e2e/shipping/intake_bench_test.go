@@ -18,8 +18,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/runlog"
-	"github.com/guesthand/guesthand/host/internal/schedules"
+	"github.com/guesthand/guesthand/host/internal/features/schedules"
+	"github.com/guesthand/guesthand/host/internal/fleet/runlog"
 )
 
 func BenchmarkIntake(b *testing.B) {

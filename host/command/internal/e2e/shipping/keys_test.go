@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/keys"
+	"github.com/guesthand/guesthand/host/internal/features/keys"
 )
 
 // sleeper makes a call that depends on the random numbers of its start. So it can go on only if it starts the same way again.

@@ -16,9 +16,9 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/shipping"
-	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
-	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 // Three hosts under steady load get deploys, rollbacks and canaries, half of them broken, while hosts and commands are killed.

@@ -9,9 +9,9 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/shipping/catalog"
-	"github.com/guesthand/guesthand/host/internal/shipping/modules"
-	"github.com/guesthand/guesthand/host/internal/shipping/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/modules"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
 // These tests change the store behind the backs of the hosts.

@@ -1,0 +1,28 @@
+package startfail_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/internal/base/startfail"
+)
+
+func TestCauseOf(t *testing.T) {
+	for _, tc := range []struct {
+		err  error
+		want startfail.Cause
+	}{
+		{nil, startfail.Other},
+		{errors.New("MemoryError: API_TIMEOUT (start_timeout)"), startfail.Other},
+		{startfail.New(startfail.Memory, "no room"), startfail.Memory},
+		{fmt.Errorf("job.py: %w", startfail.New(startfail.Timeout, "late")), startfail.Timeout},
+	} {
+		if got := startfail.CauseOf(tc.err); got != tc.want {
+			t.Errorf("CauseOf(%v) = %d, want %d", tc.err, got, tc.want)
+		}
+	}
+	if got := startfail.New(startfail.Memory, "no room").Error(); got != "no room" {
+		t.Errorf("Error() = %q, want %q", got, "no room")
+	}
+}

@@ -1,0 +1,136 @@
+// Package brokerwatch is the feature that notices when a broker loses data without an error: it goes back to a backup, may evict
+// keys, or drops the oldest dead letters.
+package brokerwatch
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+// Feature describes the watch.
+var Feature = feature.Feature{Open: open}
+
+const (
+	// lookEvery is the time between two looks at a broker, and the longest time for one.
+	lookEvery = 5 * time.Second
+	// askEvery is the time between two questions about a broker's policy of eviction.
+	askEvery = 15 * time.Second
+)
+
+type watch struct {
+	site      *feature.Site
+	pulses    map[string]*pulse    // by broker
+	evictions map[string]*eviction // by broker
+	dead      map[string]*letters  // by queue
+}
+
+func open(_ context.Context, s *feature.Site) (feature.Part, error) {
+	if s.Host == nil {
+		return feature.Part{}, nil
+	}
+	w := newWatch(s)
+	return feature.Part{Stages: []stage.Stage{{Settled: w.settled}}, Run: w.run, Problems: w.problems}, nil
+}
+
+func newWatch(s *feature.Site) *watch {
+	c := s.Config()
+	w := &watch{site: s, pulses: map[string]*pulse{}, evictions: map[string]*eviction{}, dead: map[string]*letters{}}
+	for name, q := range c.Queues {
+		w.dead[name] = newLetters(s, name)
+		store := c.BucketBroker(name)
+		w.evictions[q.Broker] = &eviction{}
+		w.evictions[store] = &eviction{}
+		w.addPulse(store, false)
+		if q.Create { // otherwise the operator alone decides what is at that broker
+			w.addPulse(q.Broker, q.Broker != store)
+		}
+	}
+	return w
+}
+
+// addPulse watches a broker for restores, if it can keep values. The host's own broker is restored only while the host is stopped.
+func (w *watch) addPulse(broker string, optional bool) {
+	if b := w.site.Config().Brokers[broker]; !b.NeedsStore() && !b.Alone() {
+		w.pulses[broker] = &pulse{bucket: w.site.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket}), optional: optional,
+			log: w.site.Log.With(logkey.Broker, broker)}
+	}
+}
+
+func (w *watch) run(ctx context.Context) error {
+	var looking sync.WaitGroup
+	repeat := func(every time.Duration, what string, look func(context.Context) error) {
+		looking.Go(func() {
+			for again := true; again; again = clock.Sleep(ctx, every) {
+				one, cancel := context.WithTimeout(ctx, lookEvery)
+				if err := look(one); err != nil && ctx.Err() == nil { // a broker that does not answer is a problem already
+					w.site.Log.Debug("could not look at "+what, logkey.Error, err)
+				}
+				cancel()
+			}
+		})
+	}
+	for broker, p := range w.pulses {
+		ping := func(ctx context.Context) error {
+			d, err := w.site.Host.Broker(ctx, broker)
+			if err != nil {
+				return err
+			}
+			return d.Ping(ctx)
+		}
+		repeat(lookEvery, "the pulse of broker "+broker, func(ctx context.Context) error { return p.look(ctx, ping) })
+	}
+	for broker, e := range w.evictions {
+		repeat(askEvery, "the settings of broker "+broker, func(ctx context.Context) error { return e.ask(ctx, w.site.Host, broker) })
+	}
+	for queue, l := range w.dead {
+		repeat(time.Second, "the dead letters of queue "+queue, l.look)
+	}
+	looking.Wait()
+	return nil
+}
+
+func (w *watch) problems(map[string]error) (all []problems.Problem) {
+	for broker, p := range w.pulses {
+		if g := p.recentGap(); g != nil {
+			all = append(all, problems.New(problems.Restored, "", "", fmt.Sprintf("broker %s %s", broker, g), g.Noticed))
+		}
+	}
+	for broker, e := range w.evictions {
+		if found := e.found.Load(); found != nil {
+			all = append(all, problems.New(problems.Evicting, "", "", fmt.Sprintf("broker %s: %s", broker, *found), time.Time{}))
+		}
+	}
+	return all
+}
+
+// eviction has what lets a broker delete data, or nil. An operator can change that while the broker runs.
+type eviction struct{ found atomic.Pointer[string] }
+
+func (e *eviction) ask(ctx context.Context, h *feature.Host, broker string) error {
+	d, err := h.Broker(ctx, broker)
+	evicter, ok := d.(drivers.Evicter)
+	if !ok {
+		return err
+	}
+	text, err := evicter.Eviction(ctx)
+	switch {
+	case err != nil:
+		return err
+	case text == "":
+		e.found.Store(nil)
+	default:
+		e.found.Store(&text)
+	}
+	return nil
+}

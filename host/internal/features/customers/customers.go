@@ -1,0 +1,98 @@
+// Package customers is the feature that lists, pauses and erases customers, and shows the values that handlers have stored.
+//
+// One value in the store lists the pauses and the erasures (list.go), and each host compares each message with it (messages.go).
+// The host that is asked for an erasure leads it (erase.go), and deletes what all hosts share (shared.go). Each host erases its own
+// disk when it finds the erasure in the list (local.go), however late that is.
+package customers
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/history"
+	"github.com/guesthand/guesthand/host/internal/features/results"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+)
+
+// Feature describes the customers.
+var Feature = feature.Feature{Routes: routes, Open: open}
+
+// Customers has the operations on customers. Only a running host has it.
+type Customers struct {
+	site    *feature.Site
+	history *history.History
+	results *results.Results
+	list    *sharedList
+	local   local
+	ended   endedJobs
+	// narrowTurn holds a token during a request of a narrow token about one customer, because such requests read whole stores.
+	narrowTurn chan struct{}
+}
+
+// entry is what a host announces.
+type entry struct {
+	Worker    string `json:"worker,omitempty"` // the host adds its name
+	Customers bool   `json:"customers"`
+}
+
+func open(_ context.Context, s *feature.Site) (feature.Part, error) {
+	if s.Host == nil {
+		return feature.Part{}, nil
+	}
+	c := &Customers{site: s, history: feature.Of[history.History](s.Parts), results: feature.Of[results.Results](s.Parts),
+		local: local{wake: make(chan struct{}, 1), clean: make(chan struct{})}, ended: endedJobs{wake: make(chan struct{}, 1)},
+		narrowTurn: make(chan struct{}, 1)}
+	c.list = newSharedList(s, c.listChanged)
+	c.history.HoldUntil(c.local.clean)
+	c.results.HoldUntil(c.local.clean)
+	return feature.Part{Value: c, Stages: []stage.Stage{c.stage()}, Entry: entry{Customers: true}, Answer: c.answer, Run: c.run,
+		Problems: c.local.problems}, nil
+}
+
+// Paused reports whether a pause of a customer covers a job of a queue. The job need not be deployed yet.
+func (c *Customers) Paused(customer, plan, queue, job string) bool {
+	return slices.ContainsFunc(c.list.now.Load().paused[customer], func(m mark) bool {
+		return api.Caller{Places: m.Places}.Covers(queue, job) && (len(m.Plans) == 0 || slices.Contains(m.Plans, plan))
+	})
+}
+
+// shipper must not be called by open, because the deploys are opened later.
+func (c *Customers) shipper() *shipping.Shipper { return feature.Of[shipping.Shipper](c.site.Parts) }
+
+func (c *Customers) run(ctx context.Context) error {
+	c.shipper().Owners.OnEnd(c.jobEnded)
+	var running sync.WaitGroup
+	running.Go(func() { c.followErasures(ctx) })
+	running.Go(func() { c.endPauses(ctx) })
+	c.list.follow(ctx)
+	running.Wait()
+	return nil
+}
+
+func (c *Customers) answer(ctx context.Context, q *ask.Question) (any, error) {
+	switch asked := q.Customers; {
+	case asked == nil:
+		return nil, nil
+	case asked.Count != "":
+		own, err := c.countHere(ctx, newErasure(asked.Count, limit{Places: asked.Places, Plans: asked.Plans}))
+		return []Counts{own}, err
+	case asked.Forget != "":
+		c.forget(asked.Forget)
+		return []any{}, nil
+	}
+	err := c.list.refresh(ctx)
+	return []progress{c.local.progress(c.site.Name)}, err
+}
+
+// signal leaves a token in a channel with room for one.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

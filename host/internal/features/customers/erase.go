@@ -1,0 +1,205 @@
+package customers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/schedules"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
+	"github.com/guesthand/guesthand/host/logkey"
+)
+
+const (
+	// hostsTime is how long an erasure waits for hosts that answer, but have not finished their part.
+	hostsTime = 10 * time.Minute
+	// removalsAtOnce is how many handlers wait for their last runs at the same time.
+	removalsAtOnce = 8
+	// sweepDelay is the least time between a mark and the deletion of what the hosts share.
+	sweepDelay = time.Second
+)
+
+// Erased is the answer to an erasure.
+type Erased struct {
+	Customer string   `json:"customer"`
+	Handlers []string `json:"handlers"`
+	// Notes say what stays, or is deleted only later.
+	Notes []string `json:"notes,omitempty"`
+	// Silent names the hosts that have not answered. They erase their part when they read the store again.
+	Silent []string `json:"silent,omitempty"`
+}
+
+// Holdings is what an erasure would delete now.
+type Holdings struct {
+	Erased
+	Secrets   int `json:"secrets"`
+	Schedules int `json:"schedules"`
+	Counts
+}
+
+// jobsOf returns the jobs of a customer that a token with a limit may remove, with the removed ones.
+func (c *Customers) jobsOf(customer string, l limit) []shipping.OwnedJob {
+	return slices.DeleteFunc(c.shipper().Owners.All(), func(j shipping.OwnedJob) bool {
+		return j.Customer != customer || !api.Caller{Places: l.Places}.Names(j.Job) || !shipping.Scope{Plans: l.Plans}.Covers(j.Owner)
+	})
+}
+
+// survey begins an answer with the handlers that a customer has now.
+func (c *Customers) survey(ctx context.Context, customer string, l limit) (h Holdings, s *sweep, err error) {
+	h.Erased, s = Erased{Customer: customer, Handlers: []string{}}, &sweep{}
+	if err := errors.Join(c.list.checkHosts(ctx), c.shipper().Sync(ctx)); err != nil {
+		return h, s, err
+	}
+	for _, j := range c.jobsOf(customer, l) {
+		if !j.Removed {
+			h.Handlers = append(h.Handlers, j.Job)
+			h.Secrets += len(j.Secrets)
+		}
+	}
+	if len(l.Places) > 0 {
+		s.note("the token is limited, so what the customer has in other jobs stays; a token without a limit erases that too")
+	}
+	return h, s, nil
+}
+
+// holdings counts what erase would delete.
+func (c *Customers) holdings(ctx context.Context, customer string, by api.Caller) (Holdings, error) {
+	h, s, err := c.survey(ctx, customer, limitOf(by))
+	if err != nil {
+		return h, err
+	}
+	s.dryRun = true
+	e := newErasure(customer, limitOf(by))
+	others, othersErr := ask.Gather[Counts](ctx, c.site.Peers,
+		ask.Question{Customers: &ask.Customers{Count: customer, Places: e.Places, Plans: e.Plans}})
+	own, ownErr := c.countHere(ctx, e)
+	sharedErr := c.eraseShared(ctx, e, s)
+	for _, n := range append(others.Items, own) {
+		s.Runs += n.Runs
+		s.Results += n.Results
+	}
+	stored := c.inHistory(e, e.time(), nil)
+	stored.DryRun = true
+	if s.History, err = c.history.Erase(ctx, stored); err != nil { // that must not block the erasure of the rest
+		s.note("the history cannot be read now, so its runs are not counted")
+	}
+	h.Counts, h.Notes, h.Silent = s.Counts, s.notes, others.Silent
+	h.Schedules, err = c.eraseSchedules(ctx, customer, by, true)
+	return h, errors.Join(othersErr, ownErr, sharedErr, err)
+}
+
+func (c *Customers) eraseSchedules(ctx context.Context, customer string, by api.Caller, dryRun bool) (int, error) {
+	covers := func(queue, job string) bool { return c.covers(limitOf(by), queue, job) }
+	return feature.Of[schedules.Schedules](c.site.Parts).Erase(ctx, customer, covers, dryRun)
+}
+
+// erase deletes all that a customer has within the caller's limit. Each step finds its work from scratch, so a second call finishes the
+// work of a first one.
+func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (Erased, error) {
+	h, s, err := c.survey(ctx, customer, limitOf(by))
+	if err != nil {
+		return h.Erased, err
+	}
+	if len(h.Handlers) > 0 && !by.Has(api.Deploy) {
+		return h.Erased, fmt.Errorf("%w: erasing %s removes its handlers, which needs the role deploy", api.ErrForbidden, customer)
+	}
+	_, schedulesErr := c.eraseSchedules(ctx, customer, by, false) // first, because a message after the mark would stay
+	var removalErr error
+	if len(h.Handlers) > 0 {
+		// This first mark stops the runs, so that no waiting message becomes a dead letter for lack of a handler.
+		if _, err := c.markErased(ctx, customer, by); err != nil {
+			return h.Erased, err
+		}
+		c.site.Peers.Ask(ctx, ask.Question{Customers: &ask.Customers{}}) // awaitHosts asks again, and names who is silent
+		removalErr = c.removeHandlers(ctx, customer, by)
+	}
+	e, err := c.markErased(ctx, customer, by)
+	if err != nil {
+		return h.Erased, err
+	}
+	silent, hostsErr := c.awaitHosts(ctx, e.At)
+	// Messages that were on their way back to a broker arrive there meanwhile. And a message that is sent after the answer must be
+	// younger than the mark, although some brokers have only whole seconds.
+	clock.Sleep(ctx, time.Until(e.time().Add(sweepDelay)))
+	sharedErr := c.eraseShared(ctx, e, s)
+	_, fileErr := c.results.EraseHere(ctx, c.resultsOf(false, e)) // it may have the labels of the messages that were just dropped
+	_, historyErr := c.history.Erase(ctx, c.inHistory(e, e.time(), nil))
+	c.forget(customer)
+	_, forgetErr := ask.Gather[any](ctx, c.site.Peers, ask.Question{Customers: &ask.Customers{Forget: customer}})
+	h.Notes, h.Silent = s.notes, silent
+	if err := errors.Join(schedulesErr, removalErr, hostsErr, sharedErr, fileErr, historyErr, forgetErr); err != nil {
+		if by.Limited() { // the errors name hosts, brokers and files
+			c.site.Log.Warn("could not erase all of a customer", "customer", customer, logkey.Error, err)
+			err = errors.New(api.HiddenReasons)
+		}
+		return h.Erased, fmt.Errorf("only a part of %s is erased, so repeat the erasure: %v", customer, err)
+	}
+	return h.Erased, nil
+}
+
+// markErased makes all hosts drop the customer's messages that were sent until now. It also ends the customer's pause.
+func (c *Customers) markErased(ctx context.Context, customer string, by api.Caller) (e *erasure, err error) {
+	err = c.list.change(ctx, limitOf(by), func(l *list) {
+		e = newErasure(customer, limitOf(by))
+		if n := len(l.Erased); n > 0 {
+			e.At = max(e.At, l.Erased[n-1].At+1)
+		}
+		l.Erased = append(without(l.Erased, e.mark), e.mark)
+		if !slices.ContainsFunc(c.jobsOf(customer, e.limit), func(j shipping.OwnedJob) bool { return !j.Removed }) {
+			l.Paused = without(l.Paused, e.mark)
+		}
+	})
+	return e, err
+}
+
+func (c *Customers) removeHandlers(ctx context.Context, customer string, by api.Caller) error {
+	var removing errgroup.Group
+	removing.SetLimit(removalsAtOnce)
+	for _, j := range c.jobsOf(customer, limitOf(by)) {
+		if j.Removed {
+			continue
+		}
+		// The scope keeps the removal from a job that has got another customer meanwhile.
+		own := shipping.Within(ctx, shipping.Scope{Token: by.Name, Plans: []string{j.Plan}, Customer: customer})
+		removing.Go(func() error {
+			_, err := c.shipper().Remove(own, j.Job, shipping.Removal{Token: by.Name})
+			return err
+		})
+	}
+	return removing.Wait()
+}
+
+// awaitHosts waits until all hosts that answer have carried out the erasures until a time, or have failed.
+func (c *Customers) awaitHosts(ctx context.Context, at int64) (silent []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, hostsTime)
+	defer cancel()
+	for wait := pollEvery; ; wait = min(2*wait, time.Second) {
+		all, err := ask.Gather[progress](ctx, c.site.Peers, ask.Question{Customers: &ask.Customers{}})
+		if err != nil {
+			return nil, err
+		}
+		busy := ""
+		for _, p := range append(all.Items, c.local.progress(c.site.Name)) {
+			if p.Done < at && p.Error != "" {
+				err = errors.Join(err, fmt.Errorf("host %s: %s", p.Host, p.Error))
+			} else if p.Done < at {
+				busy = cmp.Or(busy, p.Host)
+			}
+		}
+		if busy == "" {
+			return all.Silent, err
+		}
+		if !clock.Sleep(ctx, wait) {
+			return all.Silent, fmt.Errorf("host %s is still erasing: %w", busy, ctx.Err())
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package customers
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
+)
+
+// paused is why the messages of a paused customer wait.
+const paused admit.Reason = "customer-paused"
+
+// covers reports whether a job of a queue is within a limit.
+func (c *Customers) covers(l limit, queue, job string) bool {
+	return api.Caller{Places: l.Places, Scope: shipping.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}.Covers(queue, job)
+}
+
+// means reports whether a message of the mark's customer is within its limit, and was sent before it.
+func (c *Customers) means(m mark, q *stage.Queue, d *drivers.Delivery) bool {
+	return !tree.FirstSent(d).After(m.time()) && c.covers(m.limit, q.Name, q.Config().Route(d.Job))
+}
+
+// Erased implements stage.Past.Erased. For a message that is younger than all erasures, it only compares two times.
+func (c *Customers) Erased(q *stage.Queue, d *drivers.Delivery) bool {
+	now := c.list.now.Load()
+	if len(now.Erased) == 0 || tree.FirstSent(d).UnixMilli() > now.Erased[len(now.Erased)-1].At {
+		return false
+	}
+	return slices.ContainsFunc(now.erased[q.Customer(d)], func(m mark) bool { return c.means(m, q, d) })
+}
+
+// listChanged stops the erased messages that this host holds.
+func (c *Customers) listChanged(now *known) {
+	if len(now.Erased) > 0 {
+		w := c.site.Host.Worker()
+		for name, q := range w.StageQueues() {
+			w.CancelIf(name, func(d *drivers.Delivery) bool { return c.Erased(q, d) })
+		}
+	}
+	c.local.learn(now.Erased)
+}
+
+// stage ends erased messages as cancelled ones, whatever their runs have done. So they leave no follow-up message, no retry and no
+// dead letter. The worker and the results ask stage.Queue.Erased before they keep anything.
+func (c *Customers) stage() stage.Stage {
+	return stage.Stage{Place: stage.First, Arrive: c.arrive, EarlyRule: c.pauseRule,
+		AfterRun: func(a *stage.Attempt) {
+			if c.Erased(a.Queue, a.Delivery) && a.End().Cause != abi.LeaseLost {
+				a.Fail(stage.Cancelled(""))
+			}
+		},
+		Persist: func(a *stage.Attempt) *stage.End {
+			if !c.Erased(a.Queue, a.Delivery) || a.Decision().Verdict == 0 || a.Decision().Verdict == drivers.Ack {
+				return nil
+			}
+			return new(stage.Cancelled(""))
+		},
+		Settled: func(a *stage.Attempt) {
+			if c.Erased(a.Queue, a.Delivery) && (!a.Result.Started.IsZero() || a.End().Cause != abi.Cancelled) {
+				c.local.overtaken.Store(true)
+			}
+		}}
+}
+
+func (c *Customers) arrive(ctx context.Context, a *stage.Attempt) *stage.Answer {
+	if !c.list.ready.Load() {
+		select {
+		case <-c.list.tried:
+		case <-ctx.Done():
+			return stage.PutBack(0)
+		}
+	}
+	if c.Erased(a.Queue, a.Delivery) {
+		return stage.EndAs(stage.Cancelled(""))
+	}
+	return nil
+}
+
+func (c *Customers) pauseRule(_ context.Context, a *stage.Attempt) (admit.Place, *admit.Wait) {
+	now := c.list.now.Load()
+	if len(now.Paused) == 0 {
+		return nil, nil
+	}
+	if !slices.ContainsFunc(now.paused[a.Customer()], func(m mark) bool { return c.covers(m.limit, a.Queue.Name, a.Job) }) {
+		return nil, nil
+	}
+	return nil, &admit.Wait{Why: paused, Until: time.Now().Add(admit.PauseCheck), Paced: true}
+}

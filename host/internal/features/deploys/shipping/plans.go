@@ -1,0 +1,317 @@
+package shipping
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/events"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// This file decides who owns a job, and gives the handlers of plans their settings.
+
+// Owners has the owner of each job of a plan that this host has read from the store. Its methods may be called concurrently.
+type Owners struct {
+	byJob sync.Map // of owned
+	onEnd atomic.Pointer[func(job string, at time.Time)]
+}
+
+type owned struct {
+	record.Owner
+	removed bool
+}
+
+func (o *Owners) note(r record.Record) {
+	o.noteEnd(r)
+	if r.Owner.Exists() {
+		o.byJob.Store(r.Job, owned{r.Owner, r.Serving == 0})
+	} else {
+		o.byJob.Delete(r.Job)
+	}
+}
+
+// Of returns the owner of a job, which is zero if the job belongs to no plan. A removed job keeps its owner until the next deploy.
+func (o *Owners) Of(job string) record.Owner {
+	found, _ := o.byJob.Load(job)
+	known, _ := found.(owned)
+	return known.Owner
+}
+
+// Removed reports whether the handler of a plan's job is removed.
+func (o *Owners) Removed(job string) bool {
+	found, _ := o.byJob.Load(job)
+	known, _ := found.(owned)
+	return known.removed
+}
+
+// CustomerOf returns the customer of a job's owner, or "".
+func (o *Owners) CustomerOf(job string) string { return o.Of(job).Customer }
+
+// count returns how many handlers a customer has in a plan.
+func (o *Owners) count(plan, customer string) (n int) {
+	for _, found := range o.byJob.Range {
+		if known := found.(owned); known.Plan == plan && known.Customer == customer && !known.removed {
+			n++
+		}
+	}
+	return n
+}
+
+// ownership decides who owns a job after a deploy, and keeps the job within its plan.
+type ownership struct {
+	config   func() *config.Config
+	owners   *Owners
+	store    *store
+	contents *contents
+	files    *pluginFiles
+	joining  sync.Mutex // see reserve
+}
+
+// joins reports whether a deploy adds a handler to a plan that has max_handlers.
+func (ow *ownership) joins(r record.Record, o record.Owner) bool {
+	member := r.Serving != 0 && r.Owner.Plan == o.Plan
+	return !member && ow.config().Plans[o.Plan].MaxHandlers > 0
+}
+
+// checkCount refuses a handler that would join a plan beyond max_handlers.
+func (ow *ownership) checkCount(r record.Record, o record.Owner) error {
+	if most := ow.config().Plans[o.Plan].MaxHandlers; ow.joins(r, o) && ow.owners.count(o.Plan, o.Customer) >= most {
+		return fail(ErrRefused, "max_handlers: plan %s allows the customer %s no further handler, because it has %d; remove one first",
+			o.Plan, o.Customer, most)
+	}
+	return nil
+}
+
+// reserve is checkCount, after which this host adds no other handler to such a plan until release is called. Another host can still
+// do so before it has read this change.
+func (ow *ownership) reserve(r record.Record, o record.Owner) (release func(), err error) {
+	if !ow.joins(r, o) {
+		return func() {}, nil
+	}
+	ow.joining.Lock()
+	if err := ow.checkCount(r, o); err != nil {
+		ow.joining.Unlock()
+		return nil, err
+	}
+	return ow.joining.Unlock, nil
+}
+
+// ownerAfter returns the owner that a job has after a deploy, with the secrets that it has now.
+func (ow *ownership) ownerAfter(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+	owned := r.Owner.Exists() && r.Serving != 0
+	switch {
+	case u.Plan != "" && len(scope.Plans) > 0 && !slices.Contains(scope.Plans, u.Plan):
+		return record.Owner{}, fail(ErrForbidden, "token %s is limited to %s, so it cannot use plan %s", scope.Token, scope.planNames(), u.Plan)
+	case owned:
+		return keepOwner(u, r, scope)
+	case u.Plan != "":
+		return ow.newOwner(u, r, scope)
+	case len(scope.Plans) > 0:
+		return record.Owner{}, fail(ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
+			scope.Token, scope.planNames(), scope.Plans[0])
+	case r.Owner.Exists() && scope.limited():
+		return record.Owner{}, fail(ErrForbidden, "%s was a handler of plan %s, so token %s must name a plan for it", r.Job, r.Owner.Plan, scope.Token)
+	case u.Customer != "" || len(u.Secrets) > 0:
+		return record.Owner{}, fail(drivers.ErrInvalid, "only a handler of a plan is deployed with a customer or with secrets; "+
+			"name a plan, or set secrets under [handlers.%s] in config.toml", u.Job)
+	}
+	return record.Owner{}, nil
+}
+
+// keepOwner is ownerAfter for a job that belongs to a plan already.
+func keepOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+	o := r.Owner
+	o.Plan = cmp.Or(u.Plan, o.Plan)
+	switch moves := o.Plan != r.Owner.Plan; {
+	case u.Customer != "" && u.Customer != o.Customer:
+		return o, fail(ErrRefused, "%s belongs to another customer than %s, and so do its secrets and values; "+
+			"remove the job first, or use another name", r.Job, u.Customer)
+	case moves && scope.limited():
+		return o, fail(ErrForbidden, "%s belongs to plan %s, and only a token without a limit can move it to another", r.Job, r.Owner.Plan)
+	case moves && u.Canary != nil:
+		return o, fail(ErrRefused, "a canary cannot move %s to another plan, because the plan holds for all its versions; "+
+			"deploy without a canary", r.Job)
+	}
+	return o, nil
+}
+
+// maxPlanJob bounds a name that a customer chooses, because the record with that name shares a value of the store with others.
+const maxPlanJob = 128
+
+// newOwner is ownerAfter for the first deploy of a job within a plan.
+func (ow *ownership) newOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+	c := ow.config()
+	_, configured := c.Handlers[u.Job]
+	taken := r.Serving != 0 || configured || ow.files.has(u.Job)
+	switch {
+	case ow.store == nil:
+		return record.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
+			"add handlers = true and a key under [store], and [plans.%s]", u.Plan)
+	case len(u.Job) > maxPlanJob:
+		return record.Owner{}, fail(drivers.ErrInvalid, "the name of a plan's job has at most %d bytes", maxPlanJob)
+	case scope.limited() && (taken || awaits(c, u.Job)):
+		return record.Owner{}, fail(ErrForbidden, "the job %s belongs to others; use another name", u.Job)
+	case taken:
+		return record.Owner{}, fail(ErrRefused, "%s is a job without a plan; use another name, or first remove the job, "+
+			"its file, and [handlers.%[1]s] in config.toml", u.Job)
+	}
+	customer, err := scope.customerOfNew(u.Job, u.Customer)
+	since, earlier := r.Owner.Since, r.Owner.Earlier
+	if r.Owner.Exists() && r.Owner.Customer != customer {
+		since, earlier = time.Now().UTC(), r.Owner.Customer
+	}
+	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer, Since: since, Earlier: earlier}, err
+}
+
+// eventJobs are the jobs that get the events about the messages of all customers.
+var eventJobs = []string{events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled}
+
+// awaits reports whether the configuration directs messages to a job, or renames it. Its handler may just not be deployed yet.
+func awaits(c *config.Config, job string) bool {
+	names := func(place string) bool { return strings.HasSuffix(place, "/"+job) }
+	found := names("/"+c.OnDead) || (c.Events != "" && slices.Contains(eventJobs, job)) || config.FeatureSendsTo(c, job)
+	for _, q := range c.Queues {
+		found = found || q.Handler == job
+		for name, handler := range q.Jobs {
+			found = found || name == job || handler == job
+		}
+	}
+	for _, schedule := range c.Schedules {
+		found = found || schedule.Job == job
+	}
+	for _, h := range c.Handlers {
+		found = found || slices.ContainsFunc(h.Send, names)
+	}
+	for _, plan := range c.Plans {
+		found = found || slices.ContainsFunc(plan.Handler.Send, names)
+	}
+	return found
+}
+
+// sidecarInPlan returns the sidecar of a new version, and refuses one that asks for more than the owner's plan allows.
+func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o record.Owner) (sidecar []byte, err error) {
+	sidecar = u.Sidecar
+	if serving, ok := r.Version(r.Serving); ok && sidecar == nil {
+		if sidecar, err = ow.contents.get(ctx, serving.Sidecar); err != nil {
+			return nil, err
+		}
+	}
+	check := config.CheckNewInPlan
+	if runsWith(r, sidecar) { // it may be older than a bound, and its customer must still be able to ship a fix
+		check = config.CheckInPlan
+	}
+	if err := check(ow.config(), o.Plan, u.Job, sidecar); err != nil {
+		return nil, &refusal{job: u.Job, cause: err}
+	}
+	return sidecar, nil
+}
+
+// runsWith reports whether the serving version of a job, or its running canary, has exactly this sidecar.
+func runsWith(r record.Record, sidecar []byte) bool {
+	has := func(number int) bool {
+		v, ok := r.Version(number)
+		return ok && v.Sidecar == sidecarID(sidecar)
+	}
+	return has(r.Serving) || (r.Running() != nil && has(r.Canary.Version))
+}
+
+// ownedBy tells the plug-in directory whose share of the loads an assignment takes, and returns the assignment.
+func ownedBy(o record.Owner, a *plugindir.Assignment) *plugindir.Assignment {
+	runtag.Of(a).DigestIsProved = true // see contents.module and uploads.spool
+	runtag.Of(a).Customer = o.Customer
+	return a
+}
+
+// resolver is the type of plugindir.Assignment.Resolve.
+type resolver = func(*config.Config, []byte) (config.Resolved, error)
+
+// resolverOf returns what gives the versions of a job their settings, or nil if the job belongs to no plan. A plan may have been
+// lowered since a version was deployed. That version then gets what the plan still allows.
+func resolverOf(job string, o record.Owner) resolver {
+	if !o.Exists() {
+		return nil
+	}
+	return func(c *config.Config, sidecar []byte) (config.Resolved, error) {
+		r, excess, err := c.ResolveInPlan(o.Plan, job, sidecar)
+		if err != nil {
+			return r, err
+		}
+		for _, issue := range excess {
+			issue.Text += "; the handler gets only what the plan allows"
+			r.Warnings = append(r.Warnings, issue)
+		}
+		h := &r.Handler
+		h.Customer = o.Customer
+		// The groups of limits are named by the job, and the earlier customer may have spent their budgets. The owner's ID cannot
+		// tell them apart, because a customer gets a new one by removing its handler.
+		if o.Earlier != "" {
+			h.Limits = slices.Clone(h.Limits)
+			for i := range h.Limits {
+				runtag.Of(&h.Limits[i]).Pool = fmt.Sprintf("%d:%s", o.Since.UnixMilli(), job)
+			}
+		}
+		if shared := config.LimitsOfCustomer(c.Plans[o.Plan], o.Customer); len(shared) > 0 {
+			h.Limits = slices.Concat(h.Limits, shared)
+		}
+		if h.KV != nil {
+			h.KV = new(*h.KV)
+			h.KV.Bucket = o.Bucket()
+		}
+		h.Secrets, err = decrypt(seal.KeysOf(c), job, o)
+		return r, err
+	}
+}
+
+// terms is what the settings of a version depend on, apart from its sidecar. It is zero for a job without a plan.
+type terms struct {
+	owner record.Owner
+	// edition counts the reloads that have changed the owner's plan.
+	edition int
+}
+
+func (t terms) equal(other terms) bool {
+	return t.edition == other.edition && t.owner.Equal(other.owner)
+}
+
+// termsOf returns the terms of a job. The caller holds mu.
+func (f *following) termsOf(j *job) terms {
+	return terms{j.record.Owner, f.editions[j.record.Owner.Plan]}
+}
+
+// notePlans marks the jobs whose plans a reload has changed, added or removed.
+func (f *following) notePlans(now map[string]config.Plan) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	changed := map[string]bool{}
+	for _, plans := range []map[string]config.Plan{f.plans, now} {
+		for name := range plans {
+			old, next := f.plans[name], now[name]
+			if !changed[name] && (!reflect.DeepEqual(old.Handler, next.Handler) || !slices.Equal(old.Customer.Limits, next.Customer.Limits)) {
+				changed[name] = true
+				f.editions[name]++
+			}
+		}
+	}
+	f.plans = now
+	if len(changed) == 0 {
+		return
+	}
+	for name, j := range f.all {
+		if changed[j.record.Owner.Plan] {
+			f.mark(name)
+		}
+	}
+}

@@ -1,0 +1,217 @@
+// Package drafts is the feature that runs a module once with the settings, secrets and stored values of a plan's handler, and
+// without its effects on the host.
+package drafts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/features/customers"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
+)
+
+// Feature describes the drafts.
+var Feature = feature.Feature{Open: open, Routes: []api.Route{
+	{Pattern: "POST /v1/handlers/{job}/try", Roles: api.Deploy, Reach: api.ByJob, Handle: feature.Handle(serve), Operation: api.Operation{
+		ID: "tryDraft", Summary: "Run a draft of a plan's handler once; the module must be the last part", Answer: Report{},
+		Body:       api.FileForm{deploys.MessagePart, deploys.SidecarPart, deploys.SecretsPart, deploys.ModulePart},
+		Parameters: "plan customer", Own: map[string]api.Parameter{"plan": api.Query("string", "The plan of a job that is not deployed yet")}}}}}
+
+const (
+	// The most drafts that a host runs at once.
+	mostOfCustomer, mostInAll = 2, 8
+	maxAnswers                = 1000
+	// A draft has a place while its module arrives, and while it waits for the handler's limits.
+	uploadBudget, limitsBudget = time.Minute, 2 * time.Second
+	// sizeShare is how much larger compile_memory must be than a module, as in the plug-in directory.
+	sizeShare = 8
+)
+
+// Drafts runs the drafts of one host.
+type Drafts struct {
+	site *feature.Site
+	// life ends when the host closes, which ends all drafts.
+	life context.Context
+	// loads has a token for each draft that is being compiled.
+	loads chan struct{}
+
+	mu      sync.Mutex
+	running map[string]*place // by customer
+	total   int
+	ended   sync.WaitGroup
+}
+
+// place counts the drafts of one customer, which are compiled one after the other.
+type place struct {
+	drafts int
+	load   chan struct{}
+}
+
+func open(ctx context.Context, site *feature.Site) (feature.Part, error) {
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	d := &Drafts{site: site, life: life, loads: make(chan struct{}, 2), running: map[string]*place{}}
+	return feature.Part{Value: d, Close: func(context.Context) error {
+		d.mu.Lock()
+		end()
+		d.mu.Unlock()
+		d.ended.Wait()
+		return nil
+	}}, nil
+}
+
+// Message is the part of the form that describes the run.
+type Message struct {
+	Queue   string         `json:"queue,omitempty"`
+	Text    string         `json:"payload,omitempty"`
+	Payload []byte         `json:"payload_base64,omitempty"`
+	Headers drivers.Header `json:"headers,omitempty"`
+	// HTTP answers all requests in place of the servers, unless it is nil.
+	HTTP []standin.Call `json:"http"`
+}
+
+func (m *Message) read(from io.Reader) error {
+	if err := api.DecodeJSON(http.MaxBytesReader(nil, io.NopCloser(from), api.MaxBody), m); err != nil {
+		return fmt.Errorf("the part %s: %w", deploys.MessagePart, err)
+	}
+	if m.Text != "" && len(m.Payload) > 0 {
+		return errors.New("a message has either payload or payload_base64")
+	}
+	m.Payload = append(m.Payload, m.Text...)
+	if len(m.HTTP) > maxAnswers {
+		return fmt.Errorf("http may have %d answers", maxAnswers)
+	}
+	for i := range m.HTTP {
+		if m.HTTP[i].Sent.Set { // nothing would bound the time of the comparisons
+			return errors.New("http: an answer for a draft cannot have sent; choose it by method and url")
+		}
+		if err := m.HTTP[i].Check(engine.Capabilities()[httpCapability]); err != nil {
+			return fmt.Errorf("http: %w", err)
+		}
+	}
+	return nil
+}
+
+func serve(d *Drafts, r *api.Request) (any, error) { return deploys.ForJob(d.try)(r) }
+
+func (d *Drafts) try(r *api.Request, shipper *shipping.Shipper, job string) (any, error) {
+	u, err := deploys.DescribeUpload(r, job)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	defer context.AfterFunc(d.life, cancel)()
+	t := trial{site: d.site, engine: shipper.Engine}
+	var report Report
+	err = deploys.WithForm(r, &u, t.message.read, func() (err error) {
+		if t.handler, t.settings, err = shipper.Draft(ctx, u); err != nil {
+			return err
+		}
+		if err := d.admit(r.Caller, &t); err != nil {
+			return err
+		}
+		own, leave, err := d.enter(t.handler.Customer)
+		if err != nil {
+			return err
+		}
+		defer leave()
+		t.turns = []chan struct{}{own.load, d.loads}
+		module, err := readModule(r, u.Module, t.handler.CompileMemory/sizeShare)
+		if err == nil {
+			report, err = t.run(ctx, module)
+		}
+		return err
+	})
+	r.Audit = []any{"customer", t.handler.Customer, "digest", report.Digest, "outcome", report.Outcome}
+	return report, err
+}
+
+// admit completes the message of a trial, and refuses the trial where a host would not run that message.
+func (d *Drafts) admit(by api.Caller, t *trial) error {
+	c, h, m := d.site.Config(), &t.handler, &t.message
+	queues := slices.DeleteFunc(slices.Sorted(maps.Keys(c.Queues)), func(name string) bool {
+		q := c.Queues[name]
+		return cmp.Or(m.Queue, name) != name || q.Route(h.Job) != h.Job || q.CheckJob(h.Job) != nil ||
+			!(api.Caller{Places: by.Places}).Covers(name, h.Job)
+	})
+	if len(queues) == 0 {
+		return fmt.Errorf("%s runs in no such queue that the token reaches: %w", h.Job, drivers.ErrInvalid)
+	}
+	m.Queue = queues[0]
+	ms := []drivers.Message{{Job: h.Job, Headers: m.Headers, Payload: m.Payload}}
+	owner := func(string) record.Owner { return record.Owner{Customer: h.Customer} }
+	if err := cmp.Or(m.Headers.CheckProducer(), api.Caller{}.BindCustomers(c, owner, m.Queue, ms)); err != nil {
+		return err
+	}
+	m.Headers = ms[0].Headers
+	if len(m.Payload) > h.Payload {
+		return fmt.Errorf("the payload has %d bytes, but the handler takes %s: %w", len(m.Payload), config.FormatSize(uint64(h.Payload)),
+			drivers.ErrTooLarge)
+	}
+	if feature.Of[customers.Customers](d.site.Parts).Paused(h.Customer, h.Plan, m.Queue, h.Job) {
+		return api.WithStatus(http.StatusConflict, fmt.Errorf("the customer %s is paused", h.Customer))
+	}
+	return nil
+}
+
+func readModule(r *api.Request, from io.Reader, most uint64) ([]byte, error) {
+	// This fails only if the connection is closed or has no deadlines.
+	deadline := http.NewResponseController(r.Writer).SetReadDeadline
+	_ = deadline(time.Now().Add(uploadBudget))
+	module, err := io.ReadAll(io.LimitReader(from, int64(most)+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case uint64(len(module)) > most:
+		return nil, shipping.Refuse("a module may have %s, an eighth of the plan's compile_memory", config.FormatSize(most))
+	}
+	_ = deadline(time.Time{}) // or it would end the request
+	return module, nil
+}
+
+// later is the error for a draft that has not run, but may do so later.
+func later(format string, args ...any) error {
+	return api.WithStatus(http.StatusTooManyRequests, shipping.Refuse(format, args...))
+}
+
+// enter takes one of the places for drafts.
+func (d *Drafts) enter(customer string) (own *place, leave func(), err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	own = cmp.Or(d.running[customer], &place{load: make(chan struct{}, 1)})
+	switch {
+	case d.life.Err() != nil:
+		return nil, nil, later("the host is stopping")
+	case own.drafts >= mostOfCustomer || d.total >= mostInAll:
+		return nil, nil, later("a host runs at most %d drafts at once, and %d of one customer; try again later", mostInAll, mostOfCustomer)
+	}
+	d.running[customer] = own
+	own.drafts++
+	d.total++
+	d.ended.Add(1)
+	return own, func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if own.drafts--; own.drafts == 0 {
+			delete(d.running, customer)
+		}
+		d.total--
+		d.ended.Done()
+	}, nil
+}

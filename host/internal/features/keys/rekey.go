@@ -1,0 +1,141 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/journalkey"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+)
+
+// ErrNotReady means that a living host lacks a key.
+var ErrNotReady = errors.New("the hosts are not ready for the key")
+
+// Request is the body of POST /v1/rekey.
+type Request struct {
+	// KeyID is the seal.Key.ID that the caller expects of the host's key, or "".
+	KeyID string `json:"key_id,omitempty"`
+}
+
+// Result reports the work of Rekey. Its fields are those of /v1/rekey in docs/reference/api.md.
+type Result struct {
+	// Jobs, Secrets and JournalParts count what was rewritten.
+	Jobs         int `json:"jobs"`
+	Secrets      int `json:"secrets"`
+	JournalParts int `json:"journal_parts"`
+	// Unreadable counts the values that this host cannot read.
+	Unreadable int `json:"unreadable"`
+	// OldWriters are the hosts that have written with an old key meanwhile.
+	OldWriters []string `json:"old_writers"`
+	// Done is true if nothing needs an old key any more.
+	Done bool `json:"done"`
+}
+
+// rekeyBudget is how long Rekey may take.
+const rekeyBudget = 6 * time.Hour
+
+func serveRekey(k *Keys, r *api.Request) (any, error) {
+	var req Request
+	if err := r.Decode(&req); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	// This fails only if the connection is closed or has no deadlines.
+	_ = http.NewResponseController(r.Writer).SetWriteDeadline(time.Now().Add(rekeyBudget + time.Minute))
+	return k.Rekey(r.Context(), req)
+}
+
+// Rekey rewrites all that the store has under old keys, while hosts go on. Each value is replaced at once, so Rekey can be interrupted
+// and repeated.
+func (k *Keys) Rekey(ctx context.Context, req Request) (Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, rekeyBudget)
+	defer cancel()
+	keys := seal.KeysOf(k.site.Config())
+	switch {
+	case len(keys) == 0:
+		return Result{}, fmt.Errorf("the host has no key under [store]; add one, and restart it: %w", drivers.ErrInvalid)
+	case req.KeyID != "" && req.KeyID != keys[0].ID():
+		return Result{}, fmt.Errorf("%w: host %s runs with another [store] key than its configuration has now; restart it", ErrNotReady, k.site.Name)
+	}
+	before, err := k.oldWriters(ctx, keys)
+	if err != nil {
+		return Result{}, err
+	}
+	done, err := k.rewrite(ctx, keys)
+	if err != nil {
+		return done, err
+	}
+	after, err := k.oldWriters(ctx, keys) // a host may have started meanwhile
+	done.OldWriters = append([]string{}, slices.Compact(slices.Sorted(slices.Values(append(before, after...))))...)
+	done.Done = err == nil && done.Unreadable == 0 && len(done.OldWriters) == 0
+	return done, err
+}
+
+// oldWriters returns the living hosts that write with an old key. The error is ErrNotReady if a host and this one do not
+// understand each other.
+func (k *Keys) oldWriters(ctx context.Context, keys seal.Keys) (names []string, err error) {
+	peers, err := deploys.Peers(ctx, k.site)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range peers {
+		switch unknown := p.Keys == "" && p.Proof == ""; {
+		case unknown && p.Answers: // it has no key, so it uses none of the values
+		case unknown:
+			return nil, fmt.Errorf("%w: host %s runs an older guesthand, which does not say what key it has; upgrade it", ErrNotReady, p.Name)
+		case !p.Reads(keys[0]):
+			return nil, fmt.Errorf("%w: host %s cannot read the new key; add that to its old_keys, and restart it", ErrNotReady, p.Name)
+		case p.WritesWith(keys) < 0:
+			return nil, fmt.Errorf("%w: host %s writes with a key that this one lacks; give all hosts the same keys", ErrNotReady, p.Name)
+		case p.WritesWith(keys) > 0:
+			names = append(names, p.Name)
+		}
+	}
+	return names, nil
+}
+
+func (k *Keys) rewrite(ctx context.Context, keys seal.Keys) (done Result, err error) {
+	c := k.site.Config()
+	for broker, b := range k.journals() {
+		found, err := shipping.Rekey(ctx, k.board(broker), keys) // other hosts may take deploys, even if this one does not
+		if err != nil {
+			return done, fmt.Errorf("rewrite the deployed versions at broker %s: %w", broker, err)
+		}
+		rewritten, unreadable, err := parts.Keys(journalkey.All(c)).Rekey(ctx, b, k.durableSecrets())
+		if err != nil {
+			return done, fmt.Errorf("rewrite the journals at broker %s: %w", broker, err)
+		}
+		done.Jobs += found.OldRecords
+		done.Secrets += found.OldSecrets
+		done.JournalParts += rewritten
+		done.Unreadable += unreadable + found.Foreign + found.Newer
+	}
+	return done, nil
+}
+
+// durableSecrets returns the secrets of each durable handler that has some.
+func (k *Keys) durableSecrets() (all []map[string]string) {
+	sources := []map[string]config.Handler{k.site.Config().Handlers}
+	if shipper := feature.Of[shipping.Shipper](k.site.Parts); shipper != nil { // a trusted sidecar can have secrets too
+		sources = append(sources, shipper.Plugins.Handlers())
+	}
+	for _, handlers := range sources {
+		for _, h := range handlers {
+			if h.Durable != nil && len(h.Secrets) > 0 {
+				all = append(all, h.Secrets)
+			}
+		}
+	}
+	return all
+}

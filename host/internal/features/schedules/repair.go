@@ -1,0 +1,86 @@
+package schedules
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/store/cas"
+)
+
+// repair is called when the store lacks the last change that this host has seen, as after a restore. It makes the lost changes
+// again: all that the host's copy shows, and the removals that it remembers. A later change stays. The caller holds busy.
+func (s *store) repair(ctx context.Context) error {
+	s.log.Warn("the store has lost changes of schedules, so this host writes them back")
+	s.mu.Lock()
+	own := map[string]entry{}
+	for name, sl := range s.slots {
+		e := *sl.entry
+		e.State.Last, e.State.Claim, e.State.Awaited = sl.last, nil, false // the copy lacks the end of that message
+		if e.Revision > s.removed[name] {
+			own[name] = e
+		}
+	}
+	s.mu.Unlock()
+	err := each(ctx, slices.Collect(maps.Values(own)), s.writeBack)
+	if err != nil {
+		return err
+	}
+	if err := s.removeAllAgain(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeBudget)
+	defer cancel()
+	_, err = s.announce(ctx, change{})
+	return err
+}
+
+// noteRemoval remembers a removal, and forgets another one if there are too many. The caller holds busy.
+func (s *store) noteRemoval(name string, at int64) {
+	s.removed[name] = max(at, s.removed[name])
+	for other := range s.removed {
+		if len(s.removed) <= maxStored {
+			break
+		}
+		delete(s.removed, other)
+	}
+}
+
+func (s *store) writeBack(ctx context.Context, own entry) error {
+	ctx, cancel := context.WithTimeout(ctx, storeBudget)
+	defer cancel()
+	return cas.Retry(cas.Jitter(ctx), func() error {
+		there, err := readEntry(ctx, s.bucket, own.parsed.Name)
+		switch {
+		case errors.Is(err, errUnreadable): // a newer host may have written it
+			return nil
+		case err != nil || there != nil && there.Revision >= own.Revision:
+			return err
+		case there == nil:
+			own.text = nil
+		default:
+			own.text = there.text
+		}
+		return own.write(ctx, s.bucket)
+	})
+}
+
+// removeAllAgain repeats the removals that this host remembers. The caller holds busy.
+func (s *store) removeAllAgain(ctx context.Context) error {
+	return each(ctx, slices.Collect(maps.Keys(s.removed)), s.removeAgain)
+}
+
+func (s *store) removeAgain(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, storeBudget)
+	defer cancel()
+	there, err := readEntry(ctx, s.bucket, name)
+	if there != nil && there.Revision < s.removed[name] {
+		err = s.bucket.Delete(ctx, keyOf(name))
+	}
+	if errors.Is(err, drivers.ErrNotFound) || errors.Is(err, errUnreadable) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,41 @@
+package feature_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+
+func TestFeaturesCloseInReverseOrder(t *testing.T) {
+	var closed []int
+	var list feature.List
+	errFull := errors.New("the disk is full")
+	for i := range 4 {
+		list = append(list, feature.Feature{Open: func(_ context.Context, s *feature.Site) (feature.Part, error) {
+			stagetest.Equal(t, "whether it finds an earlier feature", feature.Of[int](s.Parts) != nil, i > 0)
+			if i == 2 {
+				return feature.Part{}, errFull
+			}
+			return feature.Part{Value: &i, Close: func(context.Context) error { closed = append(closed, i); return errFull }}, nil
+		}})
+	}
+	var s feature.Site
+	stagetest.Equal(t, "Open()", list.Open(t.Context(), &s), errFull)
+	stagetest.Equal(t, "whether Close() reports the errors", errors.Is(s.Parts.Close(t.Context()), errFull), true)
+	stagetest.Equal(t, "the closed features", closed, []int{1, 0})
+}
+
+func TestAnEntryHasTheFieldsOfAllParts(t *testing.T) {
+	type own struct{ Worker string }
+	type format struct{ Format int }
+	text := stagetest.Must(json.Marshal(feature.Parts{{}, {Entry: format{2}}}.Entry(own{"a"})))(t)
+	stagetest.Equal(t, "the entry", string(text), `{"Format":2,"Worker":"a"}`)
+}

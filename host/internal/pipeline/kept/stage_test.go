@@ -1,0 +1,93 @@
+package kept_test
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+)
+
+func TestHandlerDoesNotSeeTheTicket(t *testing.T) {
+	for _, keeps := range []stage.Stage{kept.Stage(nil), kept.Stage(func(string) *kept.Store { return nil })} {
+		sent := drivers.Header{abi.HeaderTicket: {"t"}, "A": {"b"}}
+		a := &stage.Attempt{Input: engine.Input{Headers: sent}, Queue: &stage.Queue{}}
+		stagetest.GoesOn(t, "BeforeRun()", keeps.BeforeRun(t.Context(), a))
+		stagetest.Equal(t, "the handler's headers", a.Input.Headers, drivers.Header{"A": {"b"}})
+		stagetest.Equal(t, "the message's ticket", sent[abi.HeaderTicket], []string{"t"})
+		stagetest.Equal(t, "BeforeSettle() without a store", stage.List{keeps}.BeforeSettle([]*stage.Attempt{a}, time.Now()), nil)
+		stage.List{keeps}.Settled(a)
+	}
+}
+
+func TestStageKeepsEnds(t *testing.T) {
+	s := stagetest.New(t, "", "")
+	file := kept.NewFile(filepath.Join(t.TempDir(), "results.db"), 1<<20, true)
+	store := kept.New(kept.Options{Keep: time.Hour, Max: 1 << 20, File: file, Logger: s.Log.Logger()})
+	t.Cleanup(func() { store.Close(); stagetest.OK(t, "closing the file", file.Close()) })
+	keeps := kept.Stage(func(string) *kept.Store { return store })
+	for _, tc := range []struct {
+		id   string // "": the id is made for this send
+		end  func(kept.Ref) stage.End
+		want string
+	}{
+		{"a", func(kept.Ref) stage.End { return stage.Success() }, `success "out" <nil>`},
+		{"b", func(kept.Ref) stage.End { return stage.Cancelled("") }, `cancelled "" <nil>`},
+		{"c", func(kept.Ref) stage.End { return stage.Merged("merged", "7", "t") }, `merged "" &{ job 7 t}`},
+		{"d", func(r kept.Ref) stage.End { return stage.Merged("merged", r.ID, "") }, `merged "" &{ job d }`},
+		{"e", func(r kept.Ref) stage.End { return stage.Merged("merged", r.ID, r.Ticket) }, "not kept"},
+		{"", func(r kept.Ref) stage.End { return stage.Merged("merged", r.ID, "") }, "not kept"},
+		{"", func(kept.Ref) stage.End { return stage.Merged("merged", "7", "") }, `merged "" &{ job 7 }`},
+	} {
+		m := stagetest.Must(kept.Stamp(drivers.Message{ID: tc.id, Job: "job"}))(t)
+		a := s.Attempt(drivers.Delivery{ID: m.ID, Headers: m.Headers})
+		ref, _ := kept.RefOf("q", a.Delivery)
+		a.Result.Output = []byte("out")
+		a.SetEnd(tc.end(ref))
+		read := func() string {
+			end := stagetest.Must(store.End(t.Context(), ref))(t)
+			if end == nil {
+				return "not kept"
+			}
+			if end.Into != nil {
+				end.Into.Queue = ""
+			}
+			return fmt.Sprintf("%s %q %v", end.Row.Outcome, end.Row.Result, end.Into)
+		}
+		for range 2 { // the first settlement fails
+			stagetest.Equal(t, "BeforeSettle()", keeps.BeforeSettle([]*stage.Attempt{s.Attempt(drivers.Delivery{}), a}, time.Now()), nil)
+		}
+		stagetest.Equal(t, "the end before the settlement", read(), "not kept")
+		keeps.Settled(a)
+		stagetest.Equal(t, "the end of message "+m.ID, read(), tc.want)
+	}
+}
+
+// The settlement is shared with other customers, so it must find a customer's large result stored already.
+func TestStageKeepsALargeResultAhead(t *testing.T) {
+	s := stagetest.New(t, "", "")
+	file := kept.NewFile(filepath.Join(t.TempDir(), "results.db"), 1<<20, true)
+	store := kept.New(kept.Options{Keep: time.Hour, Max: 1 << 20, File: file, Logger: s.Log.Logger()})
+	t.Cleanup(func() { store.Close(); stagetest.OK(t, "closing the file", file.Close()) })
+	keeps := kept.Stage(func(string) *kept.Store { return store })
+	for plan, want := range map[string]byte{"basic": 'a', "": 'b'} {
+		m := stagetest.Must(kept.Stamp(drivers.Message{Job: "job"}))(t)
+		a := s.Attempt(drivers.Delivery{ID: m.ID, Headers: m.Headers})
+		a.Handler.Plan = plan
+		a.SetEnd(stage.Success())
+		a.Result.Output = bytes.Repeat([]byte("a"), 100<<10)
+		stagetest.Equal(t, "Persist()", keeps.Persist(a), nil)
+		a.Result.Output[0] = 'b'
+		keeps.BeforeSettle([]*stage.Attempt{a}, time.Now())
+		keeps.Settled(a)
+		ref, _ := kept.RefOf("q", a.Delivery)
+		stagetest.Equal(t, "the first byte in plan "+plan, stagetest.Must(store.End(t.Context(), ref))(t).Row.Result[0], want)
+	}
+}

@@ -1,0 +1,151 @@
+package stage
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
+)
+
+// Row describes an attempt that has ended, for the ledger and for the message's sender.
+func (a *Attempt) Row() ledger.Row {
+	end := a.End()
+	tally := a.Decision().Tally
+	return ledger.Row{
+		ID: a.ID, Key: a.Key, Queue: a.Queue.Name, Job: a.Job, Name: a.ownName(), Attempt: a.Number(),
+		Failures: tally.Failures, Delays: tally.Delays, Outcome: end.Word(),
+		Cause: end.CauseWord(), Code: end.CodeOrNone(), Delay: end.Outcome.Delay, Error: a.ErrorText(),
+		Log: a.Result.Log, Result: a.Result.Output, Started: a.Result.Started, Finished: a.finishedAt(), Settlement: a.settlement(),
+		Digest: a.Digest, Worker: a.Queue.Host.Name, Customer: a.Customer(), Awaits: a.awaitedSignal(), CPU: a.Result.CPU,
+	}
+}
+
+// LedgerRow is Row with the details that only the ledger keeps.
+func (a *Attempt) LedgerRow() ledger.Row {
+	row := a.Row()
+	row.Links = a.links()
+	row.Log = a.Result.KeptLog
+	// Most messages succeed at once and send nothing. They are trees of their own, and the mark would slow a drain.
+	if row.Attempt != 1 || !Succeeded(a.end.End) || a.Repeated || a.sent != nil || tree.Named(a.Delivery) {
+		row.Tree = tree.Root(a.Queue.Name, a.Delivery)
+	}
+	row.Alias = tree.Alias(a.Delivery)
+	return row
+}
+
+// maxName is how much of the name of a message's job a row has, in bytes.
+const maxName = 256
+
+// ownName returns the job that the message names, or "" if that is its handler.
+func (a *Attempt) ownName() string {
+	if a.Delivery.Job == a.Job {
+		return ""
+	}
+	return drivers.Abridge(a.Delivery.Job, maxName)
+}
+
+// Number returns which run of the message this attempt was. If there was no run, it returns the number of the previous run.
+func (a *Attempt) Number() int {
+	n := a.Facts.Tally.Attempt()
+	if a.Result.Started.IsZero() {
+		n--
+	}
+	return n
+}
+
+// ErrorText returns the reason if the message becomes a dead letter or is spared, and otherwise the error of the run.
+func (a *Attempt) ErrorText() string {
+	decision := a.Decision()
+	if (decision.Verdict == drivers.Dead || a.Spared()) && decision.Reason != "" {
+		return decision.Reason
+	}
+	return a.end.Text
+}
+
+// ErrorLine returns ErrorText, or its summary if it has several lines.
+func (a *Attempt) ErrorLine() string {
+	text := a.ErrorText()
+	return cmp.Or(causes.Summary(text), text)
+}
+
+// settlement returns the ledger's word for the verdict.
+func (a *Attempt) settlement() string {
+	switch a.Decision().Verdict {
+	case drivers.Ack:
+		return ledger.Acked
+	case drivers.Dead:
+		return ledger.DeadLettered
+	case drivers.Reject:
+		return ledger.Rejected
+	case drivers.Requeue:
+		if Failed(a.end.End) {
+			return ledger.Retried
+		}
+		return ledger.Delayed
+	}
+	return ledger.None
+}
+
+// awaitedSignal returns the name of the signal that the message waits for after this run, or "". The run's text quotes that
+// name, unless the name contains a secret. A name with a secret must not reach the ledger.
+func (a *Attempt) awaitedSignal() string {
+	if a.settlement() != ledger.Delayed || !strings.Contains(a.end.Text, strconv.Quote(a.Result.Awaits)) {
+		return ""
+	}
+	return a.Result.Awaits
+}
+
+// finishedAt returns the time of the ledger's row: now, but no later than the message's next run could begin. The next run may
+// end before the broker has confirmed this attempt's settlement, and the ledger orders runs by this time.
+func (a *Attempt) finishedAt() time.Time {
+	now := time.Now()
+	decision := a.Decision()
+	if decision.Verdict != drivers.Requeue || a.Result.Started.IsZero() {
+		return now
+	}
+	next := a.Result.Started.Add(a.Result.Duration).Add(decision.Delay)
+	if next.Before(now) {
+		return next
+	}
+	return now
+}
+
+// Customer returns the customer of the handler if it has one, and otherwise that of the message.
+func (a *Attempt) Customer() string {
+	if a.Handler != nil && a.Handler.Customer != "" {
+		if customer, earlier := a.Queue.earlierCustomer(a.Job, a.Delivery); earlier {
+			return customer
+		}
+		return a.Handler.Customer
+	}
+	switch { // finding it may parse the payload
+	case a.knowsCustomer:
+	case a.Handler != nil: // which has no owner
+		a.customer = a.Queue.customerNamedIn(a.Delivery)
+	default:
+		a.customer = a.Queue.Customer(a.Delivery)
+	}
+	a.knowsCustomer = true
+	return a.customer
+}
+
+// Customer returns the customer that a message belongs to, or "". Package whose has the rule.
+func (q *Queue) Customer(d *drivers.Delivery) string {
+	if owner := q.Host.CustomerOf(q.Config().Route(d.Job)); owner != "" {
+		if customer, earlier := q.earlierCustomer(q.Config().Route(d.Job), d); earlier {
+			return customer
+		}
+		return owner
+	}
+	return q.customerNamedIn(d)
+}
+
+func (q *Queue) customerNamedIn(d *drivers.Delivery) string {
+	return whose.Named(q.Host.Config(), q.Config(), d)
+}

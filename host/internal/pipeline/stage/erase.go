@@ -1,0 +1,28 @@
+package stage
+
+import (
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
+)
+
+// Past knows the customers that have left. Its functions may be nil.
+type Past struct {
+	// Erased is for Queue.Erased.
+	Erased func(*Queue, *drivers.Delivery) bool
+	Owners whose.Owners
+}
+
+// Erased reports whether a message was sent before its customer was erased. Nothing may be kept of it.
+func (q *Queue) Erased(d *drivers.Delivery) bool {
+	return q.Host.Past.Erased != nil && q.Host.Past.Erased(q, d)
+}
+
+// earlierCustomer returns the customer of a message that was sent before another customer has taken the name of its job.
+func (q *Queue) earlierCustomer(job string, d *drivers.Delivery) (customer string, earlier bool) {
+	owners := q.Host.Past.Owners
+	if owners == nil || !owners(job).CameAfter(tree.FirstSent(d)) {
+		return "", false
+	}
+	return owners.Message(q.Host.Config(), q.Config(), d), true
+}

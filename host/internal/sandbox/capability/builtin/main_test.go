@@ -1,0 +1,16 @@
+package builtin_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) {
+	confined := loopbacktest.Confine(m)
+	builtin.All = append(builtin.All, reverse)
+	os.Exit(pgtest.Run(confined))
+}

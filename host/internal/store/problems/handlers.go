@@ -1,0 +1,120 @@
+package problems
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/fleet/vet"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/health"
+	"github.com/guesthand/guesthand/host/plugindir"
+)
+
+// A job is failing if its last failingRuns runs failed, the last of them less than failingFor ago.
+const (
+	failingRuns = 10
+	failingFor  = 15 * time.Minute
+)
+
+// OfHandlers lists jobs that are failing or in trouble, modules that cannot be used, and jobs whose messages wait for a
+// module. refused returns when the newest module of a job was refused.
+func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Problem) {
+	waiting := unhandled(wk)
+	for _, s := range wk.Plugins.Status() {
+		f, _ := wk.LastFailure(s.Job)
+		if f.Retried >= failingRuns && time.Since(f.At) < failingFor {
+			p := New(Failing, "", s.Job, "", f.Since.UTC()) // the same problem, whatever the latest error is
+			p.Text, _, _ = strings.Cut(cmp.Or(f.Text, "its runs fail"), "\n")
+			p.Count = f.Retried
+			all = append(all, p)
+		}
+		all = append(all, troubles(wk, s.Job)...)
+		w := waiting[s.Job]
+		delete(waiting, s.Job) // it has a module, which may still be loading
+		if s.Error == "" {
+			continue
+		}
+		text := "its module cannot be used: " + s.Error
+		if s.State == plugindir.Ready {
+			text = "its new version cannot be used, so the old one stays: " + s.Error
+		}
+		p := New(Broken, "", s.Job, text, refused(s.Job))
+		if w != nil {
+			p.Count = w.Count
+		}
+		all = append(all, p)
+	}
+	for _, p := range waiting {
+		all = append(all, *p)
+	}
+	return all
+}
+
+// troubles lists what is wrong with the runs of a job's current version, although they do not fail.
+func troubles(wk *worker.Worker, job string) (all []Problem) {
+	plugin, _ := wk.Plugins.Acquire(job)
+	if plugin == nil {
+		return nil
+	}
+	defer plugin.Release()
+	var found []health.Trouble
+	if !plugin.Idle() {
+		found = plugin.Module().Troubles()
+	}
+	for _, t := range found {
+		kind := Refused
+		if t.CutOff {
+			kind = Interrupted
+		} else if t.Starting {
+			kind = Starting
+		}
+		p := New(kind, "", job, t.What, t.First) // the same problem, whatever the latest cause is
+		p.Text += ": " + t.Cause
+		p.Count = t.Count
+		p.Last = t.Last
+		all = append(all, p)
+	}
+	for _, d := range vet.Unscheduled(wk.Config(), plugin.Handler(), plugin.Program()) {
+		text := "its periodic job " + d.Name + " has no schedule, so it never runs; guesthand check prints one"
+		all = append(all, New(Unscheduled, "", job, text, time.Time{}))
+	}
+	for _, text := range vet.LackingPackages(plugin.Handler(), plugin.Program()) {
+		all = append(all, New(Lacking, "", job, text, time.Time{}))
+	}
+	return all
+}
+
+// unhandled returns a problem for each job that has no handler here, although a queue or a message needs it.
+func unhandled(wk *worker.Worker) map[string]*Problem {
+	missing := map[string]*Problem{}
+	served := map[string]bool{}
+	add := func(queue, job string) *Problem {
+		if _, asked := served[job]; !asked {
+			withheld := wk.Withheld != nil && wk.Withheld(job) // that is a problem of its own, which a deploy must not cover up
+			if served[job] = withheld || wk.HasHandler(job); !served[job] {
+				missing[job] = new(New(NoHandler, queue, job, "there is no module for it in the plug-in directory", time.Time{}))
+			}
+		}
+		return missing[job]
+	}
+	for name, q := range wk.Config().Queues {
+		if q.Handler != "" {
+			add(name, q.Handler)
+		}
+	}
+	_, held := wk.Held(ledger.Filter{})
+	for _, w := range held {
+		if w.Why == worker.WhyRunning {
+			continue
+		}
+		if p := add(w.Queue, w.Job); p != nil {
+			p.Count++
+			if p.First.IsZero() || w.Since.Before(p.First) {
+				p.First = w.Since
+			}
+		}
+	}
+	return missing
+}
