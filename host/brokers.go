@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	internal "github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/features/deadroom"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
@@ -79,7 +79,7 @@ func (b *Brokers) Queue(ctx context.Context, name string) (drivers.Queue, error)
 	}
 	o := b.queues
 	o.Name, o.Lease, o.Create, o.Names = name, c.Lease, c.Create, c.Names
-	o.DeadKeep, o.DeadMax, o.Worker = c.DeadKeep, deadroom.BrokerBound(b.config, c), b.options.Worker
+	o.DeadKeep, o.DeadMax, o.Worker = c.DeadKeep, dead.BrokerBound(b.config, c), b.options.Worker
 	o.Format = c.Format
 	o.Fair = c.Fair != ""
 	q, err := d.OpenQueue(ctx, o)

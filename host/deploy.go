@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -15,7 +16,7 @@ const programToken = "[program]"
 
 // DeployFrom is Deploy for a module that is still arriving.
 func (h *Host) DeployFrom(job string, module io.Reader) error {
-	return h.shipping.DeployLater(shipping.Upload{Job: job, Module: module, Token: programToken}, shipping.Scope{})
+	return h.shipping.DeployLater(shipping.Upload{Job: job, Module: module, Token: programToken}, whose.Scope{})
 }
 
 // Shipping returns the host's versions of handlers, for the API. Its type is internal, and may change.

@@ -16,8 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
-	"github.com/guesthand/guesthand/host/internal/features/builtin"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/features/results"
@@ -80,11 +79,11 @@ func (o *Operations) openFeatures(ctx context.Context, running *feature.Host) er
 	if running != nil {
 		known = func() *shipping.Owners { return &feature.Of[shipping.Shipper](o.Features()).Owners }
 	}
-	o.owners = func(job string) record.Owner { return known().Of(job) }
+	o.owners = func(job string) whose.Owner { return known().Of(job) }
 	o.features = feature.Site{Name: b.options.Worker, Config: o.config, Log: o.logger(), Peers: o.peers, Known: b.known, Queue: b.Queue,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.bucket(broker, o) },
 		Send:   o.sendMetered, Publish: o.publish, Lookup: o.lookup, Owners: o.owners, Stores: o.stores, Host: running}
-	err := builtin.All.Open(ctx, &o.features)
+	err := features.All.Open(ctx, &o.features)
 	o.results = feature.Of[results.Results](o.Features())
 	o.quota = feature.Of[quota.Quota](o.Features())
 	return err

@@ -160,7 +160,7 @@ var workerMayImport = []string{"host/internal/config", "host/engine", "host/even
 	"host/internal/store/tree", "host/internal/base/runtag", "host/internal/pipeline/stage", policy}
 
 // features has the list of the features. Its test adds one to a whole host.
-const features = "host/internal/features/builtin"
+const features = "host/internal/features"
 
 // builders make modules from source code. They know the names of packages, some of which are those of brokers.
 const builders = "host/internal/build"

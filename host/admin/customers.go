@@ -7,9 +7,9 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
@@ -35,11 +35,11 @@ func (c caller) seesCause(cause causes.Cause) bool {
 type configuredHost interface{ Config() *config.Config }
 
 // ownerOf returns the owner of a job, which is zero if the job belongs to no plan.
-func (s *Server) ownerOf(job string) record.Owner {
+func (s *Server) ownerOf(job string) whose.Owner {
 	if h, ok := s.host.(deploys.Host); ok {
 		return h.Shipping().Owners.Of(job)
 	}
-	return record.Owner{}
+	return whose.Owner{}
 }
 
 var _ deploys.Host = (*host.Host)(nil)

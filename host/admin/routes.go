@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
@@ -24,7 +24,7 @@ func (s *Server) routes() (all []route) {
 	for _, rt := range s.ownRoutes() {
 		all = append(all, route{api.Route{Pattern: rt.pattern, Roles: rt.roles, Reach: rt.reach, Operation: operations[rt.pattern]}, rt.handle})
 	}
-	for _, f := range builtin.All {
+	for _, f := range features.All {
 		for _, rt := range f.Routes {
 			all = append(all, route{rt, s.serve(rt)})
 		}

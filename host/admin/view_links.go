@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 
-	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
@@ -17,7 +17,7 @@ type linkFilter struct {
 
 func newLinkFilter(ctx context.Context, host Host, runs lister[ledger.Row]) *linkFilter {
 	f := &linkFilter{runs: runs, messages: map[ledger.Link]*ledger.Link{}}
-	for _, feature := range builtin.All {
+	for _, feature := range features.All {
 		if feature.Links != nil {
 			f.features = append(f.features, feature.Links(ctx, host, callerIn(ctx).Caller))
 		}

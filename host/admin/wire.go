@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
@@ -47,7 +47,7 @@ var knownErrors = sync.OnceValue(func() []api.Error {
 		{Err: drivers.ErrInvalid, Code: "invalid"},
 		{Err: drivers.ErrQuota, Code: "quota"},
 	}
-	for _, f := range builtin.All {
+	for _, f := range features.All {
 		all = append(all, f.Errors...)
 	}
 	return all

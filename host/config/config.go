@@ -8,7 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/features"
 )
 
 const (
@@ -30,25 +30,25 @@ func Find(flag string) (file string, err error) { return config.Find(flag) }
 // Load reads a configuration file. For "" it returns Defaults. Mistakes in the file are an *Error.
 // Variables come from the environment, else from a DotEnv file in one of envDirs, else from the one beside the file.
 func Load(file string, kinds []*drivers.Kind, envDirs ...string) (*Config, error) {
-	return config.Load(file, kinds, builtin.All.Settings(), envDirs...)
+	return config.Load(file, kinds, features.All.Settings(), envDirs...)
 }
 
 // LoadOffline is Load for a machine that lacks what the host has. It reads no secret: the result has placeholders. A variable,
 // certificate or folder that is missing is listed in Unchecked, and is not a mistake. A host must not run on the result.
 func LoadOffline(file string, kinds []*drivers.Kind, envDirs ...string) (*Config, error) {
-	return config.LoadOffline(file, kinds, builtin.All.Settings(), envDirs...)
+	return config.LoadOffline(file, kinds, features.All.Settings(), envDirs...)
 }
 
 // Parse reads a configuration from data. file is its name in issues. Relative paths start in the file's
 // directory. kinds are the known drivers; error texts suggest the first one. The error is an *Error with all
 // mistakes.
 func Parse(file string, data []byte, getenv func(string) (string, bool), kinds []*drivers.Kind) (*Config, error) {
-	return config.Parse(file, data, getenv, kinds, builtin.All.Settings()...)
+	return config.Parse(file, data, getenv, kinds, features.All.Settings()...)
 }
 
 // Defaults returns the configuration without a file: no brokers, no queues, and the default of every other key.
 // Relative paths start in the working directory.
-func Defaults() *Config { return config.Defaults(builtin.All.Settings()...) }
+func Defaults() *Config { return config.Defaults(features.All.Settings()...) }
 
 // DefaultHTTP returns the defaults of an http table. They allow no server.
 func DefaultHTTP() HTTP { return config.DefaultHTTP() }
@@ -73,7 +73,7 @@ func Diff(old, new *Config) (applies, needsRestart []string) { return config.Dif
 // Schema returns a JSON Schema of the configuration file, for editors. kinds are the known drivers. The schema has the keys, their
 // types and their descriptions. Only Load finds every mistake.
 func Schema(kinds []*drivers.Kind) ([]byte, error) {
-	return config.Schema(kinds, builtin.All.Settings())
+	return config.Schema(kinds, features.All.Settings())
 }
 
 // SidecarSchema is Schema for a sidecar. It has the keys of all sidecars, including trusted ones and those within a plan.

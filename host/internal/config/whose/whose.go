@@ -9,13 +9,12 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
 // Owners returns the owner of a job's handler, which is zero if the job belongs to no plan. If it is nil, no job has an owner.
-type Owners func(job string) record.Owner
+type Owners func(job string) Owner
 
 // Of returns the customer that a job's handler belongs to, or "". A message that was sent before that customer took the job's
 // name is not that customer's. sent may be zero.

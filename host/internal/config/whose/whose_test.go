@@ -9,7 +9,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -17,8 +16,8 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 func TestCustomerOfALetter(t *testing.T) {
 	taken := time.Unix(1000, 0)
-	owners := whose.Owners(func(job string) record.Owner {
-		return map[string]record.Owner{"sync": {Customer: "owner", Since: taken}}[job]
+	owners := whose.Owners(func(job string) Owner {
+		return map[string]Owner{"sync": {Customer: "owner", Since: taken}}[job]
 	})
 	c := &config.Config{Customer: "json:/customer"}
 	q := &config.Queue{Fair: "header:Turn", Jobs: map[string]string{"alias": "sync"}}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
@@ -49,7 +50,7 @@ type Holdings struct {
 // jobsOf returns the jobs of a customer that a token with a limit may remove, with the removed ones.
 func (c *Customers) jobsOf(customer string, l limit) []shipping.OwnedJob {
 	return slices.DeleteFunc(c.shipper().Owners.All(), func(j shipping.OwnedJob) bool {
-		return j.Customer != customer || !api.Caller{Places: l.Places}.Names(j.Job) || !shipping.Scope{Plans: l.Plans}.Covers(j.Owner)
+		return j.Customer != customer || !api.Caller{Places: l.Places}.Names(j.Job) || !whose.Scope{Plans: l.Plans}.Covers(j.Owner)
 	})
 }
 
@@ -169,7 +170,7 @@ func (c *Customers) removeHandlers(ctx context.Context, customer string, by api.
 			continue
 		}
 		// The scope keeps the removal from a job that has got another customer meanwhile.
-		own := shipping.Within(ctx, shipping.Scope{Token: by.Name, Plans: []string{j.Plan}, Customer: customer})
+		own := shipping.Within(ctx, whose.Scope{Token: by.Name, Plans: []string{j.Plan}, Customer: customer})
 		removing.Go(func() error {
 			_, err := c.shipper().Remove(own, j.Job, shipping.Removal{Token: by.Name})
 			return err

@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -19,7 +19,7 @@ const paused admit.Reason = "customer-paused"
 
 // covers reports whether a job of a queue is within a limit.
 func (c *Customers) covers(l limit, queue, job string) bool {
-	return api.Caller{Places: l.Places, Scope: shipping.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}.Covers(queue, job)
+	return api.Caller{Places: l.Places, Scope: whose.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}.Covers(queue, job)
 }
 
 // means reports whether a message of the mark's customer is within its limit, and was sent before it.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
@@ -23,22 +22,11 @@ import (
 var Feature = feature.Feature{Open: open}
 
 const (
-	// spareLetters is how many letters more than dead.max a broker takes. They absorb a burst until the hosts have made room.
-	spareLetters = 8192
 	// lookEvery is the time between two looks at a queue in which messages die slowly.
 	lookEvery = time.Second
 	// admitTime is how long a batch of settlements waits for room. Then its dead letters step aside, and come again later.
 	admitTime = 250 * time.Millisecond
 )
-
-// BrokerBound returns the most dead letters that the broker of a queue is to keep, or 0 for any number.
-func BrokerBound(c *config.Config, q config.Queue) int {
-	// Brokers without values cannot browse their letters either. A volatile broker has a bound of its own.
-	if kind := c.Brokers[q.Broker].Kind; len(c.Plans) == 0 || q.DeadMax == 0 || !kind.Values || kind.Volatile {
-		return q.DeadMax
-	}
-	return q.DeadMax + spareLetters
-}
 
 type rooms struct {
 	site    *feature.Site

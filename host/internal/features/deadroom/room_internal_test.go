@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -113,7 +114,7 @@ func twoHosts(deadMax int) (hosts []*room) {
 }
 
 func TestLargestHolderLosesItsOldest(t *testing.T) {
-	for name, bound := range map[string]int{"the broker has spare room": 100 + spareLetters, "it has none": 100} {
+	for name, bound := range map[string]int{"the broker has spare room": 100 + dead.SpareLetters, "it has none": 100} {
 		t.Run(name, func(t *testing.T) {
 			b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: bound}}, twoHosts(100)
 			b.bury(hosts, "acme", 20, 10)
@@ -130,7 +131,7 @@ func TestLargestHolderLosesItsOldest(t *testing.T) {
 }
 
 func TestLargeLettersGiveWayToManySmallOnes(t *testing.T) {
-	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 1000 + spareLetters, MaxBytes: 8 << 20}}, twoHosts(1000)
+	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 1000 + dead.SpareLetters, MaxBytes: 8 << 20}}, twoHosts(1000)
 	b.bury(hosts, "acme", 300, 10)
 	b.bury(hosts, "eve", 100, 500<<10)
 	b.want("acme", 300, 300)
@@ -138,7 +139,7 @@ func TestLargeLettersGiveWayToManySmallOnes(t *testing.T) {
 }
 
 func TestReplayedLettersCountForNoCustomer(t *testing.T) {
-	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 100 + spareLetters}}, twoHosts(100)
+	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 100 + dead.SpareLetters}}, twoHosts(100)
 	b.bury(hosts, "acme", 90, 10)
 	b.remove(func(l drivers.DeadLetter) bool { return l.Entry >= entryOf(30) })
 	b.bury(hosts, "eve", 80, 10)
@@ -148,7 +149,7 @@ func TestReplayedLettersCountForNoCustomer(t *testing.T) {
 
 // PostgreSQL can commit letters later than newer ones, which a host has read by then.
 func TestLateLettersAreFound(t *testing.T) {
-	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 100 + spareLetters}}, twoHosts(100)
+	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 100 + dead.SpareLetters}}, twoHosts(100)
 	b.bury(hosts, "acme", 40, 10)
 	late := make([]drivers.DeadLetter, 200)
 	for i := range late {
@@ -163,7 +164,7 @@ func TestLateLettersAreFound(t *testing.T) {
 }
 
 func TestCustomersShareAnEighthOfTheBroker(t *testing.T) {
-	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 1000 + spareLetters}, bytes: 80 << 20}, twoHosts(1000)
+	b, hosts := &broker{t: t, bound: drivers.BucketSize{MaxKeys: 1000 + dead.SpareLetters}, bytes: 80 << 20}, twoHosts(1000)
 	b.bury(hosts, "", 30, 1<<20)
 	b.bury(hosts, "acme", 100, 10)
 	b.bury(hosts, "acme", 9, 1<<20)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 )
 
 const (
@@ -69,11 +70,11 @@ func (r *room) measure(ctx context.Context, q queue) (s state, err error) {
 	s = state{letters: level{int64(size.Keys), unbounded, unbounded}, bytes: level{size.Bytes, unbounded, unbounded},
 		owned: level{r.owned(), unbounded, unbounded}, sized: ok}
 	if bound := int64(size.MaxKeys); bound > 0 {
-		s.letters.limit = bound - min(spareLetters, bound/4)
+		s.letters.limit = bound - min(dead.SpareLetters, bound/4)
 		if r.deadMax > 0 {
 			s.letters.limit = min(s.letters.limit, r.deadMax)
 		}
-		s.letters.spare = min(spareLetters, bound-s.letters.limit)
+		s.letters.spare = min(dead.SpareLetters, bound-s.letters.limit)
 	}
 	if size.MaxBytes > 0 {
 		s.bytes.spare = min(spareBytes, size.MaxBytes/2)

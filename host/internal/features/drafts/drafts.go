@@ -17,9 +17,9 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -155,7 +155,7 @@ func (d *Drafts) admit(by api.Caller, t *trial) error {
 	}
 	m.Queue = queues[0]
 	ms := []drivers.Message{{Job: h.Job, Headers: m.Headers, Payload: m.Payload}}
-	owner := func(string) record.Owner { return record.Owner{Customer: h.Customer} }
+	owner := func(string) whose.Owner { return whose.Owner{Customer: h.Customer} }
 	if err := cmp.Or(m.Headers.CheckProducer(), api.Caller{}.BindCustomers(c, owner, m.Queue, ms)); err != nil {
 		return err
 	}

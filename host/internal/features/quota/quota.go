@@ -17,7 +17,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -130,7 +130,7 @@ func (q *Quota) Send(ctx context.Context, queue string, ms []drivers.Message, se
 	}
 	settings := q.site.Config().Queues[queue]
 	sent := make([]drivers.Sent, len(ms))
-	owners := make([]record.Owner, len(ms))
+	owners := make([]whose.Owner, len(ms))
 	var admitted []drivers.Message
 	var places []int
 	for i, m := range ms {
@@ -163,7 +163,7 @@ func (q *Quota) Send(ctx context.Context, queue string, ms []drivers.Message, se
 }
 
 // reserve counts a message before it is sent, so that simultaneous sends cannot pass the bound together.
-func (q *Quota) reserve(queue string, o record.Owner, size int64) error {
+func (q *Quota) reserve(queue string, o whose.Owner, size int64) error {
 	if !o.Exists() {
 		return nil
 	}

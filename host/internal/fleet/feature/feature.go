@@ -1,6 +1,6 @@
 // Package feature is the contract between the host and its features, such as schedules or deploys.
 //
-// A feature describes itself in one Feature, in its own folder, and has one line in the list of package builtin. From that list the
+// A feature describes itself in one Feature, in its own folder, and has one line in the list of package features. From that list the
 // configuration gets its settings, the API its routes, and the host what it opens, runs and closes.
 package feature
 

@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/features"
 )
 
 // documented is a route in docs/reference/api.md.
@@ -93,7 +93,7 @@ func TestAPIPageHasEveryRoute(t *testing.T) {
 	for _, m := range muxRoute.FindAllStringSubmatch(string(code), -1) {
 		routes = append(routes, m[1])
 	}
-	for _, f := range builtin.All {
+	for _, f := range features.All {
 		for _, rt := range f.Routes {
 			routes = append(routes, rt.Pattern)
 		}

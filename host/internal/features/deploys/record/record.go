@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 )
 
 // Format is the format of a Record, and of the other values that hosts store about deploys.
@@ -47,7 +49,7 @@ type Record struct {
 	// UsesFile is true in a shared record if the job has returned to the plug-in directory.
 	UsesFile bool `json:"uses_file,omitempty"`
 	// Owner is zero unless the job was deployed within a plan. After a removal it stays, without its secrets.
-	Owner Owner `json:"owner,omitzero"`
+	Owner whose.Owner `json:"owner,omitzero"`
 	// Checks say with which settings a module has started, so that a new host need not start it. There are at most two, by the
 	// beginning of the module's digest. Copies of a record share the map.
 	Checks map[string]string `json:"checks,omitempty"`

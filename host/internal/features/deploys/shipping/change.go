@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
@@ -213,7 +214,7 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 				next.Canary = nil // its error may quote a message
 			}
 			if how.UseFile {
-				next.Owner = record.Owner{}
+				next.Owner = whose.Owner{}
 			}
 		}
 		var err error
@@ -250,7 +251,7 @@ func (s *Shipper) warnOfSchedules(job string, how Removal) string {
 		job, strings.Join(names, ", "))
 }
 
-func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scope Scope) error {
+func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scope whose.Scope) error {
 	troubled := s.store != nil && slices.ContainsFunc(s.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == r.Job })
 	_, configured := s.config().Handlers[r.Job]
 	known := r.Revision != 0 || s.files.has(r.Job) || troubled || (configured && how.Values)
@@ -260,8 +261,8 @@ func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scop
 	case !known:
 		return errNoVersions(r.Job)
 	case !scope.Covers(r.Owner): // a job without a record can still have a file or values
-		return scope.outside(r.Job)
-	case how.UseFile && r.Owner.Exists() && (r.Serving != 0 || scope.limited()):
+		return outside(scope, r.Job)
+	case how.UseFile && r.Owner.Exists() && (r.Serving != 0 || scope.Limited()):
 		return fail(ErrRefused, "%s belongs to plan %s; first remove it, and then return to its file with a token without a limit",
 			r.Job, r.Owner.Plan)
 	}

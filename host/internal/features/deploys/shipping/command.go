@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
@@ -61,7 +62,7 @@ type outcome struct {
 
 // start begins a command, which goes on even if its caller leaves. A job has one command at a time on each host.
 // last gets the command's error before the next command can begin.
-func (s *Shipper) start(job string, scope Scope, do work, last func(error)) (<-chan outcome, error) {
+func (s *Shipper) start(job string, scope whose.Scope, do work, last func(error)) (<-chan outcome, error) {
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
@@ -84,7 +85,7 @@ func (s *Shipper) start(job string, scope Scope, do work, last func(error)) (<-c
 	return ended, nil
 }
 
-func (s *Shipper) carryOut(ctx context.Context, job string, scope Scope, do work) (Change, error) {
+func (s *Shipper) carryOut(ctx context.Context, job string, scope whose.Scope, do work) (Change, error) {
 	if s.store != nil {
 		if err := s.store.catalog.Read(ctx, job); err != nil {
 			return Change{}, fmt.Errorf("nothing was changed, because the store does not answer: %w", err)
@@ -96,7 +97,7 @@ func (s *Shipper) carryOut(ctx context.Context, job string, scope Scope, do work
 	defer s.jobs.follow()
 	s.Plugins.AwaitReports() // a file serves before the history has it
 	r, deployed := s.records.of(job)
-	if err := scope.admit(r); err != nil {
+	if err := admit(scope, r); err != nil {
 		return Change{}, err
 	}
 	return do(ctx, r, deployed)

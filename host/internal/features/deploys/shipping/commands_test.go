@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
@@ -120,7 +121,7 @@ func TestBadInputLeavesTheVersion(t *testing.T) {
 			wantError(t, "a deploy beside a canary", errorOf(h.try('C', u)), shipping.ErrConflict, "runs as a canary")
 		}
 		if !f.shared { // with the store, only the status has the error
-			wantError(t, "DeployLater() beside a canary", h.DeployLater(shipping.Upload{Job: "job"}, shipping.Scope{}), shipping.ErrConflict, "runs as a canary")
+			wantError(t, "DeployLater() beside a canary", h.DeployLater(shipping.Upload{Job: "job"}, whose.Scope{}), shipping.ErrConflict, "runs as a canary")
 		}
 		wantError(t, "another canary's id", errorOf(h.Decide(ctx, "job", "old", true, "")), shipping.ErrConflict, "another one runs")
 		h.await('A')

@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/pieces"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -92,7 +93,7 @@ func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
 
 // DeployLater is Deploy for a version that takes over at once. It returns when the module has arrived, and the Status of Plugins
 // tells how the deploy ends.
-func (s *Shipper) DeployLater(u Upload, scope Scope) error {
+func (s *Shipper) DeployLater(u Upload, scope whose.Scope) error {
 	if s.store == nil { // a later module then takes the place of one that is still being loaded
 		if r, _ := s.records.of(u.Job); r.Running() != nil {
 			return checkDeploy(u, r)
@@ -111,7 +112,7 @@ type spooled struct {
 }
 
 // startDeploy begins a deploy. If unattended is true, nothing else tells the deployer of an error, so Status shows each one.
-func (s *Shipper) startDeploy(u Upload, scope Scope, unattended bool) (<-chan outcome, error) {
+func (s *Shipper) startDeploy(u Upload, scope whose.Scope, unattended bool) (<-chan outcome, error) {
 	if err := u.Validate(); err != nil {
 		return nil, err
 	}
@@ -177,7 +178,7 @@ func (us *uploads) remove(file string) {
 	}
 }
 
-func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.Record, deployed bool) (Change, error) {
+func (s *Shipper) deploy(ctx context.Context, up spooled, scope whose.Scope, r record.Record, deployed bool) (Change, error) {
 	if up.base != 0 && (up.base != r.Serving || r.Running() != nil) {
 		return Change{}, fail(ErrConflict, "%s has got another version meanwhile, or has a canary; try again when that is settled", r.Job)
 	}
@@ -273,7 +274,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope Scope, r record.
 }
 
 // sidecarFor returns the whole sidecar of an upload.
-func (s *Shipper) sidecarFor(ctx context.Context, up spooled, owner record.Owner, r record.Record, deployed bool) ([]byte, error) {
+func (s *Shipper) sidecarFor(ctx context.Context, up spooled, owner whose.Owner, r record.Record, deployed bool) ([]byte, error) {
 	if owner.Exists() {
 		return s.ownership.sidecarInPlan(ctx, up.Upload, r, owner)
 	}
@@ -282,7 +283,7 @@ func (s *Shipper) sidecarFor(ctx context.Context, up spooled, owner record.Owner
 
 // deployDuringCanary takes the two deploys that a pipeline makes during a canary. The same deploy again follows the canary. A deploy
 // of the serving version, as after a revert, rolls the canary back.
-func (s *Shipper) deployDuringCanary(ctx context.Context, up spooled, owner record.Owner, r record.Record, deployed bool) (Change, error) {
+func (s *Shipper) deployDuringCanary(ctx context.Context, up spooled, owner whose.Owner, r record.Record, deployed bool) (Change, error) {
 	tried, _ := r.Version(r.Canary.Version)
 	serving, _ := r.Version(r.Serving)
 	conflict := checkDeploy(up.Upload, r)
@@ -332,7 +333,7 @@ func (r *refusal) Unwrap() error { return ErrRefused }
 
 // try loads and starts a version once. read may be called again if the load makes way for another, but never after try has
 // succeeded. The caller has claimed the job. check is for record.Record.NoteCheck.
-func (s *Shipper) try(ctx context.Context, job, digest string, owner record.Owner,
+func (s *Shipper) try(ctx context.Context, job, digest string, owner whose.Owner,
 	read func(context.Context) (module, sidecar []byte, err error)) (check string, err error) {
 	loaded := make(chan error, 1)
 	a := &plugindir.Assignment{Read: read, Digest: digest, Resolve: resolverOf(job, owner), Trusted: s.store == nil, OnLoad: func(err error) {

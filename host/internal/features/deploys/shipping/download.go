@@ -69,7 +69,7 @@ func (s *Shipper) latestRecord(ctx context.Context, job string) (record.Record, 
 	}
 	s.Plugins.AwaitReports() // a file serves before the history has it
 	r, _ := s.records.of(job)
-	if err := scopeIn(ctx).admit(r); err != nil {
+	if err := admit(scopeIn(ctx), r); err != nil {
 		return record.Record{}, err
 	}
 	return r, nil

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
 // OwnedJob is a job of a plan.
 type OwnedJob struct {
 	Job string
-	record.Owner
+	whose.Owner
 	Removed bool
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -30,7 +31,7 @@ type Owners struct {
 }
 
 type owned struct {
-	record.Owner
+	whose.Owner
 	removed bool
 }
 
@@ -44,7 +45,7 @@ func (o *Owners) note(r record.Record) {
 }
 
 // Of returns the owner of a job, which is zero if the job belongs to no plan. A removed job keeps its owner until the next deploy.
-func (o *Owners) Of(job string) record.Owner {
+func (o *Owners) Of(job string) whose.Owner {
 	found, _ := o.byJob.Load(job)
 	known, _ := found.(owned)
 	return known.Owner
@@ -81,13 +82,13 @@ type ownership struct {
 }
 
 // joins reports whether a deploy adds a handler to a plan that has max_handlers.
-func (ow *ownership) joins(r record.Record, o record.Owner) bool {
+func (ow *ownership) joins(r record.Record, o whose.Owner) bool {
 	member := r.Serving != 0 && r.Owner.Plan == o.Plan
 	return !member && ow.config().Plans[o.Plan].MaxHandlers > 0
 }
 
 // checkCount refuses a handler that would join a plan beyond max_handlers.
-func (ow *ownership) checkCount(r record.Record, o record.Owner) error {
+func (ow *ownership) checkCount(r record.Record, o whose.Owner) error {
 	if most := ow.config().Plans[o.Plan].MaxHandlers; ow.joins(r, o) && ow.owners.count(o.Plan, o.Customer) >= most {
 		return fail(ErrRefused, "max_handlers: plan %s allows the customer %s no further handler, because it has %d; remove one first",
 			o.Plan, o.Customer, most)
@@ -97,7 +98,7 @@ func (ow *ownership) checkCount(r record.Record, o record.Owner) error {
 
 // reserve is checkCount, after which this host adds no other handler to such a plan until release is called. Another host can still
 // do so before it has read this change.
-func (ow *ownership) reserve(r record.Record, o record.Owner) (release func(), err error) {
+func (ow *ownership) reserve(r record.Record, o whose.Owner) (release func(), err error) {
 	if !ow.joins(r, o) {
 		return func() {}, nil
 	}
@@ -110,37 +111,37 @@ func (ow *ownership) reserve(r record.Record, o record.Owner) (release func(), e
 }
 
 // ownerAfter returns the owner that a job has after a deploy, with the secrets that it has now.
-func (ow *ownership) ownerAfter(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+func (ow *ownership) ownerAfter(u Upload, r record.Record, scope whose.Scope) (whose.Owner, error) {
 	owned := r.Owner.Exists() && r.Serving != 0
 	switch {
 	case u.Plan != "" && len(scope.Plans) > 0 && !slices.Contains(scope.Plans, u.Plan):
-		return record.Owner{}, fail(ErrForbidden, "token %s is limited to %s, so it cannot use plan %s", scope.Token, scope.planNames(), u.Plan)
+		return whose.Owner{}, fail(whose.ErrForbidden, "token %s is limited to %s, so it cannot use plan %s", scope.Token, planNames(scope), u.Plan)
 	case owned:
 		return keepOwner(u, r, scope)
 	case u.Plan != "":
 		return ow.newOwner(u, r, scope)
 	case len(scope.Plans) > 0:
-		return record.Owner{}, fail(ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
-			scope.Token, scope.planNames(), scope.Plans[0])
-	case r.Owner.Exists() && scope.limited():
-		return record.Owner{}, fail(ErrForbidden, "%s was a handler of plan %s, so token %s must name a plan for it", r.Job, r.Owner.Plan, scope.Token)
+		return whose.Owner{}, fail(whose.ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
+			scope.Token, planNames(scope), scope.Plans[0])
+	case r.Owner.Exists() && scope.Limited():
+		return whose.Owner{}, fail(whose.ErrForbidden, "%s was a handler of plan %s, so token %s must name a plan for it", r.Job, r.Owner.Plan, scope.Token)
 	case u.Customer != "" || len(u.Secrets) > 0:
-		return record.Owner{}, fail(drivers.ErrInvalid, "only a handler of a plan is deployed with a customer or with secrets; "+
+		return whose.Owner{}, fail(drivers.ErrInvalid, "only a handler of a plan is deployed with a customer or with secrets; "+
 			"name a plan, or set secrets under [handlers.%s] in config.toml", u.Job)
 	}
-	return record.Owner{}, nil
+	return whose.Owner{}, nil
 }
 
 // keepOwner is ownerAfter for a job that belongs to a plan already.
-func keepOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+func keepOwner(u Upload, r record.Record, scope whose.Scope) (whose.Owner, error) {
 	o := r.Owner
 	o.Plan = cmp.Or(u.Plan, o.Plan)
 	switch moves := o.Plan != r.Owner.Plan; {
 	case u.Customer != "" && u.Customer != o.Customer:
 		return o, fail(ErrRefused, "%s belongs to another customer than %s, and so do its secrets and values; "+
 			"remove the job first, or use another name", r.Job, u.Customer)
-	case moves && scope.limited():
-		return o, fail(ErrForbidden, "%s belongs to plan %s, and only a token without a limit can move it to another", r.Job, r.Owner.Plan)
+	case moves && scope.Limited():
+		return o, fail(whose.ErrForbidden, "%s belongs to plan %s, and only a token without a limit can move it to another", r.Job, r.Owner.Plan)
 	case moves && u.Canary != nil:
 		return o, fail(ErrRefused, "a canary cannot move %s to another plan, because the plan holds for all its versions; "+
 			"deploy without a canary", r.Job)
@@ -152,28 +153,28 @@ func keepOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
 const maxPlanJob = 128
 
 // newOwner is ownerAfter for the first deploy of a job within a plan.
-func (ow *ownership) newOwner(u Upload, r record.Record, scope Scope) (record.Owner, error) {
+func (ow *ownership) newOwner(u Upload, r record.Record, scope whose.Scope) (whose.Owner, error) {
 	c := ow.config()
 	_, configured := c.Handlers[u.Job]
 	taken := r.Serving != 0 || configured || ow.files.has(u.Job)
 	switch {
 	case ow.store == nil:
-		return record.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
+		return whose.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
 			"add handlers = true and a key under [store], and [plans.%s]", u.Plan)
 	case len(u.Job) > maxPlanJob:
-		return record.Owner{}, fail(drivers.ErrInvalid, "the name of a plan's job has at most %d bytes", maxPlanJob)
-	case scope.limited() && (taken || awaits(c, u.Job)):
-		return record.Owner{}, fail(ErrForbidden, "the job %s belongs to others; use another name", u.Job)
+		return whose.Owner{}, fail(drivers.ErrInvalid, "the name of a plan's job has at most %d bytes", maxPlanJob)
+	case scope.Limited() && (taken || awaits(c, u.Job)):
+		return whose.Owner{}, fail(whose.ErrForbidden, "the job %s belongs to others; use another name", u.Job)
 	case taken:
-		return record.Owner{}, fail(ErrRefused, "%s is a job without a plan; use another name, or first remove the job, "+
+		return whose.Owner{}, fail(ErrRefused, "%s is a job without a plan; use another name, or first remove the job, "+
 			"its file, and [handlers.%[1]s] in config.toml", u.Job)
 	}
-	customer, err := scope.customerOfNew(u.Job, u.Customer)
+	customer, err := customerOfNew(scope, u.Job, u.Customer)
 	since, earlier := r.Owner.Since, r.Owner.Earlier
 	if r.Owner.Exists() && r.Owner.Customer != customer {
 		since, earlier = time.Now().UTC(), r.Owner.Customer
 	}
-	return record.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer, Since: since, Earlier: earlier}, err
+	return whose.Owner{ID: strings.ToLower(rand.Text()), Plan: u.Plan, Customer: customer, Since: since, Earlier: earlier}, err
 }
 
 // eventJobs are the jobs that get the events about the messages of all customers.
@@ -202,7 +203,7 @@ func awaits(c *config.Config, job string) bool {
 }
 
 // sidecarInPlan returns the sidecar of a new version, and refuses one that asks for more than the owner's plan allows.
-func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o record.Owner) (sidecar []byte, err error) {
+func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o whose.Owner) (sidecar []byte, err error) {
 	sidecar = u.Sidecar
 	if serving, ok := r.Version(r.Serving); ok && sidecar == nil {
 		if sidecar, err = ow.contents.get(ctx, serving.Sidecar); err != nil {
@@ -229,7 +230,7 @@ func runsWith(r record.Record, sidecar []byte) bool {
 }
 
 // ownedBy tells the plug-in directory whose share of the loads an assignment takes, and returns the assignment.
-func ownedBy(o record.Owner, a *plugindir.Assignment) *plugindir.Assignment {
+func ownedBy(o whose.Owner, a *plugindir.Assignment) *plugindir.Assignment {
 	runtag.Of(a).DigestIsProved = true // see contents.module and uploads.spool
 	runtag.Of(a).Customer = o.Customer
 	return a
@@ -240,7 +241,7 @@ type resolver = func(*config.Config, []byte) (config.Resolved, error)
 
 // resolverOf returns what gives the versions of a job their settings, or nil if the job belongs to no plan. A plan may have been
 // lowered since a version was deployed. That version then gets what the plan still allows.
-func resolverOf(job string, o record.Owner) resolver {
+func resolverOf(job string, o whose.Owner) resolver {
 	if !o.Exists() {
 		return nil
 	}
@@ -277,7 +278,7 @@ func resolverOf(job string, o record.Owner) resolver {
 
 // terms is what the settings of a version depend on, apart from its sidecar. It is zero for a job without a plan.
 type terms struct {
-	owner record.Owner
+	owner whose.Owner
 	// edition counts the reloads that have changed the owner's plan.
 	edition int
 }

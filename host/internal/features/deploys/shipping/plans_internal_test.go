@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -17,7 +17,7 @@ func TestNextOwnerOfANameHasLimitsOfItsOwn(t *testing.T) {
 	env := func(string) (string, bool) { return "sixteen or more characters", true }
 	c := stagetest.Must(config.Parse("config.toml", []byte(text), env, []*drivers.Kind{{Name: "store", Values: true}}))(t)
 	poolOf := func(job, id, earlier string, since int64) string {
-		o := record.Owner{ID: id, Plan: "basic", Customer: "acme", Earlier: earlier, Since: time.Unix(since, 0)}
+		o := whose.Owner{ID: id, Plan: "basic", Customer: "acme", Earlier: earlier, Since: time.Unix(since, 0)}
 		return runtag.Of(&stagetest.Must(resolverOf(job, o)(c, nil))(t).Handler.Limits[0]).Pool
 	}
 	taken := poolOf("sync", "a", "eve", 1)

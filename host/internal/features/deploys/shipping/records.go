@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -42,12 +43,12 @@ func (rs *records) hasHandler(job string) bool {
 
 // admitKnown refuses a job that this host knows to be outside a scope. A command for it must not get in the way of the owner's
 // commands, or show in the job's status. carryOut checks again, with the newest record.
-func (rs *records) admitKnown(job string, scope Scope) error {
-	if !scope.limited() {
+func (rs *records) admitKnown(job string, scope whose.Scope) error {
+	if !scope.Limited() {
 		return nil
 	}
 	r, _ := rs.of(job)
-	return scope.admit(r)
+	return admit(scope, r)
 }
 
 // earlier implements plugindir.Options.Fetch.

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
@@ -82,7 +83,7 @@ func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange)
 }
 
 // keepApart takes the secrets of the canary out of next.Owner again, unless a change has replaced or deleted them.
-func keepApart(next *record.Record, before record.Owner, c SecretChange) {
+func keepApart(next *record.Record, before whose.Owner, c SecretChange) {
 	next.CanarySecrets = maps.Clone(next.CanarySecrets)
 	for name := range next.CanarySecrets {
 		switch {
@@ -97,7 +98,7 @@ func keepApart(next *record.Record, before record.Owner, c SecretChange) {
 }
 
 // hasSecrets reports whether an owner has these secrets already.
-func (ow *ownership) hasSecrets(job string, o record.Owner, secrets config.Secrets) bool {
+func (ow *ownership) hasSecrets(job string, o whose.Owner, secrets config.Secrets) bool {
 	if len(secrets) == 0 {
 		return true
 	}
@@ -111,7 +112,7 @@ func (ow *ownership) hasSecrets(job string, o record.Owner, secrets config.Secre
 }
 
 // withSecrets returns an owner after a change of its secrets.
-func (ow *ownership) withSecrets(job string, o record.Owner, c SecretChange) (record.Owner, error) {
+func (ow *ownership) withSecrets(job string, o whose.Owner, c SecretChange) (whose.Owner, error) {
 	vault, err := ow.store.keys[0].Vault(job, o.ID)
 	if err != nil {
 		return o, err
@@ -140,7 +141,7 @@ func (ow *ownership) withSecrets(job string, o record.Owner, c SecretChange) (re
 }
 
 // decrypt returns the secrets of a job, or nil if it has none.
-func decrypt(keys seal.Keys, job string, o record.Owner) (config.Secrets, error) {
+func decrypt(keys seal.Keys, job string, o whose.Owner) (config.Secrets, error) {
 	if len(o.Secrets) == 0 {
 		return nil, nil
 	}

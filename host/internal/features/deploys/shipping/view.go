@@ -72,7 +72,7 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 	if r.Revision == 0 {
 		return Versions{}, cmp.Or(readErr, errNoVersions(job))
 	}
-	if err := scopeIn(ctx).admit(r); err != nil {
+	if err := admit(scopeIn(ctx), r); err != nil {
 		return Versions{}, err
 	}
 	used, usageErr := s.counts.usageOf(ctx, job)

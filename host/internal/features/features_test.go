@@ -1,4 +1,4 @@
-package builtin_test
+package features_test
 
 import (
 	"context"
@@ -25,7 +25,7 @@ import (
 	public "github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/features/builtin"
+	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -36,7 +36,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
-func init() { builtin.All = append(builtin.All, tallyFeature) }
+func init() { features.All = append(features.All, tallyFeature) }
 
 // tallyFeature uses each part of the contract. It counts finished messages, stores the id of the last one, and complains of too many.
 var tallyFeature = feature.Feature{

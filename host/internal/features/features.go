@@ -1,5 +1,5 @@
-// Package builtin has the list of the host's features.
-package builtin
+// Package features has the list of the host's features. Each folder below it is one.
+package features
 
 import (
 	"github.com/guesthand/guesthand/host/internal/features/brokerwatch"
