@@ -2,271 +2,46 @@ package host
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
-	internal "github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/fleet/dead"
-	"github.com/guesthand/guesthand/host/internal/store/health"
-	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/perms"
+	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/fleet/brokers"
 )
 
-var errVolatile = errors.New("it exists only inside a running host, and none runs on this data directory")
-
-// UnreachableError is a broker that could not be opened.
-type UnreachableError struct {
-	Broker string
-	Err    error
-}
-
-func (e *UnreachableError) Error() string { return fmt.Sprintf("broker %s: %v", e.Broker, e.Err) }
-func (e *UnreachableError) Unwrap() error { return e.Err }
+type (
+	// UnreachableError is a Broker that could not be opened, with the Err.
+	UnreachableError = brokers.UnreachableError
+	// UnknownQueueError has the Name of a queue that the configuration does not have, and the Known ones.
+	UnknownQueueError = brokers.UnknownQueueError
+)
 
 // Brokers opens the configured brokers and queues as they are first needed.
-type Brokers struct {
-	config  *config.Config
-	options drivers.OpenOptions
-	queues  drivers.QueueOptions
-	brokers map[string]*connection
-	logins  atomic.Pointer[config.Config] // config with the logins of the last reload
-}
-
-// connection is a broker with its open queues. Its lock is held while one of them is opened, so a broker that
-// hangs blocks only its own callers.
-type connection struct {
-	mu     sync.Mutex
-	driver drivers.Driver
-	queues map[string]drivers.Queue
-
-	// These need no lock.
-	complaints                  health.Complaints // in the driver's log
-	journalReads, journalWrites health.Meter
-}
+type Brokers struct{ all *brokers.Brokers }
 
 // NewBrokers does no I/O yet. q applies to all queues: set SendOnly to send, count and read dead letters, and
 // KeepSettings to only read.
 func NewBrokers(c *config.Config, o drivers.OpenOptions, q drivers.QueueOptions) *Brokers {
-	b := &Brokers{config: c, options: o, queues: q, brokers: map[string]*connection{}}
-	b.logins.Store(c)
-	for name := range c.Brokers {
-		b.brokers[name] = &connection{queues: map[string]drivers.Queue{}}
-	}
-	return b
+	return &Brokers{brokers.New(c, o, q)}
 }
 
 // Queue returns a queue by its configured name, and opens it first if necessary.
 func (b *Brokers) Queue(ctx context.Context, name string) (drivers.Queue, error) {
-	if err := b.known(name); err != nil {
-		return nil, err
-	}
-	c := b.config.Queues[name]
-	d, err := b.broker(ctx, c.Broker)
-	if err != nil {
-		return nil, err
-	}
-	at := b.brokers[c.Broker]
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	if q := at.queues[name]; q != nil {
-		return q, nil
-	}
-	o := b.queues
-	o.Name, o.Lease, o.Create, o.Names = name, c.Lease, c.Create, c.Names
-	o.DeadKeep, o.DeadMax, o.Worker = c.DeadKeep, dead.BrokerBound(b.config, c), b.options.Worker
-	o.Format = c.Format
-	o.Fair = c.Fair != ""
-	q, err := d.OpenQueue(ctx, o)
-	if err != nil {
-		return nil, fmt.Errorf("queue %s on broker %s: %w", name, c.Broker, err)
-	}
-	at.queues[name] = q
-	return q, nil
+	return b.all.Queue(ctx, name)
 }
 
-// known returns an UnknownQueueError if the configuration has no such queue.
-func (b *Brokers) known(queue string) error {
-	if _, ok := b.config.Queues[queue]; !ok {
-		return &UnknownQueueError{Name: queue, Known: slices.Sorted(maps.Keys(b.config.Queues))}
-	}
-	return nil
-}
-
-// broker returns a broker, and opens it first if necessary.
-func (b *Brokers) broker(ctx context.Context, name string) (d drivers.Driver, err error) {
-	at := b.brokers[name]
-	if at == nil {
-		return nil, fmt.Errorf("no broker %q in the configuration", name)
-	}
-	at.mu.Lock()
-	defer at.mu.Unlock()
-	if at.driver != nil {
-		return at.driver, nil
-	}
-	c := b.config.Brokers[name]
-	if c.Kind.Volatile && b.queues.SendOnly {
-		return nil, &UnreachableError{Broker: name, Err: errVolatile}
-	}
-	o := b.options
-	o.Broker, o.Logger = name, at.complaints.Logger(o.Logger).With(logkey.Broker, name, logkey.Driver, c.Driver)
-	if s := b.config.Store.Broker; s != "" && c.NeedsStore() {
-		// The store's own broker needs no store, so this does not recurse for ever.
-		if o.Store, err = b.keyValue(ctx, s); err != nil {
-			return nil, fmt.Errorf("[store]: %w", err)
-		}
-	}
-	if dir := c.Dir(); dir != "" {
-		wasWritable, err := perms.PrivateDir(dir)
-		if err != nil {
-			return nil, &UnreachableError{Broker: name, Err: fmt.Errorf("directory: %w", err)}
-		}
-		if wasWritable {
-			o.Logger.Warn("other users could write to the broker's directory until now", "dir", dir)
-		}
-	}
-	o.Source = internal.Follow(func() config.Resource { return internal.LoginOfBroker(b.logins.Load(), name) }, o.Logger)
-	if d, err = c.Kind.Open(ctx, c.Settings, o); err != nil {
-		return nil, &UnreachableError{Broker: name, Err: err}
-	}
-	at.driver = d
-	return d, nil
-}
-
-// keyValue returns a broker's key-value store, or ErrUnsupported if it has none.
-func (b *Brokers) keyValue(ctx context.Context, name string) (drivers.KeyValue, error) {
-	d, err := b.broker(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	kv, ok := d.(drivers.KeyValue)
-	if !ok {
-		return nil, fmt.Errorf("broker %s cannot store values: %w", name, drivers.ErrUnsupported)
-	}
-	return kv, nil
-}
-
-// bucket returns a bucket at a broker, which is opened when it is first used.
-func (b *Brokers) bucket(broker string, o drivers.BucketOptions) *bucket {
-	return &bucket{brokers: b, key: bucketKey{broker, o}, opening: make(chan struct{}, 1)}
-}
-
-// OpenInbox makes an address for replies at the broker of a queue. It returns ErrUnsupported if the broker cannot
-// carry replies.
+// OpenInbox makes an address for replies at the broker of a queue. It returns ErrUnsupported if the broker cannot carry replies.
 func (b *Brokers) OpenInbox(ctx context.Context, queue string) (drivers.Inbox, error) {
-	name := b.config.Queues[queue].Broker
-	d, err := b.broker(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	i, ok := d.(drivers.Inboxes)
-	if !ok {
-		return nil, fmt.Errorf("broker %s cannot carry replies: %w", name, drivers.ErrUnsupported)
-	}
-	return i.OpenInbox(ctx)
+	return b.all.OpenInbox(ctx, queue)
 }
 
 // Replicate adds replicas to what guesthand has stored on a broker, or with dry only lists what has fewer than
 // configured. A broker that is not a cluster has nothing to list.
 func (b *Brokers) Replicate(ctx context.Context, name string, dry bool) ([]drivers.Replicas, error) {
-	d, err := b.broker(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	r, ok := d.(drivers.Replicator)
-	if !ok {
-		return nil, nil
-	}
-	few, err := r.Replicate(ctx, dry)
-	if err != nil {
-		return few, fmt.Errorf("broker %s: %w", name, err)
-	}
-	return few, nil
+	return b.all.Replicate(ctx, name, dry)
 }
 
 // Ping asks every open broker at once, and returns an error for each one that does not answer.
-func (b *Brokers) Ping(ctx context.Context) map[string]error {
-	var asking sync.WaitGroup
-	var mu sync.Mutex
-	away := map[string]error{}
-	for name, at := range b.brokers {
-		asking.Go(func() {
-			at.mu.Lock()
-			d := at.driver
-			at.mu.Unlock()
-			if d == nil {
-				return
-			}
-			if err := d.Ping(ctx); err != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				away[name] = err
-			}
-		})
-	}
-	asking.Wait()
-	return away
-}
+func (b *Brokers) Ping(ctx context.Context) map[string]error { return b.all.Ping(ctx) }
 
-// Close closes queues and brokers. It closes the queues at the same time: each may wait a second for messages that
-// it has requested, and a stop has 30 seconds in all.
-func (b *Brokers) Close(ctx context.Context) error {
-	open, queues := map[string]drivers.Driver{}, map[string]drivers.Queue{}
-	for name, at := range b.brokers {
-		at.mu.Lock()
-		if at.driver != nil {
-			open[name] = at.driver
-		}
-		maps.Copy(queues, at.queues)
-		at.driver = nil
-		clear(at.queues)
-		at.mu.Unlock()
-	}
-	names := slices.Sorted(maps.Keys(queues))
-	errs := make([]error, len(names))
-	var closing sync.WaitGroup
-	for i, name := range names {
-		closing.Go(func() {
-			if err := queues[name].Close(ctx); err != nil {
-				errs[i] = fmt.Errorf("close queue %s: %w", name, err)
-			}
-		})
-	}
-	closing.Wait()
-	// The store goes last: the others may still write to it.
-	store := b.config.Store.Broker
-	for name, d := range open {
-		if name != store {
-			errs = append(errs, closeBroker(ctx, name, d))
-		}
-	}
-	if d := open[store]; d != nil {
-		errs = append(errs, closeBroker(ctx, store, d))
-	}
-	return errors.Join(errs...)
-}
-
-func closeBroker(ctx context.Context, name string, d drivers.Driver) error {
-	if err := d.Close(ctx); err != nil {
-		return fmt.Errorf("close broker %s: %w", name, err)
-	}
-	return nil
-}
-
-// UnknownQueueError names a queue that the configuration does not have.
-type UnknownQueueError struct {
-	Name  string
-	Known []string
-}
-
-func (e *UnknownQueueError) Error() string {
-	return fmt.Sprintf("no queue %q in the configuration; there are %v", e.Name, e.Known)
-}
-
-// NotFound lets the API answer 404.
-func (e *UnknownQueueError) NotFound() bool { return true }
+// Close closes queues and brokers.
+func (b *Brokers) Close(ctx context.Context) error { return b.all.Close(ctx) }

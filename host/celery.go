@@ -12,13 +12,13 @@ import (
 // attachCelery lets the commands of Celery's producers reach the worker, which must have all its queues.
 func (h *Host) attachCelery(ctx context.Context, backends *celeryresults.Backends) error {
 	for name := range h.Config().Queues {
-		q, err := h.brokers.Queue(ctx, name)
+		q, err := h.ops.Brokers.Queue(ctx, name)
 		if err != nil {
 			return err
 		}
 		backends.Attach(celeryresults.Queue{Name: name, Driver: q, Log: h.log,
 			Declared: func(setting string) []string { return h.declared(name, setting) },
-			CancelIf: func(meant func(*drivers.Delivery) bool) { h.worker.CancelIf(name, meant) }})
+			CancelIf: func(meant func(*drivers.Delivery) bool) { h.ops.Worker.CancelIf(name, meant) }})
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/config/journalkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/vet"
+	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -24,7 +25,7 @@ func Exposed(c *config.Config) (warnings []string) { return vet.Exposed(c, Grant
 // CheckData reads the files of the data directory that a host cannot do without. It creates none of them. It returns the
 // errors that a start would meet with these handlers. If b is nil, no broker is asked whether it needs a missing key.
 func CheckData(ctx context.Context, c *config.Config, b *Brokers, handlers map[string]config.Handler) (warnings []string, errs []error) {
-	if _, err := worker.OpenPauses(pausesFile(c)); err != nil {
+	if _, err := worker.OpenPauses(operations.PausesFile(c)); err != nil {
 		errs = append(errs, err)
 	}
 	durable := false
@@ -36,7 +37,7 @@ func CheckData(ctx context.Context, c *config.Config, b *Brokers, handlers map[s
 	}
 	var at journalkey.Journals
 	if b != nil {
-		at = b.existingJournals
+		at = b.all.ExistingJournals
 	}
 	warning, err := journalkey.Check(ctx, c, at)
 	if err != nil {

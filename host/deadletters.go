@@ -2,14 +2,11 @@ package host
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 type (
@@ -42,22 +39,9 @@ func ReadDead(ctx context.Context, d drivers.DeadLetters, after string, f func(d
 	return dead.Read(ctx, d, after, f)
 }
 
-func (o *Operations) site() dead.Site {
-	return dead.Site{Name: o.brokers.options.Worker, Running: o.worker != nil, Config: o.config, Logger: o.brokers.options.Logger,
-		Ledger: o.ledger, Peers: o.peers, Owners: o.owners, Open: o.Dead, Count: o.count, Journals: o.journal}
-}
-
 // Dead implements Service.
 func (o *Operations) Dead(ctx context.Context, queue string) (drivers.DeadLetters, error) {
-	q, err := o.brokers.Queue(ctx, queue)
-	if err != nil {
-		return nil, err
-	}
-	d, ok := q.(drivers.DeadLetters)
-	if !ok {
-		return nil, fmt.Errorf("dead letters of queue %s: %w", queue, drivers.ErrUnsupported)
-	}
-	return o.Features().Letters(queue, q, d), nil
+	return o.ops.Dead(ctx, queue)
 }
 
 // Causes implements Service.
@@ -67,49 +51,31 @@ func (o *Operations) Causes(ctx context.Context, queue string) ([]causes.Cause, 
 
 // CausesOf is Causes for the dead letters of a job or a customer. Its filter's type is internal, and may change.
 func (o *Operations) CausesOf(ctx context.Context, queue string, f dead.Filter) ([]causes.Cause, error) {
-	return o.site().Causes(ctx, queue, f)
+	return o.ops.DeadSite().Causes(ctx, queue, f)
 }
 
 // EachDead is ReadDead for the dead letters of a job or a customer. Its filter's type is internal, and may change.
 func (o *Operations) EachDead(ctx context.Context, queue string, f dead.Filter, after string, visit func(drivers.DeadLetter) bool) error {
-	return o.site().Each(ctx, queue, f, after, visit)
+	return o.ops.DeadSite().Each(ctx, queue, f, after, visit)
 }
 
 // StartBatch implements Service.
 func (o *Operations) StartBatch(ctx context.Context, verb Verb, s Selection, wait time.Duration) (Batch, error) {
-	return o.batches.Start(ctx, o.site(), verb, s, wait)
+	return o.ops.Batches.Start(ctx, o.ops.DeadSite(), verb, s, wait)
 }
 
 // Batches implements Service.
 func (o *Operations) Batches(ctx context.Context) ([]Batch, error) {
-	return o.batches.All(ctx, o.peers)
+	return o.ops.Batches.All(ctx, o.ops.Peers)
 }
 
 // BatchLetters calls f for each dead letter of a batch that is still there. The batch does not begin meanwhile, and
 // an error stops it, so that no letter is dropped that someone wanted to save.
 func (o *Operations) BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) error {
-	return o.batches.Letters(ctx, o.site(), id, f)
+	return o.ops.Batches.Letters(ctx, o.ops.DeadSite(), id, f)
 }
 
 // StopBatch implements Service.
 func (o *Operations) StopBatch(ctx context.Context, id string) error {
-	return o.batches.StopAnywhere(ctx, o.peers, id)
-}
-
-// refreshDead updates the indexes for overviews, which also show the errors.
-func (h *Host) refreshDead(ctx context.Context) {
-	queues, _ := h.brokerStates(ctx)
-	if err := h.indexDead(ctx, queues, false); err != nil {
-		h.log.Debug("could not read all dead letters for the overview", logkey.Error, err)
-	}
-}
-
-// indexDead updates the indexes of these queues. Without exact, they may still count some letters that are gone.
-func (h *Host) indexDead(ctx context.Context, queues []QueueStatus, exact bool) (err error) {
-	for _, q := range queues {
-		if q.Error == "" && h.worker.QueueInfo(q.Queue).Caps.BrowseDead {
-			err = errors.Join(err, h.dead[q.Queue].Update(ctx, q.Dead, exact))
-		}
-	}
-	return err
+	return o.ops.Batches.StopAnywhere(ctx, o.ops.Peers, id)
 }

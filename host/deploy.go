@@ -28,7 +28,7 @@ func (h *Host) openStore(ctx context.Context, c *config.Config) error {
 	if c.Store.Broker == "" {
 		return nil
 	}
-	_, err := h.brokers.keyValue(ctx, c.Store.Broker)
+	_, err := h.ops.Brokers.KeyValue(ctx, c.Store.Broker)
 	if err == nil {
 		err = h.shipping.Sync(ctx)
 	}

@@ -14,7 +14,7 @@ import (
 // a failure is only logged.
 func (h *Host) describeQueues(ctx context.Context, c *config.Config) {
 	for name, qc := range c.Queues {
-		q, err := h.brokers.Queue(ctx, name)
+		q, err := h.ops.Brokers.Queue(ctx, name)
 		if d, ok := q.(drivers.Describer); ok {
 			err = d.Describe(ctx, prioritiesOf(c, qc))
 		}

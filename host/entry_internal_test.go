@@ -24,7 +24,7 @@ func TestWhatAHostAnnounces(t *testing.T) {
 	defer func() { stagetest.OK(t, "Close()", h.Close(t.Context())) }()
 
 	var entry map[string]any
-	stagetest.OK(t, "Unmarshal()", json.Unmarshal(stagetest.Must(json.Marshal(h.Features().Entry(peers.Brief(h.status()))))(t), &entry))
+	stagetest.OK(t, "Unmarshal()", json.Unmarshal(stagetest.Must(json.Marshal(h.Features().Entry(peers.Brief(h.status.Status()))))(t), &entry))
 	for name := range strings.FieldsSeq("address deploys differs handlers queues running silent started unready version") {
 		if _, ok := entry[name]; !ok {
 			t.Errorf("the entry lacks %s: %v", name, entry)

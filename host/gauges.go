@@ -5,8 +5,10 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
 // These stores with a bound belong to no feature.
@@ -25,18 +27,18 @@ func (h *Host) ledgerLog(c *config.Config) *slog.Logger {
 	if c.Ledger.Driver == "none" {
 		return h.log
 	}
-	return h.stores.Probe(ledgerStore, h.log)
+	return h.ops.Stores.Probe(ledgerStore, h.log)
 }
 
 // gaugedBucket returns a bucket at a broker. If queues keep their values there, the bucket's fill and its refusals show.
 func (h *Host) gaugedBucket(s fill.Store, broker string, o drivers.BucketOptions) cas.ReadBucket {
-	b := h.brokers.bucket(broker, o)
+	b := h.ops.Brokers.Bucket(broker, o)
 	if !h.keepsValues(broker) {
 		return b
 	}
 	o.Existing = true
-	s.Place, s.Measure = broker, h.brokers.bucket(broker, o).Size
-	return h.stores.Add(s).Watch(b)
+	s.Place, s.Measure = broker, h.ops.Brokers.Bucket(broker, o).Size
+	return h.ops.Stores.Add(s).Watch(b)
 }
 
 // gaugeMarks shows how many cancelled messages wait for their next delivery at a broker.
@@ -44,10 +46,34 @@ func (h *Host) gaugeMarks(broker string) {
 	if h.keepsValues(broker) {
 		s := marksStore
 		s.Place, s.Measure = broker, h.followers[broker].Marks().Size
-		h.markGauges[broker] = h.stores.Add(s)
+		h.ops.MarkGauges[broker] = h.ops.Stores.Add(s)
 	}
 }
 
 func (h *Host) keepsValues(broker string) bool {
-	return h.peers.Fleets[broker] != nil && !h.Config().Brokers[broker].NeedsStore()
+	return h.ops.Peers.Fleets[broker] != nil && !h.Config().Brokers[broker].NeedsStore()
 }
+
+// newMerges returns the keys of unique and debounced messages at each broker.
+func (h *Host) newMerges(c *config.Config) map[string]*merge.Store {
+	stores := map[string]*merge.Store{}
+	for name := range c.Brokers {
+		stores[name] = merge.New(h.gaugedBucket(mergesStore, name, merge.Bucket))
+	}
+	return stores
+}
+
+// newCounters returns where the follow-up messages of each queue are counted.
+func (h *Host) newCounters(c *config.Config) func(queue string) *tree.Counters {
+	at := map[string]*tree.Counters{}
+	for name, b := range c.Brokers {
+		if b.NeedsStore() {
+			at[name] = tree.New(nil)
+		} else {
+			at[name] = tree.New(h.gaugedBucket(treesStore, name, tree.Bucket))
+		}
+	}
+	return func(queue string) *tree.Counters { return at[c.BucketBroker(queue)] }
+}
+
+func (h *Host) mergesOf(queue string) *merge.Store { return h.merges[h.Config().BucketBroker(queue)] }

@@ -22,7 +22,7 @@ import (
 
 // home returns what the worker instances of a handler use without a message.
 func (h *Host) home(handler config.Handler) (engine.Home, error) {
-	home, err := Resources{h.resources}.home(handler, true)
+	home, err := Resources{h.status.Resources}.home(handler, true)
 	if err != nil {
 		return home, err
 	}
@@ -34,7 +34,7 @@ func (h *Host) home(handler config.Handler) (engine.Home, error) {
 				capability.ErrNotGranted)
 		}
 	}
-	home.Observer = callCounter{h.metrics, handler.Job}
+	home.Observer = callCounter{h.status.Metrics, handler.Job}
 	if handler.KV == nil {
 		return home, nil
 	}
@@ -51,7 +51,7 @@ func (h *Host) home(handler config.Handler) (engine.Home, error) {
 }
 
 func (h *Host) sendNow(ctx context.Context, s engine.Send, sender *config.Handler) error {
-	q, err := h.metered(ctx, s.Queue)
+	q, err := h.ops.Metered(ctx, s.Queue)
 	if err != nil {
 		return err
 	}

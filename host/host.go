@@ -1,9 +1,10 @@
-// Package host opens everything that the configuration names, runs it, and closes it. It also has the operations
+// Package host opens everything that the configuration names, runs it, and closes it. It also offers the operations
 // on queues and messages that commands and the API share.
 package host
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -22,28 +23,30 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
+	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/fleet/brokers"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
-	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/operations"
+	"github.com/guesthand/guesthand/host/internal/operations/status"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/pipeline/celeryresults"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/builtin"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/sandbox/selfcompile"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
 	"github.com/guesthand/guesthand/host/records"
 	"github.com/guesthand/guesthand/host/tracing"
@@ -63,7 +66,11 @@ type Options struct {
 	Compiler func() *exec.Cmd
 	// OtherCacheDir is as in engine.Options.
 	OtherCacheDir string
+
+	testTag
 }
+
+type testTag = runtag.Tag[runtag.Host]
 
 // Host is a running worker process. Its methods may be called concurrently.
 type Host struct {
@@ -72,33 +79,19 @@ type Host struct {
 	log     *slog.Logger
 	id      string // unique for this process
 	name    string
-	version string
-	started time.Time
 	memory  uint64        // the limit of the whole process
 	held    *admit.Memory // the part of it for messages
 
+	status    *status.Host
 	shipping  *shipping.Shipper
 	plugins   *plugindir.Directory // of shipping
 	records   *records.Store
-	buckets   buckets
-	resources resources.Set
+	buckets   brokers.Buckets
 	followers map[string]*peers.Follower // by broker
-	limits    map[string]*limit.Limiter  // by broker
 	merges    map[string]*merge.Store    // by broker
 	events    *events.Events
-	metrics   *metrics.Metrics
 	tracer    *tracing.Tracer // nil if nothing is traced
-	states    stateCache
-	sections  sectionCache
-	dead      map[string]*dead.Index // by queue
-	indexing  *lazy.Refresher        // updates dead
-	surveyed  atomic.Pointer[peers.Survey]
-	surveys   *lazy.Refresher // updates surveyed
-	refused   sync.Map        // by job, the time.Time at which its newest module was refused
 	replayed  *dead.ReplayLog
-	intakes   map[string]*health.Intake // by queue
-	// stopping is true once Run drains.
-	stopping atomic.Bool
 }
 
 var _ Service = (*Host)(nil)
@@ -127,36 +120,32 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	h := &Host{log: o.Logger, id: rand.Text(), name: WorkerName(), version: o.Version, started: time.Now(),
-		followers: map[string]*peers.Follower{},
-		limits:    map[string]*limit.Limiter{}, metrics: metrics.New(o.Version), dead: map[string]*dead.Index{},
-		indexing: lazy.NewRefresher(), surveys: lazy.NewRefresher(), replayed: dead.NewReplayLog(),
-		intakes: map[string]*health.Intake{}}
-	h.surveyed.Store(&peers.Survey{})
+	h := &Host{log: o.Logger, id: rand.Text(), name: cmp.Or(runtag.Of(&o).Name, WorkerName()),
+		followers: map[string]*peers.Follower{}, replayed: dead.NewReplayLog()}
 	h.current.Store(o.Config)
 	h.memory = sysmem.Limit(o.Config.Memory)
 	h.held = admit.NewMemory(int64(sysmem.Part(h.memory, messagesPart)))
-	brokers := NewBrokers(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait},
+	all := brokers.New(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait},
 		drivers.QueueOptions{FetchBytes: max(leastFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
-	h.Operations = &Operations{config: h.Config, brokers: brokers, peers: ask.Peers{Config: h.Config}, ends: &peers.Ends{},
-		stores: &fill.Board{}, markGauges: map[string]*fill.Gauge{}}
-	h.peers.Fleets = newFleets(o.Config, brokers, fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
-		Entry: func() any { return h.Features().Entry(peers.EntryOf(h.status())) }, Answer: h.answer}, h.sharedChanged)
-	for broker, f := range h.peers.Fleets {
+	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{}, Stores: &fill.Board{},
+		MarkGauges: map[string]*fill.Gauge{}}}
+	h.status = status.New(h.ops, o.Version)
+	h.ops.JoinFleets(fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
+		Entry: func() any { return h.Features().Entry(peers.EntryOf(h.status.Status())) }, Answer: h.answer}, h.sharedChanged)
+	for broker, f := range h.ops.Peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker, f)
 		h.gaugeMarks(broker)
 	}
-	h.buckets.brokers = brokers
+	h.buckets.Brokers = all
 	h.merges = h.newMerges(o.Config)
-	h.journals = newJournals(brokers, o.Config, o.Logger, h.stores)
-	h.openMetrics()
+	h.ops.Journals = brokers.NewJournals(all, o.Config, o.Logger, h.ops.Stores)
 	h.openLimits(o.Config)
-	reporting := events.Options{Worker: h.name, Config: h.Config, Queue: h.metered, Count: h.metrics.Event, Logger: h.log}
+	reporting := events.Options{Worker: h.name, Config: h.Config, Queue: h.ops.Metered, Count: h.status.Metrics.Event, Logger: h.log}
 	runtag.Of(&reporting).Customer = h.customerOf
 	runtag.Of(&reporting).Hold = h.held.Count
 	h.events = events.New(reporting)
 	if err := h.open(ctx, o); err != nil {
-		err = errors.Join(err, fullDisk(o.Config)) // SQLite, for one, says only "disk I/O error"
+		err = errors.Join(err, status.FullDisk(o.Config)) // SQLite, for one, says only "disk I/O error"
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
 	}
 	return h, nil
@@ -172,44 +161,43 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	}
 	data := c.Data
 	scratch.UseData(func() string { return data })
-	pauses, err := worker.OpenPauses(pausesFile(c))
+	pauses, err := worker.OpenPauses(operations.PausesFile(c))
 	if err != nil {
 		return err
 	}
-	h.pauses = func() (*worker.Pauses, error) { return pauses, nil }
-	if h.tracer, err = openTracer(ctx, c, h.version, h.name, h.log); err != nil {
+	h.ops.Pauses = func() (*worker.Pauses, error) { return pauses, nil }
+	if h.tracer, err = openTracer(ctx, c, h.status.Version, h.name, h.log); err != nil {
 		return err
 	}
 	forHost := ledger.HostOptions{HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(h.memory)}
-	if h.ledger, err = openLedger(ctx, c, h.ledgerLog(c), forHost); err != nil {
+	if h.ops.Ledger, err = openLedger(ctx, c, h.ledgerLog(c), forHost); err != nil {
 		return err
 	}
-	if h.resources, err = resources.OpenAll(c, h.log); err != nil {
+	if h.status.Resources, err = resources.OpenAll(c, h.log); err != nil {
 		return err
 	}
-	results, err := h.brokers.resultStores(ctx)
+	results, err := h.ops.Brokers.ResultStores(ctx)
 	if err != nil {
 		return err
 	}
 	backends := celeryresults.New(results)
-	h.records = records.Open(records.Dir(c), h.recording, h.stores.Probe(recordsStore, h.log))
+	h.records = records.Open(records.Dir(c), h.recording, h.ops.Stores.Probe(recordsStore, h.log))
 	runtag.Of(h.records).Hold = h.held.Count
-	core := builtin.New(builtin.Stores{Counters: h.newCounters(c), Resources: h.resources, Celery: backends,
-		Journals: h.journal, Watch: &h.journals.watch, Merges: h.mergesOf, Records: h.records})
-	if err := h.openFeatures(ctx, h.forFeatures(o, core)); err != nil {
+	core := builtin.New(builtin.Stores{Counters: h.newCounters(c), Resources: h.status.Resources, Celery: backends,
+		Journals: h.ops.Journal, Watch: &h.ops.Journals.Watch, Merges: h.mergesOf, Records: h.records})
+	if err := h.ops.OpenFeatures(ctx, h.forFeatures(o, core)); err != nil {
 		return err
 	}
 	h.shipping = feature.Of[shipping.Shipper](h.Features())
-	h.plugins = h.shipping.Plugins
-	ledger.SetOwners(h.ledger, h.shipping.Owners.CustomerOf)
-	h.metrics.Watch(scraped{h})
+	h.plugins, h.status.Shipping = h.shipping.Plugins, h.shipping
+	ledger.SetOwners(h.ops.Ledger, h.shipping.Owners.CustomerOf)
 	stages := core.With(h.Features().Stages()...)
 	if err := stages.Check(); err != nil {
 		return err
 	}
-	h.worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
+	h.ops.Worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
 		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld, Past: h.past(),
-		Events: h.events, Metrics: h.metrics, Ledger: h.ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
+		Events: h.events, Metrics: h.status.Metrics, Ledger: h.ops.Ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
 		OnEnd: h.messageEnded, Memory: h.held})
 	if err := h.openStore(ctx, c); err != nil {
 		return err
@@ -232,12 +220,15 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 	if o.Compiler == nil {
 		o.Compiler = selfcompile.Command
 	}
-	return &feature.Host{ID: h.id, Metrics: h.metrics, Resources: h.resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
-		Broker: h.brokers.broker, Worker: func() *worker.Worker { return h.worker }, Journals: &h.journals.watch, Leftovers: h.leftovers(),
-		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.stores.Probe(codeStore, h.log),
+	running := &feature.Host{ID: h.id, Metrics: h.status.Metrics, Resources: h.status.Resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
+		Broker: h.ops.Brokers.Broker, Worker: func() *worker.Worker { return h.ops.Worker }, Journals: &h.ops.Journals.Watch,
+		Leftovers: feature.Leftovers{Dead: h.Dead, Resume: h.Resume, EraseJournal: h.ops.EraseJournal, ForgetCauses: h.status.ForgetCauses},
+		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.ops.Stores.Probe(codeStore, h.log),
 			Compiler: o.Compiler, Memory: c.Memory},
-		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.metrics.HTTPCall,
-			Origin: h.journals.origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.version}}
+		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.status.Metrics.HTTPCall,
+			Origin: h.ops.Journals.Origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.status.Version}}
+	*runtag.Of(&running.Plugins) = runtag.Of(&o).Directory
+	return running
 }
 
 func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
@@ -249,13 +240,12 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 		}
 	}
 	for name, qc := range c.Queues {
-		q, err := h.brokers.Queue(ctx, name)
+		q, err := h.ops.Brokers.Queue(ctx, name)
 		if err != nil {
 			return err
 		}
 		info := q.Info()
-		h.dead[name] = dead.NewIndex(h.site(), name)
-		h.intakes[name] = health.NewIntake(name, info.Caps, &h.brokers.brokers[qc.Broker].complaints)
+		h.status.AddQueue(name, info.Caps)
 		warnings, err := CheckQueue(c, name, info, handlers)
 		if err != nil {
 			return err
@@ -268,7 +258,7 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 		for _, text := range warnings {
 			h.log.Warn(text, logkey.Queue, name)
 		}
-		if err := h.worker.Add(ctx, qc, q, h.followers[c.BucketBroker(name)].Marks()); err != nil {
+		if err := h.ops.Worker.Add(ctx, qc, q, h.followers[c.BucketBroker(name)].Marks()); err != nil {
 			return err
 		}
 	}
@@ -295,12 +285,19 @@ func (h *Host) openLimits(c *config.Config) {
 		case b.Kind.Values && !b.Alone():
 			store = h.gaugedBucket(limitsStore, broker, drivers.BucketOptions{Name: limitsBucket, MaxKeys: 2_000_000, MaxBytes: 512 << 20})
 		}
-		h.limits[broker] = limit.New(limit.Options{Bucket: store, Host: h.name, Lease: lease, Logger: log})
+		h.status.Limits[broker] = limit.New(limit.Options{Bucket: store, Host: h.name, Lease: lease, Logger: log})
 	}
 }
 
+// bucket returns the bucket of a handler for messages of this queue, nil if it was granted none.
+func (h *Host) bucket(queue string, handler *config.Handler) drivers.Bucket {
+	return h.buckets.Of(h.Config(), queue, handler)
+}
+
 // limitsOf returns this host's part in the limits of a queue's messages.
-func (h *Host) limitsOf(queue string) *limit.Limiter { return h.limits[h.Config().BucketBroker(queue)] }
+func (h *Host) limitsOf(queue string) *limit.Limiter {
+	return h.status.Limits[h.Config().BucketBroker(queue)]
+}
 
 // recording returns a job's settings, of which the records need only what config.toml says.
 func (h *Host) recording(job string) config.Handler { return h.Config().Handlers[job] }
@@ -348,32 +345,31 @@ func (h *Host) Deploy(job string, module []byte) error {
 // for the configured time, interrupts the rest and settles.
 func (h *Host) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
-		h.stopping.Store(true)
-		h.log.Info("draining", "drain", h.Config().Drain, "running", h.worker.Running())
+		h.status.Stopping.Store(true)
+		h.log.Info("draining", "drain", h.Config().Drain, "running", h.ops.Worker.Running())
 	})()
 	var watching sync.WaitGroup
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
 	var watchErr error
 	watching.Go(func() { watchErr = h.Features().Run(watchCtx) })
 	h.readShared(ctx)
-	follows := peers.Host{Worker: h.worker, Peers: h.peers, Runs: h.Runs, Resume: h.resumeHere}
-	for broker, f := range h.peers.Fleets {
+	follows := peers.Host{Worker: h.ops.Worker, Peers: h.ops.Peers, Runs: h.Runs, Resume: h.ops.ResumeHere}
+	for broker, f := range h.ops.Peers.Fleets {
 		watching.Go(func() { f.Run(watchCtx) })
 		watching.Go(func() { h.followers[broker].Run(watchCtx, follows) })
 	}
-	for _, l := range h.limits {
+	for _, l := range h.status.Limits {
 		watching.Go(func() { l.Run(watchCtx) })
 	}
-	watching.Go(func() { h.ends.Watch(watchCtx, h.lookup()) })
-	watching.Go(func() { h.batches.WatchReplays(watchCtx, h.site()) })
-	watching.Go(func() { h.surveys.Run(watchCtx, surveyEvery, h.refreshSurvey) })
-	watching.Go(func() { h.indexing.Run(watchCtx, time.Second, h.refreshDead) })
-	watching.Go(func() { h.resources.Run(watchCtx) })
+	watching.Go(func() { h.ops.Ends.Watch(watchCtx, h.ops.Lookup()) })
+	watching.Go(func() { h.ops.Batches.WatchReplays(watchCtx, h.ops.DeadSite()) })
+	watching.Go(func() { h.status.Refresh(watchCtx) })
+	watching.Go(func() { h.status.Resources.Run(watchCtx) })
 	handlers := h.awaitHandlers(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", handlers)
 	watching.Go(func() { h.Features().Serve(ctx) })
-	watching.Go(func() { h.watchProgress(ctx) })
-	h.worker.Run(ctx)
+	watching.Go(func() { h.status.WatchProgress(ctx) })
+	h.ops.Worker.Run(ctx)
 	endWatch()
 	watching.Wait()
 	return watchErr
@@ -408,46 +404,42 @@ func (h *Host) Close(ctx context.Context) error {
 	errs := []error{h.Features().Close(ctx)} // first, because worker instances use brokers and databases while they stop
 	h.Operations.Close()
 	h.events.Close()
-	h.journals.close()
-	errs = append(errs, h.brokers.Close(ctx))
-	if h.worker != nil {
-		h.worker.Close()
+	h.ops.Journals.Close()
+	errs = append(errs, h.ops.Brokers.Close(ctx))
+	if h.ops.Worker != nil {
+		h.ops.Worker.Close()
 	}
 	if h.records != nil {
 		h.records.Close()
 	}
-	h.resources.Close()
+	h.status.Resources.Close()
 	if err := h.tracer.Close(ctx); err != nil { // no message depends on it
 		h.log.Warn("the last traces could not be sent", logkey.Error, err)
 	}
-	errs = append(errs, h.ledger.Close(ctx))
+	errs = append(errs, h.ops.Ledger.Close(ctx))
 	return errors.Join(errs...)
 }
 
 // messageEnded is called for each message that has ended here.
 func (h *Host) messageEnded(queue string, d *drivers.Delivery, outcome, settlement string) {
-	h.batches.Ended(h.replayed, queue, d, outcome, settlement)
-	h.ends.Tell(queue, d.ID)
+	h.ops.Batches.Ended(h.replayed, queue, d, outcome, settlement)
+	h.ops.Ends.Tell(queue, d.ID)
 }
 
 // pluginChanged is called for each version of a plug-in that took over, was refused or was removed.
 func (h *Host) pluginChanged(c plugindir.Change) {
-	h.sections.outdate(c.Job)
+	h.status.PluginChanged(c)
 	ev := events.Event{Kind: events.Reloaded, Job: c.Job, Digest: c.Digest}
 	switch c.Kind {
 	case plugindir.Loaded:
-		h.countVersion(c.Job, true)
 		if !c.Recalled {
-			h.ledger.Loaded(ledger.Version{Job: c.Job, Digest: c.Digest, Loaded: time.Now()})
+			h.ops.Ledger.Loaded(ledger.Version{Job: c.Job, Digest: c.Digest, Loaded: time.Now()})
 		}
 	case plugindir.Refused:
-		h.countVersion(c.Job, false)
-		h.refused.Store(c.Job, time.Now().UTC())
 		ev.Error = c.Err.Error()
 	case plugindir.Removed:
-		h.refused.Delete(c.Job)
-		if h.worker != nil {
-			h.worker.ForgetJob(c.Job)
+		if h.ops.Worker != nil {
+			h.ops.Worker.ForgetJob(c.Job)
 		}
 		ev.Reason = "removed"
 	}
@@ -455,4 +447,25 @@ func (h *Host) pluginChanged(c plugindir.Change) {
 		return
 	}
 	h.events.Emit(ev)
+}
+
+// makeRoom frees a part of a full disk for the start. An engine does that when it opens its cache, but the host's own engine is opened
+// only after the first writes.
+func makeRoom(ctx context.Context, c *config.Config, log *slog.Logger) error {
+	if disk.Full(CacheDir(c)) == nil {
+		return nil
+	}
+	e, err := engine.New(engine.Options{CacheDir: CacheDir(c), Logger: log})
+	if err != nil {
+		return err
+	}
+	return e.Close(ctx)
+}
+
+func (h *Host) past() stage.Past {
+	return stage.Past{Erased: feature.Of[customers.Customers](h.Features()).Erased, Owners: h.shipping.Owners.Of}
+}
+
+func (h *Host) customerOf(queue string, d *drivers.Delivery) string {
+	return h.ops.Worker.StageQueues()[queue].Customer(d)
 }

@@ -9,19 +9,15 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/records"
 )
 
 // History is how runs ended over time: its Items, oldest first, and the Versions of modules that began to serve.
 type History = peers.History
 
-func (o *Operations) lookup() peers.Lookup {
-	return peers.Lookup{Config: o.config, Ledger: o.ledger, Worker: o.worker, Peers: o.peers, Queue: o.brokers.Queue, Pauses: o.pauses,
-		Owners: o.owners, Ends: o.ends, Kept: o.results.StoreOf, Older: o.results.HasOlderHosts}
-}
-
 // Runs implements Service.
 func (o *Operations) Runs(ctx context.Context, f ledger.Filter) ([]ledger.Row, error) {
-	return o.lookup().Runs(ctx, f)
+	return o.ops.Lookup().Runs(ctx, f)
 }
 
 // AllRuns implements Service.
@@ -31,12 +27,12 @@ func (o *Operations) AllRuns(ctx context.Context, f ledger.Filter) (Gathered[led
 
 // Waiting implements Service.
 func (o *Operations) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
-	return o.lookup().Waiting(ctx, f)
+	return o.ops.Lookup().Waiting(ctx, f)
 }
 
 // AllWaiting implements Service.
 func (o *Operations) AllWaiting(ctx context.Context, f ledger.Filter) (Gathered[worker.Waiting], error) {
-	return o.lookup().AllWaiting(ctx, f)
+	return o.ops.Lookup().AllWaiting(ctx, f)
 }
 
 // History adds up the histories of all hosts.
@@ -51,13 +47,25 @@ type Ref = kept.Ref
 // Await is Service.End for one message among those with the same id. For a merged message, it waits for the message that
 // runs in its place, and returns the last run of that message.
 func (o *Operations) Await(ctx context.Context, r Ref) (*ledger.Row, error) {
-	return o.lookup().AwaitRow(ctx, r, true)
+	return o.ops.Lookup().AwaitRow(ctx, r, true)
 }
 
 // End implements Service.
 func (o *Operations) End(ctx context.Context, queue, id string) (*ledger.Row, error) {
-	return o.lookup().AwaitRow(ctx, Ref{Queue: queue, ID: id}, false)
+	return o.ops.Lookup().AwaitRow(ctx, Ref{Queue: queue, ID: id}, false)
 }
 
 // Lookup is for package admin, which tells the state of one message from its parts.
-func (o *Operations) Lookup() peers.Lookup { return o.lookup() }
+func (o *Operations) Lookup() peers.Lookup { return o.ops.Lookup() }
+
+// Backlog returns a page of the messages that wait at a queue's broker, for the commands and the API. Its types are internal,
+// and may change.
+func (o *Operations) Backlog(ctx context.Context, q peers.BacklogQuery) (peers.Backlog, error) {
+	return o.ops.Backlog(ctx, q)
+}
+
+// Calls returns what the recorded and durable runs of a message asked and were answered, on all hosts, oldest first. It
+// needs the filter's Queue, Job and ID.
+func (h *Host) Calls(ctx context.Context, f ledger.Filter) (Gathered[records.Transcript], error) {
+	return h.ops.Calls(ctx, f)
+}

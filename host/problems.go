@@ -2,11 +2,8 @@ package host
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"time"
 
-	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/operations/status"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -39,98 +36,8 @@ const (
 
 // Problems implements Service.
 func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
-	queues, err := o.Queues(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all := []Problem{problems.New(NoHost, "", "", "no host is running on "+o.config().Data, time.Time{})}
-	others := peers.Take(ctx, o.peers)
-	all = slices.Concat(all, queueProblems(queues, nil), others.Problems(), others.Notes())
-	for _, q := range queues {
-		if q.Dead == 0 {
-			continue
-		}
-		list, err := o.Causes(ctx, q.Queue)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, problems.OfCauses(list)...)
-	}
-	return problems.ByUrgency(all), nil
+	return status.WithoutHost(ctx, o.ops)
 }
 
 // Problems implements Service.
-func (h *Host) Problems(ctx context.Context) ([]Problem, error) {
-	h.shipping.Audit(ctx)
-	others := peers.Take(ctx, h.peers, h.report())
-	h.states.expire()
-	queues, away := h.brokerStates(ctx)
-	if err := h.indexDead(ctx, queues, true); err != nil {
-		return nil, err
-	}
-	list := h.problems(queues, away, others)
-	list = append(list, problems.ByUrgency(append(h.Features().Notes(), others.Notes()...))...)
-	return list, problems.AddBeginnings(ctx, h.ledger, list)
-}
-
-// problems returns the problems of all hosts, and the causes of the dead letters that were read so far.
-func (h *Host) problems(queues []QueueStatus, away map[string]error, others *peers.Survey) []Problem {
-	list := slices.Concat(queueProblems(queues, away), h.ownProblems(away), others.Problems())
-	for _, q := range queues {
-		if q.Dead > 0 && q.Error == "" {
-			browse := h.worker.QueueInfo(q.Queue).Caps.BrowseDead
-			list = append(list, problems.OfIndex(q.Queue, q.Dead, h.dead[q.Queue].Known(), browse)...)
-		}
-	}
-	return problems.ByUrgency(list)
-}
-
-// queueProblems lists the pauses of all hosts that have no end, and a queue of each broker that cannot count its
-// messages, unless the broker is known to be away.
-func queueProblems(queues []QueueStatus, away map[string]error) (all []Problem) {
-	listed := map[string]bool{}
-	for _, q := range queues {
-		if q.Error != "" && !listed[q.Broker] && away[q.Broker] == nil {
-			listed[q.Broker] = true
-			all = append(all, problems.New(BrokerAway, q.Queue, "", fmt.Sprintf("broker %s: %s", q.Broker, q.Error), time.Time{}))
-		}
-		for _, p := range q.Pauses {
-			if p.Until.IsZero() && !p.ByHandler && !p.Here {
-				paused := problems.New(Paused, q.Queue, p.Job, "paused until someone resumes it", p.Since)
-				if q.Paused { // brokers do not count by job
-					paused.Count = q.Depth
-				}
-				all = append(all, paused)
-			}
-		}
-	}
-	return all
-}
-
-// ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
-func (h *Host) ownProblems(away map[string]error) []Problem {
-	all := slices.Concat(problems.OfHandlers(h.worker, h.refusedAt), h.stuckProblems(away), problems.OfDatabases(h.resources),
-		h.Features().Problems(away), h.stores.Problems(), h.journals.watch.Problems(), h.diskProblems())
-	for broker, err := range away {
-		all = append(all, problems.New(BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
-	}
-	for queue := range h.Config().Queues {
-		for _, p := range h.worker.Pauses.Of(queue) {
-			if p.Here && p.Until.IsZero() {
-				all = append(all, problems.New(Paused, queue, p.Job, "paused with --here until someone resumes it", p.Since))
-			}
-		}
-	}
-	for i := range all {
-		all[i].Workers = []string{h.name}
-	}
-	return all
-}
-
-// refusedAt returns when the newest module of a job was refused, or the zero time.
-func (h *Host) refusedAt(job string) time.Time {
-	if at, ok := h.refused.Load(job); ok {
-		return at.(time.Time)
-	}
-	return time.Time{}
-}
+func (h *Host) Problems(ctx context.Context) ([]Problem, error) { return h.status.Problems(ctx) }

@@ -14,14 +14,14 @@ import (
 // settings, and queues whose lease is now too short for a handler.
 func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart []string, errs []error) {
 	now, applied, restart := internal.Reloaded(h.Config(), c)
-	h.resources.Follow(now)
-	h.brokers.logins.Store(now)
+	h.status.Resources.Follow(now)
+	h.ops.Brokers.Follow(now)
 	h.current.Store(now)
 	h.describeQueues(ctx, now)
 	errs = h.Features().Reload(ctx)
 	handlers := h.plugins.Handlers()
 	for _, name := range slices.Sorted(maps.Keys(now.Queues)) {
-		if _, err := CheckQueue(now, name, h.worker.QueueInfo(name), handlers); err != nil {
+		if _, err := CheckQueue(now, name, h.ops.Worker.QueueInfo(name), handlers); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -2,7 +2,6 @@ package host
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -10,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -81,37 +81,41 @@ var (
 	// ErrNoLedger is the answer to questions about runs if none are recorded.
 	ErrNoLedger = peers.ErrNoLedger
 	// ErrNotCancelled is the answer if a message was found and had ended in another way.
-	ErrNotCancelled = errors.New("not cancelled")
+	ErrNotCancelled = operations.ErrNotCancelled
 )
 
-// QueueStatus is one line of `guesthand queues`.
-type QueueStatus struct {
-	Queue    string `json:"queue"`
-	Broker   string `json:"broker"`
-	Driver   string `json:"driver"`
-	Depth    int    `json:"depth"`
-	InFlight int    `json:"in_flight"`
-	Delayed  int    `json:"delayed"`
-	Dead     int    `json:"dead"`
-	// Here is how many messages the answering host has received and not yet entered in its ledger.
-	Here int `json:"here,omitempty"`
-	// Paused is true if this host takes nothing from the queue. Pauses lists what is paused of it, and until when.
-	Paused bool           `json:"paused"`
-	Pauses []worker.Pause `json:"pauses,omitempty"`
-	// Oldest is when the oldest unfinished message was enqueued. It is zero if there is none, or if the broker does not
-	// report it.
-	Oldest time.Time `json:"oldest,omitzero"`
-	Error  string    `json:"error,omitempty"` // why the counts could not be read
-}
+type (
+	// QueueStatus is one line of `guesthand queues`. Its fields are those of /v1/queues in docs/reference/api.md.
+	QueueStatus = operations.QueueStatus
+	// Target selects among the messages of a queue that have the same id.
+	Target = worker.Target
+	// Signalled says what a signal has done: the ids of the messages that Waited, those that were NotWoken, and Why.
+	Signalled = operations.Signalled
+)
 
 // Cancelled says when a cancelled message ends.
-type Cancelled string
+type Cancelled = operations.Cancelled
 
 const (
 	// CancelledNow: it has ended.
-	CancelledNow Cancelled = "cancelled"
+	CancelledNow = operations.CancelledNow
 	// CancelledLater: the broker cannot find the message. A host that runs it stops it within a second or two.
 	// Otherwise it ends unrun at its next delivery, if that comes within 30 days. On RabbitMQ, a message without a
 	// timestamp can be mistaken for an earlier or a later one with its id; docs/operating/pausing-and-cancelling.md has the rule.
-	CancelledLater Cancelled = "at-next-delivery"
+	CancelledLater = operations.CancelledLater
 )
+
+// Waker is a Service that can tell which messages a signal has not woken.
+type Waker interface {
+	// Wake is Service.Signal with a longer answer.
+	Wake(ctx context.Context, queue, name string, payload []byte) (Signalled, error)
+}
+
+// Wake sends a signal through a service, which need not be a Waker.
+func Wake(ctx context.Context, s Service, queue, name string, payload []byte) (Signalled, error) {
+	if w, ok := s.(Waker); ok {
+		return w.Wake(ctx, queue, name, payload)
+	}
+	ids, err := s.Signal(ctx, queue, name, payload)
+	return Signalled{Waited: append([]string{}, ids...)}, err
+}

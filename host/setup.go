@@ -58,7 +58,7 @@ func (h *Host) Setup() Setup {
 	s := Setup{File: c.File, Customer: c.Customer, Queues: []QueueSetup{}, Handlers: []HandlerSetup{}}
 	handlers := h.plugins.Handlers()
 	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
-		q, info := c.Queues[name], h.worker.QueueInfo(name)
+		q, info := c.Queues[name], h.ops.Worker.QueueInfo(name)
 		v := QueueSetup{Queue: name, Broker: q.Broker, Driver: c.Brokers[q.Broker].Driver, Concurrency: q.Concurrency,
 			LeaseMS: info.Lease.Milliseconds(), RetentionMS: info.Retention.Milliseconds(), Handler: q.Handler,
 			Retry: c.Policy(name, handlers[q.Handler]).String(), Caps: info.Caps, Findings: []string{}}
@@ -168,8 +168,8 @@ func (h *Host) HandlersOf(queue string) []string {
 	if !ok || q.Handlers() != nil {
 		return q.Handlers()
 	}
-	jobs, totals := slices.Collect(maps.Values(q.Jobs)), h.worker.QueueMetrics(queue).Totals()
-	for _, r := range h.surveyed.Load().Items {
+	jobs, totals := slices.Collect(maps.Values(q.Jobs)), h.ops.Worker.QueueMetrics(queue).Totals()
+	for _, r := range h.status.Survey().Items {
 		totals = append(totals, r.Queue(queue).Jobs...)
 	}
 	for _, t := range totals {

@@ -203,7 +203,7 @@ func newWard(t *testing.T, more string, f fault) *ward {
 	w := &ward{Host: h, t: t, broker: b, mend: sync.OnceFunc(func() { close(b.mended) })}
 	// Run would also watch the plug-in directory, and that keeps the clock of a bubble from moving.
 	var running sync.WaitGroup
-	running.Go(func() { h.worker.Run(t.Context()) })
+	running.Go(func() { h.ops.Worker.Run(t.Context()) })
 	for _, p := range h.Features() {
 		switch p.Value.(type) {
 		case *trees.Trees, *customers.Customers: // messages wait until these have read what is cancelled or erased
@@ -214,8 +214,8 @@ func newWard(t *testing.T, more string, f fault) *ward {
 			})
 		}
 	}
-	running.Go(func() { h.limits["b"].Run(t.Context()) })
-	running.Go(func() { h.watchProgress(t.Context()) })
+	running.Go(func() { h.status.Limits["b"].Run(t.Context()) })
+	running.Go(func() { h.status.WatchProgress(t.Context()) })
 	running.Go(func() { b.complain(t.Context()) })
 	t.Cleanup(func() {
 		w.mend()

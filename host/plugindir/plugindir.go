@@ -90,7 +90,11 @@ type Options struct {
 	Checks, Build string
 	// Load replaces Engine.Load, for callers that add something around it.
 	Load func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error)
+
+	hostTag
 }
+
+type hostTag = runtag.Tag[runtag.Directory]
 
 func (o Options) withDefaults() Options {
 	if o.Still <= 0 {

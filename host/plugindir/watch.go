@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
+
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 )
 
 // settle is how long file events are collected before a scan. Copying a file causes thousands.
@@ -16,7 +18,7 @@ const settle = 50 * time.Millisecond
 // Run watches the directory until ctx ends. Then it waits for running loads and returns nil.
 func (d *Directory) Run(ctx context.Context) error {
 	w := &watch{}
-	if !d.o.AssignedOnly {
+	if !d.o.AssignedOnly && !runtag.Of(&d.o).Polled {
 		w = newWatch(d.o.Dir)
 	}
 	defer w.close()

@@ -9,6 +9,19 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
+// Host has what a test sets in a host.Options, to run several hosts in one synctest bubble.
+type Host struct {
+	// Name replaces host.WorkerName.
+	Name string
+	Directory
+}
+
+// Directory is the host's part of a plugindir.Options.
+type Directory struct {
+	// Polled turns file events off, because their reader would stop the clock of a bubble.
+	Polled bool
+}
+
 // Input is the host's part of an engine.Input.
 type Input struct {
 	// QueueARN is the drivers.Info.ARN of the queue.

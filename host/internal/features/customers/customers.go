@@ -15,7 +15,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 )
 
@@ -50,7 +49,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	c.list = newSharedList(s, c.listChanged)
 	c.history.HoldUntil(c.local.clean)
 	c.results.HoldUntil(c.local.clean)
-	return feature.Part{Value: c, Stages: []stage.Stage{c.stage()}, Entry: entry{Customers: true}, Answer: c.answer, Run: c.run,
+	return feature.Part{Value: c, Stages: []stage.Stage{c.stage()}, Entry: entry{Customers: true}, Answer: feature.Answers(c.answer), Run: c.run,
 		Problems: c.local.problems}, nil
 }
 
@@ -74,7 +73,20 @@ func (c *Customers) run(ctx context.Context) error {
 	return nil
 }
 
-func (c *Customers) answer(ctx context.Context, q *ask.Question) (any, error) {
+type question struct {
+	Customers *inquiry `json:"customers"`
+}
+
+// inquiry asks a host to read which customers are paused or erased, and to say how far it has come. With Count, the host instead
+// counts what it has of that customer, within a token's Places and Plans. With Forget, it drops what it has read of its messages.
+type inquiry struct {
+	Count  string   `json:"count,omitempty"`
+	Places []string `json:"places,omitempty"`
+	Plans  []string `json:"plans,omitempty"`
+	Forget string   `json:"forget,omitempty"`
+}
+
+func (c *Customers) answer(ctx context.Context, q question) (any, error) {
 	switch asked := q.Customers; {
 	case asked == nil:
 		return nil, nil

@@ -81,7 +81,7 @@ func (c *Customers) holdings(ctx context.Context, customer string, by api.Caller
 	s.dryRun = true
 	e := newErasure(customer, limitOf(by))
 	others, othersErr := ask.Gather[Counts](ctx, c.site.Peers,
-		ask.Question{Customers: &ask.Customers{Count: customer, Places: e.Places, Plans: e.Plans}})
+		question{&inquiry{Count: customer, Places: e.Places, Plans: e.Plans}})
 	own, ownErr := c.countHere(ctx, e)
 	sharedErr := c.eraseShared(ctx, e, s)
 	for _, n := range append(others.Items, own) {
@@ -120,7 +120,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 		if _, err := c.markErased(ctx, customer, by); err != nil {
 			return h.Erased, err
 		}
-		c.site.Peers.Ask(ctx, ask.Question{Customers: &ask.Customers{}}) // awaitHosts asks again, and names who is silent
+		c.site.Peers.Ask(ctx, question{&inquiry{}}) // awaitHosts asks again, and names who is silent
 		removalErr = c.removeHandlers(ctx, customer, by)
 	}
 	e, err := c.markErased(ctx, customer, by)
@@ -135,7 +135,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	_, fileErr := c.results.EraseHere(ctx, c.resultsOf(false, e)) // it may have the labels of the messages that were just dropped
 	_, historyErr := c.history.Erase(ctx, c.inHistory(e, e.time(), nil))
 	c.forget(customer)
-	_, forgetErr := ask.Gather[any](ctx, c.site.Peers, ask.Question{Customers: &ask.Customers{Forget: customer}})
+	_, forgetErr := ask.Gather[any](ctx, c.site.Peers, question{&inquiry{Forget: customer}})
 	h.Notes, h.Silent = s.notes, silent
 	if err := errors.Join(schedulesErr, removalErr, hostsErr, sharedErr, fileErr, historyErr, forgetErr); err != nil {
 		if by.Limited() { // the errors name hosts, brokers and files
@@ -184,7 +184,7 @@ func (c *Customers) awaitHosts(ctx context.Context, at int64) (silent []string, 
 	ctx, cancel := context.WithTimeout(ctx, hostsTime)
 	defer cancel()
 	for wait := pollEvery; ; wait = min(2*wait, time.Second) {
-		all, err := ask.Gather[progress](ctx, c.site.Peers, ask.Question{Customers: &ask.Customers{}})
+		all, err := ask.Gather[progress](ctx, c.site.Peers, question{&inquiry{}})
 		if err != nil {
 			return nil, err
 		}

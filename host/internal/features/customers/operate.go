@@ -125,7 +125,7 @@ func (c *Customers) setPause(ctx context.Context, customer string, by api.Caller
 	if err != nil {
 		return Changed{}, err
 	}
-	others, err := ask.Gather[progress](ctx, c.site.Peers, ask.Question{Customers: &ask.Customers{}})
+	others, err := ask.Gather[progress](ctx, c.site.Peers, question{&inquiry{}})
 	if err == nil && !pause && c.list.now.Load().paused[customer] != nil {
 		err = fmt.Errorf("%w: %s stays paused, because a token with other rights than %s has paused it too", api.ErrForbidden, customer, by.Name)
 	}

@@ -40,7 +40,7 @@ func (t *Trees) CancelTree(ctx context.Context, q Query) (Cancelled, error) {
 	if err := t.cancelled.add(ctx, f.mark, q.Caller); err != nil {
 		return Cancelled{}, err
 	}
-	others, err := ask.Gather[any](ctx, t.site.Peers, ask.Question{ReadCancelledTrees: true})
+	others, err := ask.Gather[any](ctx, t.site.Peers, question{ReadCancelledTrees: true})
 	if err == nil && len(others.Silent) == 0 { // a host that does not know yet would run them before their time
 		t.endDelays(ctx, f.mark)
 	}

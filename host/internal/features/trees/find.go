@@ -27,7 +27,7 @@ const (
 	maxNamed = 5
 )
 
-func filterOf(q ask.Tree) ledger.Filter {
+func filterOf(q selection) ledger.Filter {
 	if q.Mark != "" {
 		return ledger.OfTree(q.Mark, maxRuns)
 	}
@@ -35,7 +35,7 @@ func filterOf(q ask.Tree) ledger.Filter {
 }
 
 // own returns this host's runs for a question, and a row for each such message that it holds.
-func (t *Trees) own(ctx context.Context, q ask.Tree) ([]ledger.Row, error) {
+func (t *Trees) own(ctx context.Context, q selection) ([]ledger.Row, error) {
 	l := t.site.Lookup()
 	rows := []ledger.Row{}
 	if l.Worker != nil { // before the ledger, or a message that ends meanwhile would be in neither list
@@ -51,13 +51,13 @@ func (t *Trees) own(ctx context.Context, q ask.Tree) ([]ledger.Row, error) {
 }
 
 // gather is own for all hosts and the history.
-func (t *Trees) gather(ctx context.Context, q ask.Tree) (ask.Gathered[ledger.Row], error) {
+func (t *Trees) gather(ctx context.Context, q selection) (ask.Gathered[ledger.Row], error) {
 	return t.history.Join(ctx, filterOf(q), func() (ask.Gathered[ledger.Row], []string, error) {
 		var own []ledger.Row
 		var ownErr error
 		var reading sync.WaitGroup
 		reading.Go(func() { own, ownErr = t.own(ctx, q) })
-		all, asked, err := ask.GatherFrom[ledger.Row](ctx, t.site.Peers, ask.Question{Tree: &q})
+		all, asked, err := ask.GatherFrom[ledger.Row](ctx, t.site.Peers, question{Tree: &q})
 		reading.Wait()
 		all.Items = append(all.Items, own...)
 		return all, asked, errors.Join(err, ownErr)
@@ -89,7 +89,7 @@ func (t *Trees) find(ctx context.Context, q Query) (f found, err error) {
 	}
 	if tree.IsMark(q.ID) {
 		f = found{mark: q.ID, id: q.Of, isTree: true}
-		if f.Gathered, err = t.gather(ctx, ask.Tree{Mark: q.ID}); err != nil || slices.ContainsFunc(f.Items, q.sees) {
+		if f.Gathered, err = t.gather(ctx, selection{Mark: q.ID}); err != nil || slices.ContainsFunc(f.Items, q.sees) {
 			return f, err
 		}
 	}
@@ -97,7 +97,7 @@ func (t *Trees) find(ctx context.Context, q Query) (f found, err error) {
 }
 
 func (t *Trees) findByID(ctx context.Context, q Query) (f found, err error) {
-	if f.Gathered, err = t.gather(ctx, ask.Tree{ID: q.ID, Queue: q.Queue}); err != nil {
+	if f.Gathered, err = t.gather(ctx, selection{ID: q.ID, Queue: q.Queue}); err != nil {
 		return f, err
 	}
 	// Even if the id has runs, a later message with it may wait.
@@ -208,7 +208,7 @@ func (t *Trees) Tree(ctx context.Context, q Query) (Tree, error) {
 
 // withTree returns the rows of a message's tree.
 func (t *Trees) withTree(ctx context.Context, q Query, f found) (ask.Gathered[ledger.Row], error) {
-	all, err := t.gather(ctx, ask.Tree{Mark: f.mark})
+	all, err := t.gather(ctx, selection{Mark: f.mark})
 	if err != nil {
 		return all, err
 	}

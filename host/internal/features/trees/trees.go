@@ -14,7 +14,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/history"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 )
 
@@ -65,10 +64,23 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	t := &Trees{site: s, history: feature.Of[history.History](s.Parts), cohorts: feature.Of[cohorts.Cohorts](s.Parts), cancelled: newCancelled(s)}
 	// It comes after the cohorts, because a member that was counted before must end in the same way again.
 	return feature.Part{Value: t, Stages: []stage.Stage{{Place: stage.BeforeCommit, Arrive: t.cancelled.arrive}}, Entry: entry{Trees: true},
-		Answer: t.answer, Run: t.cancelled.run}, nil
+		Answer: feature.Answers(t.answer), Run: t.cancelled.run}, nil
 }
 
-func (t *Trees) answer(ctx context.Context, q *ask.Question) (any, error) {
+// question asks the hosts for the runs and the held messages of a Tree, or to read which trees are cancelled and to stop their messages.
+type question struct {
+	Tree               *selection `json:"tree,omitempty"`
+	ReadCancelledTrees bool       `json:"read_cancelled_trees,omitempty"`
+}
+
+// selection has the messages of the tree with a mark, or else those with an id. Queue is only for an id, and may be "".
+type selection struct {
+	Mark  string `json:"mark,omitempty"`
+	ID    string `json:"id,omitempty"`
+	Queue string `json:"queue,omitempty"`
+}
+
+func (t *Trees) answer(ctx context.Context, q question) (any, error) {
 	switch {
 	case q.Tree != nil:
 		return t.own(ctx, *q.Tree)

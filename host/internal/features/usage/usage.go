@@ -46,9 +46,21 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	}
 	book := meter.NewBook(meter.Options{Process: s.Host.ID, Host: s.Name, Dir: u.dir, Stores: u.stores, Logger: s.Log})
 	u.Meter = &meter.Meter{Book: book, Metrics: s.Host.Metrics, Config: s.Config, Limits: s.Host.Limits}
-	return feature.Part{Value: u, Stages: []stage.Stage{meter.Stage(u.Meter)},
+	return feature.Part{Value: u, Stages: []stage.Stage{meter.Stage(u.Meter)}, Answer: feature.Answers(u.answer),
 		Run:   func(ctx context.Context) error { book.Run(ctx); return nil },
 		Close: func(ctx context.Context) error { book.Close(ctx); return nil }}, nil
+}
+
+// question asks the hosts to bring their usage in the store up to date.
+type question struct {
+	Write bool `json:"write_usage"`
+}
+
+func (u *Usage) answer(ctx context.Context, q question) (any, error) {
+	if !q.Write {
+		return nil, nil
+	}
+	return []any{}, u.Meter.Book.Write(ctx)
 }
 
 func storeAt(s *feature.Site, broker string) meter.Store {
@@ -72,7 +84,7 @@ func (u *Usage) Report(ctx context.Context, q meter.Query) (meter.Report, error)
 			from.Silent = append(from.Silent, u.site.Name+" ("+err.Error()+")")
 		}
 	}
-	answers, errs := u.site.Peers.Ask(ctx, ask.Question{WriteUsage: true})
+	answers, errs := u.site.Peers.Ask(ctx, question{Write: true})
 	from.Silent = append(from.Silent, ask.Unasked(errs)...)
 	for _, a := range answers {
 		from.Running = append(from.Running, a.ID)

@@ -6,6 +6,7 @@ package feature
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,7 +14,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
-	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -41,8 +41,8 @@ type Part struct {
 
 	// Entry is a struct whose fields the host adds to what it announces to other hosts. See Entries.
 	Entry any
-	// Answer answers another host. It returns nil if the question is not for this feature.
-	Answer func(context.Context, *ask.Question) (any, error)
+	// Answer answers another host. It returns nil if the question is not for this feature. See Answers.
+	Answer func(context.Context, json.RawMessage) (any, error)
 	// Run works in the background from before the first message until the last one is settled, when its context ends.
 	Run func(context.Context) error
 	// Serve starts new work. It is called when the handlers are loaded, and its context ends when the host begins to stop.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -104,8 +103,20 @@ func Entries[T any](ctx context.Context, f *fleet.Fleet) ([]T, error) {
 	return all, nil
 }
 
+// Answers returns a Part.Answer for a feature that asks other hosts with a struct Q. The names of its fields in JSON must be the
+// feature's own, because answer gets the questions of all features. Those of the others leave Q zero.
+func Answers[Q any](answer func(context.Context, Q) (any, error)) func(context.Context, json.RawMessage) (any, error) {
+	return func(ctx context.Context, text json.RawMessage) (any, error) {
+		var q Q
+		if err := json.Unmarshal(text, &q); err != nil {
+			return nil, err
+		}
+		return answer(ctx, q)
+	}
+}
+
 // Answer returns the first answer of a Part.Answer, or nil.
-func (parts Parts) Answer(ctx context.Context, q *ask.Question) (any, error) {
+func (parts Parts) Answer(ctx context.Context, q json.RawMessage) (any, error) {
 	for _, p := range parts {
 		if p.Answer != nil {
 			if answer, err := p.Answer(ctx, q); answer != nil || err != nil {

@@ -9,25 +9,26 @@ import (
 	"fmt"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/causes"
-	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/operations"
+	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
-var (
-	_ Awaiter       = (*host.Operations)(nil)
-	_ Backlogger    = (*host.Operations)(nil)
-	_ DeadFilterer  = (*host.Operations)(nil)
-	_ usage.Service = (*host.Operations)(nil)
-	_ Targeter      = (*host.Operations)(nil)
-)
+// released is the part of host.Service on which the later calls fall back.
+type released interface {
+	Cancel(ctx context.Context, queue, id string) (operations.Cancelled, error)
+	Promote(ctx context.Context, queue, id string) error
+	Causes(ctx context.Context, queue string) ([]causes.Cause, error)
+	Dead(ctx context.Context, queue string) (drivers.DeadLetters, error)
+}
 
 // Awaiter is a Service that keeps results for their senders.
 type Awaiter interface {
-	Await(ctx context.Context, r host.Ref) (*ledger.Row, error)
+	Await(ctx context.Context, r kept.Ref) (*ledger.Row, error)
 }
 
 // Backlogger is a Service that lists the messages which wait at a queue's broker.
@@ -42,14 +43,14 @@ type DeadFilterer interface {
 }
 
 // DeadFiltererOf returns s if it is a DeadFilterer. Otherwise it returns one that refuses every filter but the empty one.
-func DeadFiltererOf(s host.Service) DeadFilterer {
+func DeadFiltererOf(s released) DeadFilterer {
 	if f, ok := s.(DeadFilterer); ok {
 		return f
 	}
 	return unfiltered{s}
 }
 
-type unfiltered struct{ s host.Service }
+type unfiltered struct{ s released }
 
 var errNoFilter = fmt.Errorf("this program cannot select dead letters by job or customer: %w", drivers.ErrUnsupported)
 
@@ -73,13 +74,13 @@ func (u unfiltered) CausesOf(ctx context.Context, queue string, f dead.Filter) (
 
 // Targeter is a Service that can tell messages with the same id apart.
 type Targeter interface {
-	CancelTarget(ctx context.Context, queue string, t host.Target) (host.Cancelled, error)
-	PromoteTarget(ctx context.Context, queue string, t host.Target) error
+	CancelTarget(ctx context.Context, queue string, t worker.Target) (operations.Cancelled, error)
+	PromoteTarget(ctx context.Context, queue string, t worker.Target) error
 }
 
 // TargeterOf returns s if it is a Targeter. Otherwise it returns a Targeter that passes on targets with only an id, and refuses
 // all other targets with drivers.ErrUnsupported.
-func TargeterOf(s host.Service) Targeter {
+func TargeterOf(s released) Targeter {
 	if t, ok := s.(Targeter); ok {
 		return t
 	}
@@ -87,18 +88,18 @@ func TargeterOf(s host.Service) Targeter {
 }
 
 // byID is the Targeter of a Service that knows only ids.
-type byID struct{ s host.Service }
+type byID struct{ s released }
 
 var errOnlyIDs = fmt.Errorf("this program finds messages only by their id, not by job, ticket or entry: %w", drivers.ErrUnsupported)
 
-func (b byID) CancelTarget(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
+func (b byID) CancelTarget(ctx context.Context, queue string, t worker.Target) (operations.Cancelled, error) {
 	if t.Narrow() {
 		return "", errOnlyIDs
 	}
 	return b.s.Cancel(ctx, queue, t.ID)
 }
 
-func (b byID) PromoteTarget(ctx context.Context, queue string, t host.Target) error {
+func (b byID) PromoteTarget(ctx context.Context, queue string, t worker.Target) error {
 	if t.Narrow() {
 		return errOnlyIDs
 	}

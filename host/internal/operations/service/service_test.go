@@ -9,11 +9,20 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/operations/service"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+
+var _ interface {
+	service.Awaiter
+	service.Backlogger
+	service.DeadFilterer
+	service.Targeter
+	usage.Service
+} = (*host.Operations)(nil)
 
 // released is a Service that has only the released methods.
 type released struct {

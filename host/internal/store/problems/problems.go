@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/causes"
-	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 )
 
 // ProblemKind says what is wrong.
@@ -94,16 +93,4 @@ func ByUrgency(all []Problem) []Problem {
 		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, b.Last.Compare(a.Last), strings.Compare(a.ID, b.ID))
 	})
 	return list
-}
-
-// shownOthers is the most problems of a kind in an overview, apart from dead letters.
-const shownOthers = 10
-
-// MostUrgent keeps only the first problems of each kind, because pages get an overview each second.
-func MostUrgent(all []Problem) []Problem {
-	seen := map[ProblemKind]int{}
-	return slices.DeleteFunc(all, func(p Problem) bool {
-		seen[p.Kind]++
-		return seen[p.Kind] > dead.ShownCauses || p.Kind != DeadLetter && seen[p.Kind] > shownOthers
-	})
 }

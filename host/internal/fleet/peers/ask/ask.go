@@ -37,11 +37,14 @@ func (p Peers) Applies(broker, queue string) bool {
 	return ours && c.BucketBroker(queue) == broker
 }
 
-// Ask asks all other hosts. errs has an error for each broker whose hosts could not be asked.
-func (p Peers) Ask(ctx context.Context, q Question) (answers []fleet.Answer, errs []error) {
+// Ask asks all other hosts a Question, or a feature's question. errs has an error for each broker whose hosts could not be asked.
+func (p Peers) Ask(ctx context.Context, q any) (answers []fleet.Answer, errs []error) {
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	q.Now = time.Now()
+	if own, ok := q.(Question); ok {
+		own.Now = time.Now()
+		q = own
+	}
 	for broker, f := range p.Fleets {
 		if b := p.Config().Brokers[broker]; b.Alone() || b.NeedsStore() {
 			continue
@@ -87,13 +90,13 @@ type Gathered[T any] struct {
 }
 
 // Gather asks all other hosts a question whose answer is a list.
-func Gather[T any](ctx context.Context, p Peers, q Question) (Gathered[T], error) {
+func Gather[T any](ctx context.Context, p Peers, q any) (Gathered[T], error) {
 	all, _, err := GatherFrom[T](ctx, p, q)
 	return all, err
 }
 
 // GatherFrom is Gather, and also returns the ids of the processes that it has asked.
-func GatherFrom[T any](ctx context.Context, p Peers, q Question) (all Gathered[T], asked []string, err error) {
+func GatherFrom[T any](ctx context.Context, p Peers, q any) (all Gathered[T], asked []string, err error) {
 	answers, errs := p.Ask(ctx, q)
 	all.Silent = Unasked(errs)
 	for _, a := range answers {

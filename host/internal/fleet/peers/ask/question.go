@@ -6,7 +6,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
-// Question is what hosts ask each other. Its fields select the kind of question, and only one kind is asked at a time.
+// Question is what the hosts themselves ask each other. Its fields select the kind of question, and only one kind is asked at a time.
+// A feature asks with a struct of its own; see feature.Answers.
 type Question struct {
 	Report  bool           `json:"report,omitempty"`
 	Runs    *ledger.Filter `json:"runs,omitempty"`
@@ -30,32 +31,8 @@ type Question struct {
 	Replayed map[string]int `json:"replayed,omitzero"`
 	// Origins tells the other hosts when causes of dead letters began, so that they record that in their ledgers.
 	Origins []ledger.Origin `json:"origins,omitempty"`
-	// WriteUsage asks the hosts to bring their usage in the store up to date.
-	WriteUsage bool `json:"write_usage,omitempty"`
-	// Tree asks for the runs and the held messages of a tree.
-	Tree *Tree `json:"tree,omitempty"`
-	// ReadCancelledTrees asks the hosts to read which trees are cancelled, and to stop their messages.
-	ReadCancelledTrees bool `json:"read_cancelled_trees,omitempty"`
-	// Customers asks the hosts about paused and erased customers.
-	Customers *Customers `json:"customers,omitempty"`
 	// Now is the time of the asking host.
 	Now time.Time `json:"now"`
-}
-
-// Tree selects the messages of the tree with a mark, or else those with an id. Queue is only for an id, and may be "".
-type Tree struct {
-	Mark  string `json:"mark,omitempty"`
-	ID    string `json:"id,omitempty"`
-	Queue string `json:"queue,omitempty"`
-}
-
-// Customers asks a host to read which customers are paused or erased, and to say how far it has come. With Count, the host instead
-// counts what it has of that customer, within a token's Places and Plans. With Forget, it drops what it has read of its messages.
-type Customers struct {
-	Count  string   `json:"count,omitempty"`
-	Places []string `json:"places,omitempty"`
-	Plans  []string `json:"plans,omitempty"`
-	Forget string   `json:"forget,omitempty"`
 }
 
 // questionTime is how long a question may be on its way.

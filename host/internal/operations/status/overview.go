@@ -1,4 +1,4 @@
-package host
+package status
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/metrics"
@@ -27,16 +28,16 @@ type Overview struct {
 	Hosts    []HostOverview    `json:"hosts"`
 	Serving  []ModuleOverview  `json:"serving"`
 	// Problems are the most urgent ones, of ProblemCount in all.
-	Problems     []Problem `json:"problems"`
-	ProblemCount int       `json:"problem_count"`
-	Batches      []Batch   `json:"batches"` // newest first
+	Problems     []problems.Problem `json:"problems"`
+	ProblemCount int                `json:"problem_count"`
+	Batches      []dead.Batch       `json:"batches"` // newest first
 	// LedgerDropped is how many runs the ledger could not keep.
 	LedgerDropped int64 `json:"ledger_dropped"`
 }
 
 // QueueOverview is a queue with what the hosts run of it.
 type QueueOverview struct {
-	QueueStatus
+	operations.QueueStatus
 	Running int              `json:"running"` // runs in progress on all hosts
 	Ended   int64            `json:"ended"`   // attempts on all hosts since they started
 	Rate    float64          `json:"rate"`    // attempts a second on all hosts, in the last seconds
@@ -77,7 +78,7 @@ type HandlerOverview struct {
 type stateCache struct {
 	mu     sync.Mutex
 	asked  time.Time
-	queues []QueueStatus
+	queues []operations.QueueStatus
 	away   map[string]error // brokers that did not answer
 }
 
@@ -94,7 +95,7 @@ const (
 )
 
 // brokerStates asks the brokers, or returns their answers of a moment ago. Pauses are always up to date.
-func (h *Host) brokerStates(ctx context.Context) (queues []QueueStatus, away map[string]error) {
+func (h *Host) brokerStates(ctx context.Context) (queues []operations.QueueStatus, away map[string]error) {
 	s := &h.states
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,8 +103,8 @@ func (h *Host) brokerStates(ctx context.Context) (queues []QueueStatus, away map
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stateBudget)
 		defer cancel()
 		var pinging sync.WaitGroup
-		pinging.Go(func() { s.away = h.brokers.Ping(ctx) })
-		s.queues = h.countAll(ctx)
+		pinging.Go(func() { s.away = h.Brokers.Ping(ctx) })
+		s.queues = h.CountAll(ctx)
 		pinging.Wait()
 		for i, q := range s.queues {
 			if err := s.away[q.Broker]; err != nil && q.Error != "" {
@@ -114,8 +115,8 @@ func (h *Host) brokerStates(ctx context.Context) (queues []QueueStatus, away map
 		h.counted(s.queues)
 	}
 	queues = slices.Clone(s.queues)
-	if err := h.addPauses(queues); err != nil {
-		h.log.Error("cannot read the pauses", logkey.Error, err)
+	if err := h.AddPauses(queues); err != nil {
+		h.Logger().Error("cannot read the pauses", logkey.Error, err)
 	}
 	return queues, s.away
 }
@@ -126,13 +127,12 @@ const surveyEvery = 3 * time.Second
 
 // refreshSurvey replaces the survey that overviews use.
 func (h *Host) refreshSurvey(ctx context.Context) {
-	s := peers.Take(ctx, h.peers, h.report())
+	s := peers.Take(ctx, h.Peers, h.Report())
 	s.Follow(h.surveyed.Load())
 	h.surveyed.Store(s)
 }
 
-// Overview returns how everything stands now. Brokers are asked at most every two seconds, however many callers
-// there are.
+// Overview returns how everything stands now.
 func (h *Host) Overview(ctx context.Context) Overview {
 	var reading sync.WaitGroup
 	reading.Go(h.surveys.Want)
@@ -140,25 +140,25 @@ func (h *Host) Overview(ctx context.Context) Overview {
 	queues, away := h.brokerStates(ctx)
 	reading.Wait()
 	all := h.surveyed.Load()
-	o := Overview{Version: h.version, Worker: h.name, Started: h.started.UTC(), Now: time.Now().UTC(),
-		Unready: append([]string{}, h.unready(away)...), Queues: []QueueOverview{}, Handlers: []HandlerOverview{},
-		Hosts: []HostOverview{}, Batches: h.batches.List(),
+	o := Overview{Version: h.Version, Worker: h.Name(), Started: h.Started.UTC(), Now: time.Now().UTC(),
+		Unready: append([]string{}, h.Unready(away)...), Queues: []QueueOverview{}, Handlers: []HandlerOverview{},
+		Hosts: []HostOverview{}, Batches: h.Batches.List(),
 		Serving: []ModuleOverview{}, LedgerDropped: scraped{h}.LedgerDropped()}
 	list := h.problems(queues, away, all)
-	o.Problems, o.ProblemCount = problems.MostUrgent(list), len(list)
-	if err := problems.AddBeginnings(ctx, h.ledger, o.Problems); err != nil {
-		h.log.Debug("could not read when problems began", logkey.Error, err)
+	o.Problems, o.ProblemCount = mostUrgent(list), len(list)
+	if err := addBeginnings(ctx, h.Ledger, o.Problems); err != nil {
+		h.Logger().Debug("could not read when problems began", logkey.Error, err)
 	}
 	for _, s := range queues {
-		m := h.worker.QueueMetrics(s.Queue)
-		own := HostQueue{Jobs: m.Totals()}
+		m := h.Worker.QueueMetrics(s.Queue)
+		own := peers.HostQueue{Jobs: m.Totals()}
 		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: m.Running(), Ended: peers.Ended(own),
 			Rate: all.Rates[s.Queue], Jobs: own.Jobs})
 	}
-	for _, s := range h.plugins.Status() {
-		f, _ := h.worker.LastFailure(s.Job)
+	for _, s := range h.Shipping.Plugins.Status() {
+		f, _ := h.Worker.LastFailure(s.Job)
 		handler := HandlerOverview{Status: s, LastError: f.Text, LastErrorAt: f.At.UTC()}
-		if c := h.shipping.Canary(s.Job); c != nil {
+		if c := h.Shipping.Canary(s.Job); c != nil {
 			handler.CanaryPercent = c.Percent
 		}
 		o.Handlers = append(o.Handlers, handler)
@@ -170,7 +170,7 @@ func (h *Host) Overview(ctx context.Context) Overview {
 		o.Hosts = append(o.Hosts, HostOverview{Worker: r.Worker, Version: r.Version, Address: r.Address,
 			Started: r.Here(r.Started), Running: r.Running, Unready: append([]string{}, r.Unready...), Silent: r.Silent,
 			Differs: r.Differs})
-		if !r.Is(h.name, h.started) {
+		if !r.Is(h.Name(), h.Started) {
 			o.add(&r)
 		}
 	}
@@ -213,4 +213,16 @@ func (o *Overview) add(r *peers.Report) {
 		b.Begins = r.Here(b.Begins)
 		o.Batches = append(o.Batches, b)
 	}
+}
+
+// shownOthers is the most problems of a kind in an overview, apart from dead letters.
+const shownOthers = 10
+
+// mostUrgent keeps only the first problems of each kind, because pages get an overview each second.
+func mostUrgent(all []problems.Problem) []problems.Problem {
+	seen := map[problems.ProblemKind]int{}
+	return slices.DeleteFunc(all, func(p problems.Problem) bool {
+		seen[p.Kind]++
+		return seen[p.Kind] > dead.ShownCauses || p.Kind != problems.DeadLetter && seen[p.Kind] > shownOthers
+	})
 }

@@ -1,22 +1,27 @@
-package host
+package status
 
 import (
 	"encoding/json"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
+	"github.com/guesthand/guesthand/host/loopbacktest"
 )
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 // Problems and batches of a host with a wrong clock have the times of this host. A silent host is a problem.
 func TestSurveyOfWrongClocks(t *testing.T) {
 	now := time.Now()
 	for _, wrong := range []time.Duration{time.Hour, -time.Hour} {
 		there := now.Add(wrong)
-		text, err := json.Marshal(peers.Report{Now: there, Batches: []Batch{{Begins: there}},
-			Problems: []Problem{problems.New(Broken, "", "orders", "broken", there)}})
+		text, err := json.Marshal(peers.Report{Now: there, Batches: []dead.Batch{{Begins: there}},
+			Problems: []problems.Problem{problems.New(problems.Broken, "", "orders", "broken", there)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,8 +30,8 @@ func TestSurveyOfWrongClocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		var s peers.Survey
-		s.Items = []peers.Report{r, {HostStatus: HostStatus{Worker: "web2", Silent: true}}}
-		if all := s.Problems(); len(all) != 2 || !all[0].First.Equal(now) || all[1].Kind != HostAway {
+		s.Items = []peers.Report{r, {HostStatus: peers.HostStatus{Worker: "web2", Silent: true}}}
+		if all := s.Problems(); len(all) != 2 || !all[0].First.Equal(now) || all[1].Kind != problems.HostAway {
 			t.Errorf("%s: %+v", wrong, all)
 		}
 		var o Overview

@@ -1,12 +1,9 @@
-package host
+package operations
 
 import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
-
-// Target selects among the messages of a queue that have the same id.
-type Target = worker.Target
 
 // narrowedQueue is a queue in which only the messages of a target can be found.
 type narrowedQueue struct {
@@ -15,12 +12,12 @@ type narrowedQueue struct {
 }
 
 // finderOf returns what finds only the messages of a target, or nil if the broker cannot.
-func (o *Operations) finderOf(q drivers.Queue, queue string, t Target) drivers.Finder {
+func (o *Operations) finderOf(q drivers.Queue, queue string, t worker.Target) drivers.Finder {
 	if !t.Narrow() {
 		f, _ := q.(drivers.Finder)
 		return f
 	}
-	c := o.config().Queues[queue]
+	c := o.Config().Queues[queue]
 	match := func(d *drivers.Delivery) bool { return t.Selects(&c, d) }
 	if l, ok := q.(drivers.Lister); ok && t.Entry != "" {
 		return l.At(t.Entry, match)

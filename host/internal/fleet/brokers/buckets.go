@@ -1,8 +1,9 @@
-package host
+package brokers
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,18 +11,18 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
-	"github.com/guesthand/guesthand/host/internal/store/tree"
+	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/store/health"
+	"github.com/guesthand/guesthand/host/journal"
 )
 
-// buckets has the key-value buckets of handlers. A handler has one bucket on the broker of [store], or if there is
+// Buckets has the key-value buckets of handlers. A handler has one bucket on the broker of [store], or if there is
 // none, one on each broker that its messages come from. A bucket is opened when it is first used.
-type buckets struct {
-	brokers *Brokers
+type Buckets struct {
+	Brokers *Brokers
 
 	mu sync.Mutex
-	m  map[bucketKey]*bucket
+	m  map[bucketKey]*Bucket
 }
 
 // bucketKey identifies a bucket. If its quota changes, it is opened again.
@@ -30,12 +31,8 @@ type bucketKey struct {
 	options drivers.BucketOptions
 }
 
-// bucket returns the bucket of a handler for messages of this queue, nil if it was granted none.
-func (h *Host) bucket(queue string, handler *config.Handler) drivers.Bucket {
-	return h.buckets.of(h.Config(), queue, handler)
-}
-
-func (b *buckets) of(c *config.Config, queue string, h *config.Handler) drivers.Bucket {
+// Of returns the bucket of a handler for the messages of a queue, or nil if it was granted none.
+func (b *Buckets) Of(c *config.Config, queue string, h *config.Handler) drivers.Bucket {
 	if h.KV == nil || h.KV.OfHost(h.Job) { // a program can make a Config without its checks
 		return nil
 	}
@@ -45,9 +42,9 @@ func (b *buckets) of(c *config.Config, queue string, h *config.Handler) drivers.
 	defer b.mu.Unlock()
 	k := b.m[key]
 	if k == nil {
-		k = &bucket{brokers: b.brokers, key: key, opening: make(chan struct{}, 1)}
+		k = b.Brokers.Bucket(key.broker, key.options)
 		if b.m == nil {
-			b.m = map[bucketKey]*bucket{}
+			b.m = map[bucketKey]*Bucket{}
 		}
 		// Forget the same bucket with the quota of an earlier configuration.
 		for old := range b.m {
@@ -60,39 +57,15 @@ func (b *buckets) of(c *config.Config, queue string, h *config.Handler) drivers.
 	return k
 }
 
-// newMerges returns the keys of unique and debounced messages at each broker.
-func (h *Host) newMerges(c *config.Config) map[string]*merge.Store {
-	stores := map[string]*merge.Store{}
-	for name := range c.Brokers {
-		stores[name] = merge.New(h.gaugedBucket(mergesStore, name, merge.Bucket))
-	}
-	return stores
-}
-
-// newCounters returns where the follow-up messages of each queue are counted.
-func (h *Host) newCounters(c *config.Config) func(queue string) *tree.Counters {
-	at := map[string]*tree.Counters{}
-	for name, b := range c.Brokers {
-		if b.NeedsStore() {
-			at[name] = tree.New(nil)
-		} else {
-			at[name] = tree.New(h.gaugedBucket(treesStore, name, tree.Bucket))
-		}
-	}
-	return func(queue string) *tree.Counters { return at[c.BucketBroker(queue)] }
-}
-
-func (h *Host) mergesOf(queue string) *merge.Store { return h.merges[h.Config().BucketBroker(queue)] }
-
-// bucket opens itself when it is first used. If the broker cannot be reached, the next call tries again.
-type bucket struct {
+// Bucket opens itself when it is first used. If the broker cannot be reached, the next call tries again.
+type Bucket struct {
 	brokers *Brokers
 	key     bucketKey
 	opening chan struct{} // holds one while a call opens the bucket
 	opened  atomic.Pointer[drivers.Bucket]
 }
 
-func (k *bucket) get(ctx context.Context) (drivers.Bucket, error) {
+func (k *Bucket) get(ctx context.Context) (drivers.Bucket, error) {
 	if b := k.opened.Load(); b != nil {
 		return *b, nil
 	}
@@ -105,7 +78,7 @@ func (k *bucket) get(ctx context.Context) (drivers.Bucket, error) {
 	if b := k.opened.Load(); b != nil {
 		return *b, nil
 	}
-	kv, err := k.brokers.keyValue(ctx, k.key.broker)
+	kv, err := k.brokers.KeyValue(ctx, k.key.broker)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +91,7 @@ func (k *bucket) get(ctx context.Context) (drivers.Bucket, error) {
 }
 
 // Get implements drivers.Bucket.
-func (k *bucket) Get(ctx context.Context, key []byte) (_ []byte, err error) {
+func (k *Bucket) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	defer k.watch(false).done(&err)
 	b, err := k.get(ctx)
 	if err != nil {
@@ -128,7 +101,7 @@ func (k *bucket) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 }
 
 // Put implements drivers.Bucket.
-func (k *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) (err error) {
+func (k *Bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) (err error) {
 	defer k.watch(true).done(&err)
 	b, err := k.get(ctx)
 	if err != nil {
@@ -138,7 +111,7 @@ func (k *bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) 
 }
 
 // Create implements drivers.Bucket.
-func (k *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) (err error) {
+func (k *Bucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) (err error) {
 	defer k.watch(true).done(&err)
 	b, err := k.get(ctx)
 	if err != nil {
@@ -148,7 +121,7 @@ func (k *bucket) Create(ctx context.Context, key, value []byte, ttl time.Duratio
 }
 
 // Replace implements drivers.Replacer.
-func (k *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
+func (k *Bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
 	b, err := k.get(ctx)
 	if err != nil {
 		return err
@@ -161,7 +134,7 @@ func (k *bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 }
 
 // Delete implements drivers.Bucket.
-func (k *bucket) Delete(ctx context.Context, key []byte) error {
+func (k *Bucket) Delete(ctx context.Context, key []byte) error {
 	b, err := k.get(ctx)
 	if err != nil {
 		return err
@@ -170,7 +143,7 @@ func (k *bucket) Delete(ctx context.Context, key []byte) error {
 }
 
 // WriteMany implements drivers.BulkWriter. All errors are ErrUnsupported if the broker's bucket does not.
-func (k *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []error {
+func (k *Bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []error {
 	b, err := k.get(ctx)
 	if bulk, ok := b.(drivers.BulkWriter); ok {
 		return bulk.WriteMany(ctx, writes)
@@ -179,7 +152,7 @@ func (k *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 }
 
 // ReadMany implements drivers.BulkReader.
-func (k *bucket) ReadMany(ctx context.Context, keys [][]byte) ([][]byte, error) {
+func (k *Bucket) ReadMany(ctx context.Context, keys [][]byte) ([][]byte, error) {
 	b, err := k.get(ctx)
 	if bulk, ok := b.(drivers.BulkReader); ok {
 		return bulk.ReadMany(ctx, keys)
@@ -188,7 +161,7 @@ func (k *bucket) ReadMany(ctx context.Context, keys [][]byte) ([][]byte, error) 
 }
 
 // Shed implements drivers.Shedder.
-func (k *bucket) Shed(ctx context.Context, bytes int64) (int, error) {
+func (k *Bucket) Shed(ctx context.Context, bytes int64) (int, error) {
 	b, err := k.get(ctx)
 	if shedder, ok := b.(drivers.Shedder); ok {
 		return shedder.Shed(ctx, bytes)
@@ -197,7 +170,7 @@ func (k *bucket) Shed(ctx context.Context, bytes int64) (int, error) {
 }
 
 // Clear implements drivers.Clearer.
-func (k *bucket) Clear(ctx context.Context) error {
+func (k *Bucket) Clear(ctx context.Context) error {
 	b, err := k.get(ctx)
 	if clearer, ok := b.(drivers.Clearer); ok {
 		return clearer.Clear(ctx)
@@ -206,7 +179,7 @@ func (k *bucket) Clear(ctx context.Context) error {
 }
 
 // ListKeys implements drivers.KeyLister.
-func (k *bucket) ListKeys(ctx context.Context, prefix []byte, after string, limit int) (keys [][]byte, next string, err error) {
+func (k *Bucket) ListKeys(ctx context.Context, prefix []byte, after string, limit int) (keys [][]byte, next string, err error) {
 	b, err := k.get(ctx)
 	if lister, ok := b.(drivers.KeyLister); ok {
 		return lister.ListKeys(ctx, prefix, after, limit)
@@ -215,7 +188,7 @@ func (k *bucket) ListKeys(ctx context.Context, prefix []byte, after string, limi
 }
 
 // TimeLeft implements drivers.Expirer.
-func (k *bucket) TimeLeft(ctx context.Context, key []byte) (time.Duration, error) {
+func (k *Bucket) TimeLeft(ctx context.Context, key []byte) (time.Duration, error) {
 	b, err := k.get(ctx)
 	if expirer, ok := b.(drivers.Expirer); ok {
 		return expirer.TimeLeft(ctx, key)
@@ -224,10 +197,43 @@ func (k *bucket) TimeLeft(ctx context.Context, key []byte) (time.Duration, error
 }
 
 // Size implements drivers.Sizer.
-func (k *bucket) Size(ctx context.Context) (drivers.BucketSize, error) {
+func (k *Bucket) Size(ctx context.Context) (drivers.BucketSize, error) {
 	b, err := k.get(ctx)
 	if sizer, ok := b.(drivers.Sizer); ok {
 		return sizer.Size(ctx)
 	}
 	return drivers.BucketSize{}, cmp.Or(err, fmt.Errorf("broker %s does not know the size of a bucket: %w", k.key.broker, drivers.ErrUnsupported))
+}
+
+// bucketCall is a call to a bucket. Its meter is nil unless the bucket has the journals: a handler gets the errors of its own
+// bucket, and decides what they mean.
+type bucketCall struct {
+	meter  *health.Meter
+	writes bool
+	began  time.Time
+}
+
+// watch begins a call. Reads have a meter of their own, because they go on working in a full broker.
+func (k *Bucket) watch(writes bool) bucketCall {
+	at := k.brokers.brokers[k.key.broker]
+	if at == nil || k.key.options.Name != journal.BucketName {
+		return bucketCall{}
+	}
+	m := &at.JournalReads
+	if writes {
+		m = &at.JournalWrites
+	}
+	return bucketCall{m, writes, m.Begin()}
+}
+
+func (c bucketCall) done(err *error) {
+	switch {
+	case c.meter == nil:
+	case errors.Is(*err, drivers.ErrNotFound) && !c.writes:
+		c.meter.Done(c.began, nil)
+	case errors.Is(*err, drivers.ErrExists), drivers.Refused(*err):
+		c.meter.End()
+	default:
+		c.meter.Done(c.began, *err)
+	}
 }

@@ -1,4 +1,4 @@
-package problems
+package status
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/health"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
 
@@ -18,14 +19,14 @@ const (
 	failingFor  = 15 * time.Minute
 )
 
-// OfHandlers lists jobs that are failing or in trouble, modules that cannot be used, and jobs whose messages wait for a
+// ofHandlers lists jobs that are failing or in trouble, modules that cannot be used, and jobs whose messages wait for a
 // module. refused returns when the newest module of a job was refused.
-func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Problem) {
+func ofHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []problems.Problem) {
 	waiting := unhandled(wk)
 	for _, s := range wk.Plugins.Status() {
 		f, _ := wk.LastFailure(s.Job)
 		if f.Retried >= failingRuns && time.Since(f.At) < failingFor {
-			p := New(Failing, "", s.Job, "", f.Since.UTC()) // the same problem, whatever the latest error is
+			p := problems.New(problems.Failing, "", s.Job, "", f.Since.UTC()) // the same problem, whatever the latest error is
 			p.Text, _, _ = strings.Cut(cmp.Or(f.Text, "its runs fail"), "\n")
 			p.Count = f.Retried
 			all = append(all, p)
@@ -40,7 +41,7 @@ func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Pr
 		if s.State == plugindir.Ready {
 			text = "its new version cannot be used, so the old one stays: " + s.Error
 		}
-		p := New(Broken, "", s.Job, text, refused(s.Job))
+		p := problems.New(problems.Broken, "", s.Job, text, refused(s.Job))
 		if w != nil {
 			p.Count = w.Count
 		}
@@ -53,7 +54,7 @@ func OfHandlers(wk *worker.Worker, refused func(job string) time.Time) (all []Pr
 }
 
 // troubles lists what is wrong with the runs of a job's current version, although they do not fail.
-func troubles(wk *worker.Worker, job string) (all []Problem) {
+func troubles(wk *worker.Worker, job string) (all []problems.Problem) {
 	plugin, _ := wk.Plugins.Acquire(job)
 	if plugin == nil {
 		return nil
@@ -64,13 +65,13 @@ func troubles(wk *worker.Worker, job string) (all []Problem) {
 		found = plugin.Module().Troubles()
 	}
 	for _, t := range found {
-		kind := Refused
+		kind := problems.Refused
 		if t.CutOff {
-			kind = Interrupted
+			kind = problems.Interrupted
 		} else if t.Starting {
-			kind = Starting
+			kind = problems.Starting
 		}
-		p := New(kind, "", job, t.What, t.First) // the same problem, whatever the latest cause is
+		p := problems.New(kind, "", job, t.What, t.First) // the same problem, whatever the latest cause is
 		p.Text += ": " + t.Cause
 		p.Count = t.Count
 		p.Last = t.Last
@@ -78,23 +79,23 @@ func troubles(wk *worker.Worker, job string) (all []Problem) {
 	}
 	for _, d := range vet.Unscheduled(wk.Config(), plugin.Handler(), plugin.Program()) {
 		text := "its periodic job " + d.Name + " has no schedule, so it never runs; guesthand check prints one"
-		all = append(all, New(Unscheduled, "", job, text, time.Time{}))
+		all = append(all, problems.New(problems.Unscheduled, "", job, text, time.Time{}))
 	}
 	for _, text := range vet.LackingPackages(plugin.Handler(), plugin.Program()) {
-		all = append(all, New(Lacking, "", job, text, time.Time{}))
+		all = append(all, problems.New(problems.Lacking, "", job, text, time.Time{}))
 	}
 	return all
 }
 
 // unhandled returns a problem for each job that has no handler here, although a queue or a message needs it.
-func unhandled(wk *worker.Worker) map[string]*Problem {
-	missing := map[string]*Problem{}
+func unhandled(wk *worker.Worker) map[string]*problems.Problem {
+	missing := map[string]*problems.Problem{}
 	served := map[string]bool{}
-	add := func(queue, job string) *Problem {
+	add := func(queue, job string) *problems.Problem {
 		if _, asked := served[job]; !asked {
 			withheld := wk.Withheld != nil && wk.Withheld(job) // that is a problem of its own, which a deploy must not cover up
 			if served[job] = withheld || wk.HasHandler(job); !served[job] {
-				missing[job] = new(New(NoHandler, queue, job, "there is no module for it in the plug-in directory", time.Time{}))
+				missing[job] = new(problems.New(problems.NoHandler, queue, job, "there is no module for it in the plug-in directory", time.Time{}))
 			}
 		}
 		return missing[job]

@@ -1,11 +1,10 @@
-package host
+package operations
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -14,30 +13,11 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
-// Backlog returns a page of the messages that wait at a queue's broker, for the commands and the API. Its types are internal,
-// and may change.
-func (o *Operations) Backlog(ctx context.Context, q peers.BacklogQuery) (peers.Backlog, error) {
-	if err := o.brokers.known(q.Queue); err != nil {
-		return peers.Backlog{}, err
-	}
-	if o.worker == nil { // a running host always knows the pauses and marks
-		if err := o.peers.Of(q.Queue).Sync(ctx); err != nil && !errors.Is(err, drivers.ErrUnsupported) {
-			return peers.Backlog{}, fmt.Errorf("read the pauses and cancellations of queue %s: %w", q.Queue, err)
-		}
-	}
-	page, err := o.lookup().Backlog(ctx, q)
-	c := o.config().Queues[q.Queue]
-	if shared, ok := o.sharedStates.Load(o.config().BucketBroker(q.Queue)); ok {
-		shared.(peers.State).ShowMarks(&c, page.Items)
-	}
-	return page, err
-}
-
 // cancelEntry drops the message at a target's entry, and reports whether it did. If it did not, rest is the target with which
 // the cancellation must go on.
-func (o *Operations) cancelEntry(ctx context.Context, queue string, t Target) (dropped bool, rest Target, err error) {
-	rest = Target{ID: t.ID, Jobs: t.Jobs, Ticket: t.Ticket}
-	q, err := o.brokers.Queue(ctx, queue)
+func (o *Operations) cancelEntry(ctx context.Context, queue string, t worker.Target) (dropped bool, rest worker.Target, err error) {
+	rest = worker.Target{ID: t.ID, Jobs: t.Jobs, Ticket: t.Ticket}
+	q, err := o.Brokers.Queue(ctx, queue)
 	if err != nil {
 		return false, rest, err
 	}
@@ -61,7 +41,7 @@ func (o *Operations) cancelEntry(ctx context.Context, queue string, t Target) (d
 
 // ticketAt returns the ticket of the message at a target's entry, so that a cancellation ends only that message. A cancellation
 // without a ticket ends every message with the id. So if the ticket is unknown and another message has the id, ticketAt fails.
-func (o *Operations) ticketAt(ctx context.Context, q drivers.Queue, queue string, t Target) (string, error) {
+func (o *Operations) ticketAt(ctx context.Context, q drivers.Queue, queue string, t worker.Target) (string, error) {
 	if t.Ticket != "" {
 		return t.Ticket, nil
 	}
@@ -74,7 +54,7 @@ func (o *Operations) ticketAt(ctx context.Context, q drivers.Queue, queue string
 			return ticket, nil
 		}
 	}
-	twin, err := o.hasTwin(ctx, q, queue, Target{ID: t.ID, Jobs: t.Jobs}, own)
+	twin, err := o.hasTwin(ctx, q, queue, worker.Target{ID: t.ID, Jobs: t.Jobs}, own)
 	if twin {
 		err = fmt.Errorf("message %s is not delayed, so the broker of queue %s cannot cancel it by its entry, and another message "+
 			"has the same id; name its ticket if it has one, or cancel without the entry: %w", t.ID, queue, drivers.ErrUnsupported)
@@ -84,7 +64,7 @@ func (o *Operations) ticketAt(ctx context.Context, q drivers.Queue, queue string
 
 // hasTwin reports whether the broker's search or a host knows a second message of a target. own has the first message, or is
 // empty if that one was delivered.
-func (o *Operations) hasTwin(ctx context.Context, q drivers.Queue, queue string, t Target, own []*drivers.Delivery) (bool, error) {
+func (o *Operations) hasTwin(ctx context.Context, q drivers.Queue, queue string, t worker.Target, own []*drivers.Delivery) (bool, error) {
 	waiting, err := o.finderOf(q, queue, t).FindWaiting(ctx, t.ID)
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrUnsupported) {
 		return false, err
@@ -93,27 +73,11 @@ func (o *Operations) hasTwin(ctx context.Context, q drivers.Queue, queue string,
 	if len(waiting) > 1 || slices.ContainsFunc(waiting, isOther) {
 		return true, nil
 	}
-	known, err := o.AllWaiting(ctx, ledger.Filter{Queue: queue, ID: t.ID})
-	if err != nil && !errors.Is(err, ErrNoLedger) {
+	known, err := o.Lookup().AllWaiting(ctx, ledger.Filter{Queue: queue, ID: t.ID})
+	if err != nil && !errors.Is(err, peers.ErrNoLedger) {
 		return false, err
 	}
-	c := o.config().Queues[queue]
+	c := o.Config().Queues[queue]
 	held := slices.DeleteFunc(known.Items, func(w worker.Waiting) bool { return w.Worker == "" || !t.HasHandler(&c, w.Job) })
 	return len(own)+len(held) > 1, nil
-}
-
-// cancelTarget cancels the message at a target's entry, or else the messages that the rest of the target selects.
-func (o *Operations) cancelTarget(ctx context.Context, queue string, t Target) (Cancelled, error) {
-	began := time.Now()
-	if t.Entry != "" {
-		dropped, rest, err := o.cancelEntry(ctx, queue, t)
-		if err != nil {
-			return "", err
-		}
-		if dropped {
-			return CancelledNow, nil
-		}
-		t = rest
-	}
-	return o.cancel(ctx, queue, worker.Mark{Target: t, At: began})
 }

@@ -1,4 +1,4 @@
-package host
+package brokers
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/journalkey"
 	"github.com/guesthand/guesthand/host/internal/pipeline/durable"
 	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
@@ -18,39 +18,41 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// journals has the journals of durable handlers, which are stored where the handlers' values are.
-type journals struct {
+// Journals has the journals of durable handlers, which are stored where the handlers' values are.
+type Journals struct {
+	Watch durable.Watch
+
 	brokers *Brokers
 	log     *slog.Logger
 	secret  func() ([]byte, error)
 	old     parts.Keys
-	watch   durable.Watch
 	gauges  map[string]*fill.Gauge // by broker
 
 	mu sync.Mutex
 	m  map[string]*journal.Store // by broker
 }
 
-func newJournals(b *Brokers, c *config.Config, log *slog.Logger, board *fill.Board) *journals {
-	j := &journals{brokers: b, log: log, old: journalkey.Old(c), gauges: map[string]*fill.Gauge{}, m: map[string]*journal.Store{}}
+// NewJournals does no I/O yet. board may be nil.
+func NewJournals(b *Brokers, c *config.Config, log *slog.Logger, board *fill.Board) *Journals {
+	j := &Journals{brokers: b, log: log, old: journalkey.Old(c), gauges: map[string]*fill.Gauge{}, m: map[string]*journal.Store{}}
 	buckets := map[string]drivers.Bucket{}
 	for queue := range c.Queues {
 		broker := c.BucketBroker(queue)
-		buckets[broker] = b.bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
+		buckets[broker] = b.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
 		if c.LacksJournals(queue) == "" {
 			j.gauges[broker] = board.Add(fill.Store{Name: "journals", Place: broker,
-				Measure: b.bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true}).Size,
+				Measure: b.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true}).Size,
 				Remedy:  "durable messages wait until the broker has room; give it more, or lower durable.keep"})
 		}
 	}
-	j.watch.Bucket = func(queue string) drivers.Bucket { return buckets[c.BucketBroker(queue)] }
+	j.Watch.Bucket = func(queue string) drivers.Bucket { return buckets[c.BucketBroker(queue)] }
 	j.secret = lazy.UntilSuccess(func() ([]byte, error) { return j.openKey(c) })
 	return j
 }
 
 // openKey returns the secret of the journals, and makes one if there never was any.
-func (j *journals) openKey(c *config.Config) ([]byte, error) {
-	secret, warning, err := journalkey.Open(context.Background(), c, j.brokers.existingJournals)
+func (j *Journals) openKey(c *config.Config) ([]byte, error) {
+	secret, warning, err := journalkey.Open(context.Background(), c, j.brokers.ExistingJournals)
 	if err != nil {
 		return nil, fmt.Errorf("key of the journals: %w", err)
 	}
@@ -60,13 +62,13 @@ func (j *journals) openKey(c *config.Config) ([]byte, error) {
 	return secret, nil
 }
 
-// existingJournals implements journalkey.Journals.
-func (b *Brokers) existingJournals(broker string) drivers.Bucket {
-	return b.bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true})
+// ExistingJournals implements journalkey.Journals.
+func (b *Brokers) ExistingJournals(broker string) drivers.Bucket {
+	return b.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true})
 }
 
-// origin returns what a durable handler's module finds while it starts, the same on all hosts.
-func (j *journals) origin(digest string) (*engine.Origin, error) {
+// Origin returns what a durable handler's module finds while it starts, the same on all hosts.
+func (j *Journals) Origin(digest string) (*engine.Origin, error) {
 	secret, err := j.secret()
 	if err != nil { // the module is not at fault, so it is loaded again later
 		return nil, &engine.RefusedError{Reason: err.Error(), Temporary: true}
@@ -74,8 +76,8 @@ func (j *journals) origin(digest string) (*engine.Origin, error) {
 	return journal.Origin(secret, digest), nil
 }
 
-// at returns the journals at a broker.
-func (j *journals) at(broker string) (*journal.Store, error) {
+// At returns the journals at a broker.
+func (j *Journals) At(broker string) (*journal.Store, error) {
 	secret, err := j.secret()
 	if err != nil {
 		return nil, err
@@ -83,26 +85,17 @@ func (j *journals) at(broker string) (*journal.Store, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.m[broker] == nil {
-		b := j.brokers.bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
+		b := j.brokers.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
 		j.m[broker] = journal.New(&parts.Bucket{ReadBucket: b, Old: j.old, Refused: j.gauges[broker].Refused}, secret, j.log.With(logkey.Broker, broker))
 	}
 	return j.m[broker], nil
 }
 
-// close waits for what is still being stored or deleted.
-func (j *journals) close() {
+// Close waits for what is still being stored or deleted.
+func (j *Journals) Close() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, s := range j.m {
 		s.Close()
 	}
-}
-
-// journal returns where the journals for messages of a queue are.
-func (o *Operations) journal(queue string) (*journal.Store, error) {
-	c := o.config()
-	if why := c.LacksJournals(queue); why != "" {
-		return nil, fmt.Errorf("%w: a durable handler %s", drivers.ErrUnsupported, why)
-	}
-	return o.journals.at(c.BucketBroker(queue))
 }

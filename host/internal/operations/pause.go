@@ -1,4 +1,4 @@
-package host
+package operations
 
 import (
 	"context"
@@ -9,74 +9,74 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
-// Pause implements Service.
+// Pause begins a pause, on all hosts or only here.
 func (o *Operations) Pause(ctx context.Context, p worker.Pause) error {
-	if err := o.brokers.known(p.Queue); err != nil {
+	if err := o.Brokers.Known(p.Queue); err != nil {
 		return err
 	}
 	if p.Job != "" && !config.ValidJob(p.Job) {
 		return fmt.Errorf("%w: %q is not a job name", drivers.ErrInvalid, p.Job)
 	}
 	p.Since, p.ByHandler = time.Now().UTC(), false
-	if !p.Here && !o.peers.Alone(p.Queue) {
+	if !p.Here && !o.Peers.Alone(p.Queue) {
 		return o.shareFor(ctx, p.Queue, func(s *peers.State) (err error) {
 			s.Pauses, err = worker.WithPause(s.Pauses, p)
 			return err
 		})
 	}
-	pauses, err := o.pauses()
+	pauses, err := o.Pauses()
 	if err != nil {
 		return err
 	}
-	p.Here = !o.peers.Alone(p.Queue)
+	p.Here = !o.Peers.Alone(p.Queue)
 	return pauses.Set(p)
 }
 
-// Resume implements Service.
+// Resume ends the pauses of a queue or of one of its jobs.
 func (o *Operations) Resume(ctx context.Context, p worker.Pause) error {
-	if err := o.brokers.known(p.Queue); err != nil {
+	if err := o.Brokers.Known(p.Queue); err != nil {
 		return err
 	}
-	if !p.Here && !o.peers.Alone(p.Queue) {
+	if !p.Here && !o.Peers.Alone(p.Queue) {
 		err := o.shareFor(ctx, p.Queue, func(s *peers.State) error { s.Resume(p.Queue, p.Job); return nil })
 		if err != nil && !errors.Is(err, drivers.ErrUnsupported) { // without a way to tell other hosts, only this one was paused
 			return err
 		}
 	}
-	if err := o.resumeHere(p.Queue, p.Job, time.Now()); err != nil || !p.Here {
+	if err := o.ResumeHere(p.Queue, p.Job, time.Now()); err != nil || !p.Here {
 		return err
 	}
-	pauses, err := o.pauses()
+	pauses, err := o.Pauses()
 	if err == nil && len(worker.WithoutPauses(pauses.Of(p.Queue), p.Queue, p.Job)) < len(pauses.Of(p.Queue)) {
 		err = fmt.Errorf("%w: queue %s is paused on all hosts, so resume it on all hosts", drivers.ErrInvalid, p.Queue)
 	}
 	return err
 }
 
-// resumeHere ends the pauses that only this host knows, if they began before a time.
-func (o *Operations) resumeHere(queue, job string, before time.Time) error {
-	pauses, err := o.pauses()
+// ResumeHere ends the pauses that only this host knows, if they began before a time.
+func (o *Operations) ResumeHere(queue, job string, before time.Time) error {
+	pauses, err := o.Pauses()
 	if err != nil {
 		return err
 	}
 	if err := pauses.Resume(queue, job, before); err != nil {
 		return err
 	}
-	if o.worker == nil {
+	if o.Worker == nil {
 		return nil
 	}
-	q := o.config().Queues[queue]
+	q := o.Config().Queues[queue]
 	if q.Handlers() == nil {
-		o.worker.ResumeHandler(job)
+		o.Worker.ResumeHandler(job)
 	}
 	for _, own := range q.Handlers() { // the pause of a handler holds in all queues, so that of another one stays
 		if job == "" || job == own {
-			o.worker.ResumeHandler(own)
+			o.Worker.ResumeHandler(own)
 		}
 	}
 	return nil
@@ -84,45 +84,46 @@ func (o *Operations) resumeHere(queue, job string, before time.Time) error {
 
 // shareFor changes what holds for all hosts of a queue.
 func (o *Operations) shareFor(ctx context.Context, queue string, edit func(*peers.State) error) error {
-	err := peers.Change(ctx, o.peers.Of(queue), edit)
+	err := peers.Change(ctx, o.Peers.Of(queue), edit)
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return fmt.Errorf("the broker of queue %s cannot tell other hosts: name a broker in [store]: %w", queue, err)
 	}
 	return err
 }
 
-// sharePauses applies the pauses that hold for all hosts at a broker.
-func (o *Operations) sharePauses(broker string, all []worker.Pause) error {
-	pauses, err := o.pauses()
+// SharePauses applies the pauses that hold for all hosts at a broker.
+func (o *Operations) SharePauses(broker string, all []worker.Pause) error {
+	pauses, err := o.Pauses()
 	if err != nil {
 		return err
 	}
-	pauses.Share(broker, slices.DeleteFunc(all, func(p worker.Pause) bool { return !o.peers.Applies(broker, p.Queue) }))
+	pauses.Share(broker, slices.DeleteFunc(all, func(p worker.Pause) bool { return !o.Peers.Applies(broker, p.Queue) }))
 	return nil
 }
 
 // readPauses reads whether a queue is paused on all hosts. A running host always knows that.
 func (o *Operations) readPauses(ctx context.Context, queue string) error {
-	if o.worker != nil || o.peers.Alone(queue) {
+	if o.Worker != nil || o.Peers.Alone(queue) {
 		return nil
 	}
-	err := o.peers.Of(queue).Sync(ctx)
+	err := o.Peers.Of(queue).Sync(ctx)
 	if err != nil && !errors.Is(err, drivers.ErrUnsupported) {
 		return fmt.Errorf("its pauses: %w", err)
 	}
 	return nil
 }
 
-func (o *Operations) addPauses(queues []QueueStatus) error {
-	pauses, err := o.pauses()
+// AddPauses fills in what is paused of each queue.
+func (o *Operations) AddPauses(queues []QueueStatus) error {
+	pauses, err := o.Pauses()
 	if err != nil {
 		return err
 	}
 	for i, q := range queues {
-		queues[i].Pauses, queues[i].Paused = o.lookup().PausesOf(pauses, o.config().Queues[q.Queue])
+		queues[i].Pauses, queues[i].Paused = o.Lookup().PausesOf(pauses, o.Config().Queues[q.Queue])
 	}
 	return nil
 }
 
-// pausesFile returns where the pauses are kept that operators asked for.
-func pausesFile(c *config.Config) string { return filepath.Join(c.Data, "pauses.json") }
+// PausesFile returns where the pauses are kept that operators asked for.
+func PausesFile(c *config.Config) string { return filepath.Join(c.Data, "pauses.json") }

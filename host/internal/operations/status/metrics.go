@@ -1,38 +1,20 @@
-package host
+package status
 
 import (
 	"context"
 	"errors"
-	"net/http"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/metrics"
 )
 
-// Metrics returns the handler for Prometheus' scrapes.
-func (h *Host) Metrics() http.Handler { return h.metrics.Handler() }
-
-// Refused counts an API request that was refused for this reason.
-func (h *Host) Refused(reason string) { h.metrics.Refused(reason) }
-
-// Settled returns how many runs have ended and been settled, or given up, since the start.
-func (h *Host) Settled() int64 { return h.worker.Settled() }
-
-// openMetrics connects the metrics to the host, and creates the counters that need no module.
-func (h *Host) openMetrics() {
-	h.metrics.SumByPlan(h.planOf)
-	h.metrics.WatchDatabases(h.databaseStates)
-	h.metrics.ExpectEvents(events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled)
-	h.expectRuns(metrics.Unknown)
-}
-
 // planOf returns the plan of a job's handler, or "".
 func (h *Host) planOf(job string) string {
-	p, _ := h.plugins.Acquire(job)
+	p, _ := h.Shipping.Plugins.Acquire(job)
 	if p == nil {
 		return ""
 	}
@@ -44,17 +26,17 @@ func (h *Host) planOf(job string) string {
 // gives its job none: they are left for the jobs that run.
 func (h *Host) countVersion(job string, ok bool) {
 	if ok {
-		h.metrics.Replaced(job)
+		h.Metrics.Replaced(job)
 	}
 	// Customers can have any number of first versions refused, whose plan is not known.
-	mayBeCustomers := !h.worker.HasHandler(job) && len(h.Config().Plans) > 0
-	if h.planOf(job) == "" && !h.metrics.Names(job) && (mayBeCustomers || h.plugins.Len() > metrics.MaxJobs) {
+	mayBeCustomers := !h.Worker.HasHandler(job) && len(h.Config().Plans) > 0
+	if h.planOf(job) == "" && !h.Metrics.Names(job) && (mayBeCustomers || h.Shipping.Plugins.Len() > metrics.MaxJobs) {
 		job = metrics.Other
 	}
 	if ok {
 		h.expectRuns(job)
 	}
-	h.metrics.Reloaded(job, ok)
+	h.Metrics.Reloaded(job, ok)
 }
 
 // expectRuns creates the counters of a job on all queues that can have it.
@@ -65,12 +47,12 @@ func (h *Host) expectRuns(job string) {
 			queues = append(queues, name)
 		}
 	}
-	h.metrics.Expect(job, queues)
+	h.Metrics.Expect(job, queues)
 }
 
 func (h *Host) databaseStates() []metrics.DatabaseState {
-	states := make([]metrics.DatabaseState, len(h.resources))
-	for i, db := range h.resources {
+	states := make([]metrics.DatabaseState, len(h.Resources))
+	for i, db := range h.Resources {
 		s := db.State()
 		states[i] = metrics.DatabaseState{Database: db.Name, Size: s.Size, InUse: s.InUse, Idle: s.Idle, Waiting: s.Waiting,
 			Healthy: len(s.Problems) == 0}
@@ -97,7 +79,7 @@ func (s scraped) QueueStates(ctx context.Context) []metrics.QueueState {
 
 // HandlerStates implements metrics.Source.
 func (s scraped) HandlerStates() []metrics.HandlerState {
-	all := s.plugins.Status()
+	all := s.Shipping.Plugins.Status()
 	states := make([]metrics.HandlerState, len(all))
 	for i, p := range all {
 		states[i] = metrics.HandlerState{Job: p.Job, State: strings.ToLower(p.State.String()), Dialect: string(p.Dialect),
@@ -108,13 +90,13 @@ func (s scraped) HandlerStates() []metrics.HandlerState {
 
 // LedgerDropped implements metrics.Source.
 func (s scraped) LedgerDropped() int64 {
-	successes, others := s.ledger.Dropped()
+	successes, others := s.Ledger.Dropped()
 	return int64(successes + others)
 }
 
 // Collectors returns the metrics of the features, the stores, the problems and different versions.
 func (s scraped) Collectors() []prometheus.Collector {
-	return append(s.Features().Metrics(), s.stores.Collector(), problemCounts{s.Host}, peers.SplitsMetric(s.peers, s.report))
+	return append(s.Features().Metrics(), s.Stores.Collector(), problemCounts{s.Host}, peers.SplitsMetric(s.Peers, s.Report))
 }
 
 // problemCounts is a prometheus.Collector for the problems that this host knows without asking other hosts.
@@ -129,7 +111,7 @@ func (problemCounts) Describe(ch chan<- *prometheus.Desc) { ch <- problemsDesc()
 
 func (c problemCounts) Collect(ch chan<- prometheus.Metric) {
 	queues, away := c.host.brokerStates(context.Background())
-	counts := map[ProblemKind]int{}
+	counts := map[problems.ProblemKind]int{}
 	for _, p := range append(queueProblems(queues, away), c.host.ownProblems(away)...) {
 		counts[p.Kind]++
 	}

@@ -1,22 +1,19 @@
-package host
+package status
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/disk"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
-// fullDisk returns an error if the disk of the data directory, the ledger or an embedded broker is full.
-func fullDisk(c *config.Config) error {
+// FullDisk returns an error if the disk of the data directory, the ledger or an embedded broker is full.
+func FullDisk(c *config.Config) error {
 	dirs := []string{c.Data}
 	if c.Ledger.Driver != "none" {
 		dirs = append(dirs, filepath.Dir(c.Ledger.Path))
@@ -34,25 +31,12 @@ func fullDisk(c *config.Config) error {
 	return nil
 }
 
-// makeRoom frees a part of a full disk for the start. An engine does that when it opens its cache, but the host's own engine is opened
-// only after the first writes.
-func makeRoom(ctx context.Context, c *config.Config, log *slog.Logger) error {
-	if disk.Full(CacheDir(c)) == nil {
-		return nil
-	}
-	e, err := engine.New(engine.Options{CacheDir: CacheDir(c), Logger: log})
-	if err != nil {
-		return err
-	}
-	return e.Close(ctx)
-}
-
 // diskProblems reports a full disk, and a ledger that cannot write, for example because of a quota.
-func (h *Host) diskProblems() []Problem {
+func (h *Host) diskProblems() []problems.Problem {
 	const loss = "runs wait in memory, and are dropped when too many wait or the host stops"
 	var text string
-	c, trouble := h.Config(), ledger.TroubleOf(h.ledger)
-	switch full := fullDisk(c); {
+	c, trouble := h.Config(), ledger.TroubleOf(h.Ledger)
+	switch full := FullDisk(c); {
 	case full != nil && trouble.Err != nil:
 		text = fmt.Sprintf("%v. The ledger cannot write: %s", full, loss)
 	case full != nil:
@@ -62,5 +46,5 @@ func (h *Host) diskProblems() []Problem {
 	default:
 		return nil
 	}
-	return []Problem{problems.New(problems.Disk, "", "", text, trouble.Since)}
+	return []problems.Problem{problems.New(problems.Disk, "", "", text, trouble.Since)}
 }

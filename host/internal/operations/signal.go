@@ -1,4 +1,4 @@
-package host
+package operations
 
 import (
 	"context"
@@ -27,34 +27,13 @@ type Signalled struct {
 	Why      string   `json:"why,omitempty"` // for the first of them
 }
 
-// Waker is a Service that can tell which messages a signal has not woken.
-type Waker interface {
-	// Wake is Service.Signal with a longer answer.
-	Wake(ctx context.Context, queue, name string, payload []byte) (Signalled, error)
-}
-
-// Wake sends a signal through a service, which need not be a Waker.
-func Wake(ctx context.Context, s Service, queue, name string, payload []byte) (Signalled, error) {
-	if w, ok := s.(Waker); ok {
-		return w.Wake(ctx, queue, name, payload)
-	}
-	ids, err := s.Signal(ctx, queue, name, payload)
-	return Signalled{Waited: append([]string{}, ids...)}, err
-}
-
-// Signal implements Service.
-func (o *Operations) Signal(ctx context.Context, queue, name string, payload []byte) ([]string, error) {
-	s, err := o.Wake(ctx, queue, name, payload)
-	return s.Waited, err
-}
-
-// Wake implements Waker.
+// Wake stores a signal, and ends the delay of the messages that wait for it.
 func (o *Operations) Wake(ctx context.Context, queue, name string, payload []byte) (Signalled, error) {
-	q, err := o.brokers.Queue(ctx, queue)
+	q, err := o.Brokers.Queue(ctx, queue)
 	if err != nil {
 		return Signalled{}, err
 	}
-	store, err := o.journal(queue)
+	store, err := o.Journal(queue)
 	if err != nil {
 		return Signalled{}, err
 	}

@@ -1,4 +1,4 @@
-package host
+package operations
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -80,7 +81,7 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 }
 
 // isWaiting reports whether the broker finds a message of a target. A restore brings back messages that have ended.
-func (o *Operations) isWaiting(ctx context.Context, q drivers.Queue, queue string, t Target) bool {
+func (o *Operations) isWaiting(ctx context.Context, q drivers.Queue, queue string, t worker.Target) bool {
 	f := o.finderOf(q, queue, t)
 	if f == nil {
 		return false
@@ -102,8 +103,8 @@ func (o *Operations) mayHide(q drivers.Queue, queue string, n drivers.Counts, se
 		return n.Depth > 0 || !caps.FindDelayed // the counts of other brokers can leave messages out
 	}
 	here := 0
-	if o.worker != nil {
-		here = o.worker.InFlight(queue)
+	if o.Worker != nil {
+		here = o.Worker.InFlight(queue)
 	}
 	// Only another host can have it, and only if the broker's search leaves out what workers have.
 	return n.InFlight > here && caps.FindReady
@@ -117,9 +118,9 @@ func isGenerated(id string) bool {
 
 // heldElsewhere reports whether another host holds a message with the id and a job of a target. sure is false if a
 // host did not answer.
-func (o *Operations) heldElsewhere(ctx context.Context, queue string, t Target) (held, sure bool, err error) {
-	all, sure, err := o.lookup().HeldElsewhere(ctx, queue, t.ID)
-	c := o.config().Queues[queue]
+func (o *Operations) heldElsewhere(ctx context.Context, queue string, t worker.Target) (held, sure bool, err error) {
+	all, sure, err := o.Lookup().HeldElsewhere(ctx, queue, t.ID)
+	c := o.Config().Queues[queue]
 	return slices.ContainsFunc(all, func(w worker.Waiting) bool { return t.HasHandler(&c, w.Job) }), sure, err
 }
 
@@ -127,9 +128,9 @@ func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, t pe
 	if t.Strict {
 		m.At = time.Now() // a host may have received the message since the cancellation began
 	}
-	err := peers.Change(ctx, o.peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, m, t) })
+	err := peers.Change(ctx, o.Peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, m, t) })
 	if errors.Is(err, drivers.ErrQuota) {
-		o.markGauges[o.config().BucketBroker(queue)].Refused(1)
+		o.MarkGauges[o.Config().BucketBroker(queue)].Refused(1)
 	}
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
@@ -142,13 +143,13 @@ func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, t pe
 }
 
 // ticketHasEnded returns ErrNotCancelled if the end of the message with a target's ticket is kept. Ends are kept by job.
-func (o *Operations) ticketHasEnded(ctx context.Context, queue string, t Target) error {
+func (o *Operations) ticketHasEnded(ctx context.Context, queue string, t worker.Target) error {
 	store := o.results.StoreOf(queue)
 	if t.Ticket == "" || store == nil {
 		return nil
 	}
 	for _, job := range t.Jobs {
-		end, err := store.End(ctx, Ref{Queue: queue, Job: job, ID: t.ID, Ticket: t.Ticket})
+		end, err := store.End(ctx, kept.Ref{Queue: queue, Job: job, ID: t.ID, Ticket: t.Ticket})
 		if err != nil {
 			return fmt.Errorf("message %s of queue %s: %w", t.ID, queue, err)
 		}
@@ -160,7 +161,7 @@ func (o *Operations) ticketHasEnded(ctx context.Context, queue string, t Target)
 }
 
 // endedWith returns ErrNotCancelled if a message is finished after its last run.
-func (o *Operations) endedWith(ctx context.Context, queue string, t Target, last ledger.Row) error {
+func (o *Operations) endedWith(ctx context.Context, queue string, t worker.Target, last ledger.Row) error {
 	switch last.Settlement {
 	case ledger.Acked, ledger.Rejected:
 		return fmt.Errorf("%w: message %s ended in %s at %s", ErrNotCancelled, t.ID, last.Outcome, last.Finished.Format(time.RFC3339))
@@ -169,7 +170,7 @@ func (o *Operations) endedWith(ctx context.Context, queue string, t Target, last
 		if err != nil {
 			return nil //nolint:nilerr // the broker cannot tell
 		}
-		c := o.config().Queues[queue]
+		c := o.Config().Queues[queue]
 		meant := func(l drivers.DeadLetter) bool {
 			return t.Selects(&c, &drivers.Delivery{ID: l.ID, Job: l.Job, Headers: l.Headers})
 		}
@@ -182,12 +183,12 @@ func (o *Operations) endedWith(ctx context.Context, queue string, t Target, last
 }
 
 // lastRunOf returns the last run with the id and a job of a target that a ledger has, on whatever host, or the zero row.
-func (o *Operations) lastRunOf(ctx context.Context, queue string, t Target) ledger.Row {
-	runs, err := o.lookup().AllRuns(ctx, ledger.OrAlias(ledger.Filter{Queue: queue, ID: t.ID, MaxResult: 1}))
-	if err != nil && !errors.Is(err, ErrNoLedger) {
-		o.logger().Warn("could not read the runs of a message, cancelling it without them", logkey.Queue, queue, logkey.ID, t.ID, logkey.Error, err)
+func (o *Operations) lastRunOf(ctx context.Context, queue string, t worker.Target) ledger.Row {
+	runs, err := o.Lookup().AllRuns(ctx, ledger.OrAlias(ledger.Filter{Queue: queue, ID: t.ID, MaxResult: 1}))
+	if err != nil && !errors.Is(err, peers.ErrNoLedger) {
+		o.Logger().Warn("could not read the runs of a message, cancelling it without them", logkey.Queue, queue, logkey.ID, t.ID, logkey.Error, err)
 	}
-	c := o.config().Queues[queue]
+	c := o.Config().Queues[queue]
 	if i := slices.IndexFunc(runs.Items, func(r ledger.Row) bool { return t.HasHandler(&c, r.Job) }); i >= 0 {
 		return runs.Items[i]
 	}

@@ -1,4 +1,4 @@
-package host
+package operations
 
 import (
 	"cmp"
@@ -16,18 +16,25 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Cancel implements Service.
-func (o *Operations) Cancel(ctx context.Context, queue, id string) (Cancelled, error) {
-	return o.CancelTarget(ctx, queue, Target{ID: id})
-}
+// ErrNotCancelled is the answer if a message was found and had ended in another way.
+var ErrNotCancelled = errors.New("not cancelled")
 
-// CancelTarget is Cancel for the messages that t selects. Other messages with the same id do not affect the answer.
-func (o *Operations) CancelTarget(ctx context.Context, queue string, t Target) (Cancelled, error) {
+// Cancelled says when a cancelled message ends.
+type Cancelled string
+
+// It has ended, or a mark ends it when a host has it.
+const (
+	CancelledNow   Cancelled = "cancelled"
+	CancelledLater Cancelled = "at-next-delivery"
+)
+
+// CancelTarget ends the messages that t selects with the outcome cancelled.
+func (o *Operations) CancelTarget(ctx context.Context, queue string, t worker.Target) (Cancelled, error) {
 	if len(t.Ticket) > drivers.MaxName || slices.ContainsFunc(t.Jobs, func(job string) bool { return len(job) > drivers.MaxName }) {
 		return "", fmt.Errorf("a job or a ticket has at most %d bytes: %w", drivers.MaxName, drivers.ErrInvalid)
 	}
 	t.Jobs = slices.Compact(slices.Sorted(slices.Values(t.Jobs)))
-	if err := o.brokers.known(queue); err != nil {
+	if err := o.Brokers.Known(queue); err != nil {
 		return "", err
 	}
 	state, err := o.cancelTarget(ctx, queue, t)
@@ -42,22 +49,22 @@ const freeTime = 5 * time.Second
 
 // freeKey keeps all hosts from merging unique messages into a cancelled one. It does not ask whether a handler is unique,
 // because that may stand in a sidecar on another host.
-func (o *Operations) freeKey(ctx context.Context, queue string, t Target) {
+func (o *Operations) freeKey(ctx context.Context, queue string, t worker.Target) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), freeTime)
 	defer cancel()
 	options := merge.Bucket
 	options.Existing = true // without the bucket, nothing is merged
-	err := merge.Cancel(ctx, o.brokers.bucket(o.config().BucketBroker(queue), options), queue, t.ID, o.handlersOf(queue, t)...)
+	err := merge.Cancel(ctx, o.Brokers.Bucket(o.Config().BucketBroker(queue), options), queue, t.ID, o.handlersOf(queue, t)...)
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) && !errors.Is(err, drivers.ErrUnsupported) {
-		o.logger().Warn(
+		o.Logger().Warn(
 			"could not note a cancellation in the store; if the message was unique, others may be merged into it for 5 seconds",
 			logkey.Queue, queue, logkey.ID, t.ID, logkey.Error, err)
 	}
 }
 
 // handlersOf returns the handlers that run the messages of a target, or nothing if it names no job.
-func (o *Operations) handlersOf(queue string, t Target) []string {
-	c := o.config().Queues[queue]
+func (o *Operations) handlersOf(queue string, t worker.Target) []string {
+	c := o.Config().Queues[queue]
 	handlers := slices.Clone(t.Jobs)
 	for _, job := range t.Jobs {
 		handlers = append(handlers, c.Route(job))
@@ -99,16 +106,16 @@ func (o *Operations) cancel(ctx context.Context, queue string, m worker.Mark) (C
 	return state, nil
 }
 
-func (o *Operations) cancelHeld(queue string, t Target) []*worker.Cancellation {
-	if o.worker == nil {
+func (o *Operations) cancelHeld(queue string, t worker.Target) []*worker.Cancellation {
+	if o.Worker == nil {
 		return nil
 	}
-	return o.worker.Cancel(queue, t)
+	return o.Worker.Cancel(queue, t)
 }
 
 // cancelAtBroker cancels a message that this host does not hold.
 func (o *Operations) cancelAtBroker(ctx context.Context, queue string, m worker.Mark) (Cancelled, error) {
-	q, err := o.brokers.Queue(ctx, queue)
+	q, err := o.Brokers.Queue(ctx, queue)
 	if err != nil {
 		return "", err
 	}
@@ -117,7 +124,7 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue string, m worker.
 		return o.cancelLater(ctx, q, queue, m, drivers.ErrUnsupported)
 	}
 	removed, err := c.DropWaiting(ctx, m.ID)
-	if errors.Is(err, drivers.ErrNotFound) && o.config().Queues[queue].Format == "celery" {
+	if errors.Is(err, drivers.ErrNotFound) && o.Config().Queues[queue].Format == "celery" {
 		task, failed := peers.WithAlias(ctx, q, m.ID)
 		if err = cmp.Or(failed, err); task != nil {
 			m.ID = task.ID
@@ -133,15 +140,15 @@ func (o *Operations) cancelAtBroker(ctx context.Context, queue string, m worker.
 
 // reportDropped records the end of cancelled messages that the broker has removed.
 func (o *Operations) reportDropped(queue string, removed []*drivers.Delivery) {
-	if o.worker != nil {
-		o.worker.Cancelled(queue, removed)
+	if o.Worker != nil {
+		o.Worker.Cancelled(queue, removed)
 	} else {
 		o.results.KeepCancelled(queue, removed)
 	}
 }
 
 // cancellerOf returns what drops only the messages of a target, or nil if the broker cannot.
-func (o *Operations) cancellerOf(q drivers.Queue, queue string, t Target) drivers.Canceller {
+func (o *Operations) cancellerOf(q drivers.Queue, queue string, t worker.Target) drivers.Canceller {
 	if t.Narrow() {
 		f := o.finderOf(q, queue, t)
 		if f == nil {
@@ -154,4 +161,20 @@ func (o *Operations) cancellerOf(q drivers.Queue, queue string, t Target) driver
 		return nil
 	}
 	return o.Features().Canceller(queue, q, c)
+}
+
+// cancelTarget cancels the message at a target's entry, or else the messages that the rest of the target selects.
+func (o *Operations) cancelTarget(ctx context.Context, queue string, t worker.Target) (Cancelled, error) {
+	began := time.Now()
+	if t.Entry != "" {
+		dropped, rest, err := o.cancelEntry(ctx, queue, t)
+		if err != nil {
+			return "", err
+		}
+		if dropped {
+			return CancelledNow, nil
+		}
+		t = rest
+	}
+	return o.cancel(ctx, queue, worker.Mark{Target: t, At: began})
 }

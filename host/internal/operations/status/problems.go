@@ -1,0 +1,126 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/config/resources"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/operations"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
+)
+
+// WithoutHost lists the problems for a command while no host runs.
+func WithoutHost(ctx context.Context, o *operations.Operations) ([]problems.Problem, error) {
+	queues, err := o.Queues(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := []problems.Problem{problems.New(problems.NoHost, "", "", "no host is running on "+o.Config().Data, time.Time{})}
+	others := peers.Take(ctx, o.Peers)
+	all = slices.Concat(all, queueProblems(queues, nil), others.Problems(), others.Notes())
+	for _, q := range queues {
+		if q.Dead == 0 {
+			continue
+		}
+		list, err := o.DeadSite().Causes(ctx, q.Queue, dead.Filter{})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, ofCauses(list)...)
+	}
+	return problems.ByUrgency(all), nil
+}
+
+// Problems lists the problems of all hosts, the most urgent first.
+func (h *Host) Problems(ctx context.Context) ([]problems.Problem, error) {
+	h.Shipping.Audit(ctx)
+	others := peers.Take(ctx, h.Peers, h.Report())
+	h.states.expire()
+	queues, away := h.brokerStates(ctx)
+	if err := h.indexDead(ctx, queues, true); err != nil {
+		return nil, err
+	}
+	list := h.problems(queues, away, others)
+	list = append(list, problems.ByUrgency(append(h.Features().Notes(), others.Notes()...))...)
+	return list, addBeginnings(ctx, h.Ledger, list)
+}
+
+// problems returns the problems of all hosts, and the causes of the dead letters that were read so far.
+func (h *Host) problems(queues []operations.QueueStatus, away map[string]error, others *peers.Survey) []problems.Problem {
+	list := slices.Concat(queueProblems(queues, away), h.ownProblems(away), others.Problems())
+	for _, q := range queues {
+		if q.Dead > 0 && q.Error == "" {
+			browse := h.Worker.QueueInfo(q.Queue).Caps.BrowseDead
+			list = append(list, ofIndex(q.Queue, q.Dead, h.dead[q.Queue].Known(), browse)...)
+		}
+	}
+	return problems.ByUrgency(list)
+}
+
+// queueProblems lists the pauses of all hosts that have no end, and a queue of each broker that cannot count its
+// messages, unless the broker is known to be away.
+func queueProblems(queues []operations.QueueStatus, away map[string]error) (all []problems.Problem) {
+	listed := map[string]bool{}
+	for _, q := range queues {
+		if q.Error != "" && !listed[q.Broker] && away[q.Broker] == nil {
+			listed[q.Broker] = true
+			all = append(all, problems.New(problems.BrokerAway, q.Queue, "", fmt.Sprintf("broker %s: %s", q.Broker, q.Error), time.Time{}))
+		}
+		for _, p := range q.Pauses {
+			if p.Until.IsZero() && !p.ByHandler && !p.Here {
+				paused := problems.New(problems.Paused, q.Queue, p.Job, "paused until someone resumes it", p.Since)
+				if q.Paused { // brokers do not count by job
+					paused.Count = q.Depth
+				}
+				all = append(all, paused)
+			}
+		}
+	}
+	return all
+}
+
+// ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
+func (h *Host) ownProblems(away map[string]error) []problems.Problem {
+	all := slices.Concat(ofHandlers(h.Worker, h.refusedAt), h.stuckProblems(away), ofDatabases(h.Resources),
+		h.Features().Problems(away), h.Stores.Problems(), h.Journals.Watch.Problems(), h.diskProblems())
+	for broker, err := range away {
+		all = append(all, problems.New(problems.BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
+	}
+	for queue := range h.Config().Queues {
+		for _, p := range h.Worker.Pauses.Of(queue) {
+			if p.Here && p.Until.IsZero() {
+				all = append(all, problems.New(problems.Paused, queue, p.Job, "paused with --here until someone resumes it", p.Since))
+			}
+		}
+	}
+	for i := range all {
+		all[i].Workers = []string{h.Name()}
+	}
+	return all
+}
+
+// refusedAt returns when the newest module of a job was refused, or the zero time.
+func (h *Host) refusedAt(job string) time.Time {
+	if at, ok := h.refused.Load(job); ok {
+		return at.(time.Time)
+	}
+	return time.Time{}
+}
+
+// ofDatabases lists what stops or slows the handlers that have a database.
+func ofDatabases(databases resources.Set) (all []problems.Problem) {
+	for _, db := range databases {
+		state := db.State()
+		for _, found := range state.Problems {
+			p := problems.New(problems.Database, "", "", db.String()+" "+found.What, found.Since.UTC()) // the same problem, whatever the latest cause is
+			p.Text += ": " + found.Cause
+			p.Count = state.Waiting
+			all = append(all, p)
+		}
+	}
+	return all
+}
