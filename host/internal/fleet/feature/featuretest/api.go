@@ -1,0 +1,129 @@
+package featuretest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+)
+
+// Client calls the API of a host with one token.
+type Client struct {
+	t     *testing.T
+	http  *http.Client
+	token string
+}
+
+// As returns a client with the token that the configuration gives as "env:NAME".
+func (c Client) As(name string) Client {
+	c.token = Env(name)
+	return c
+}
+
+// Call sends a request such as "POST /v1/cohorts". A body of the type string or []byte is sent as it is, and any other as JSON.
+// headers are names and values in turn.
+func (c Client) Call(request string, body any, headers ...string) Answer {
+	c.t.Helper()
+	var content []byte
+	switch body := body.(type) {
+	case nil:
+	case string:
+		content = []byte(body)
+	case []byte:
+		content = body
+	default:
+		content = stagetest.Must(json.Marshal(body))(c.t)
+	}
+	method, path, _ := strings.Cut(request, " ")
+	r := stagetest.Must(http.NewRequestWithContext(c.t.Context(), method, "http://127.0.0.1"+path, bytes.NewReader(content)))(c.t)
+	r.Header.Set("Authorization", "Bearer "+c.token)
+	for pair := range slices.Chunk(headers, 2) {
+		r.Header.Set(pair[0], pair[1])
+	}
+	got, err := c.http.Do(r)
+	stagetest.OK(c.t, request, err)
+	text, err := io.ReadAll(got.Body)
+	stagetest.OK(c.t, request, errors.Join(err, got.Body.Close()))
+	return Answer{Status: got.StatusCode, Header: got.Header, Body: string(text), t: c.t, request: request}
+}
+
+// Answer is what the API has answered.
+type Answer struct {
+	Status int
+	Header http.Header
+	Body   string
+
+	t       *testing.T
+	request string
+}
+
+// OK ends the test unless the request has succeeded.
+func (a Answer) OK() {
+	a.t.Helper()
+	if a.Status/100 != 2 {
+		a.t.Fatalf("%s = %d %s, want a success", a.request, a.Status, a.Body)
+	}
+}
+
+// Refused checks the status, and that the body contains a text.
+func (a Answer) Refused(status int, text string) {
+	a.t.Helper()
+	if a.Status != status || !strings.Contains(a.Body, text) {
+		a.t.Errorf("%s = %d %s, want %d with %q", a.request, a.Status, a.Body, status, text)
+	}
+}
+
+// Read returns the JSON of a successful answer.
+func Read[T any](a Answer) (value T) {
+	a.t.Helper()
+	a.OK()
+	stagetest.OK(a.t, "reading the answer of "+a.request, json.Unmarshal([]byte(a.Body), &value))
+	return value
+}
+
+// pipes is a net.Listener without a socket, because a goroutine that waits for a socket stops the clock of a bubble.
+type pipes struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func newPipes() *pipes { return &pipes{conns: make(chan net.Conn), closed: make(chan struct{})} }
+
+func (p *pipes) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7070} }
+
+func (p *pipes) Close() error {
+	p.once.Do(func() { close(p.closed) })
+	return nil
+}
+
+func (p *pipes) Accept() (net.Conn, error) {
+	select {
+	case c := <-p.conns:
+		return c, nil
+	case <-p.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (p *pipes) client() *http.Client {
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		own, served := net.Pipe()
+		select {
+		case p.conns <- served:
+			return own, nil
+		case <-p.closed:
+			return nil, net.ErrClosed
+		}
+	}
+	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+}

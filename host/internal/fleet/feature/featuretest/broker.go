@@ -1,0 +1,89 @@
+package featuretest
+
+import (
+	"context"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+)
+
+// Call is what a host asks of a bucket.
+type Call struct {
+	Host, Bucket, Key string
+	Writes            bool
+}
+
+// Fail asks fault before each call that reads or changes one key of a bucket. If fault returns an error, the call fails with it.
+// With nil, all calls work again.
+func (s *Site) Fail(fault func(Call) error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fault = fault
+}
+
+// Bucket opens a bucket, so that a test can read what hosts have stored, or store what an older host would.
+func (s *Site) Bucket(name string) feature.Bucket {
+	s.T.Helper()
+	return stagetest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: name}))(s.T).(feature.Bucket)
+}
+
+// driver is one host's connection to the broker.
+type driver struct {
+	*memdriver.Driver
+	site *Site
+	host string
+}
+
+func (d driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drivers.Bucket, error) {
+	b, err := d.Driver.OpenBucket(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	return bucket{b.(feature.Bucket), d, o.Name}, nil
+}
+
+type bucket struct {
+	feature.Bucket
+	driver driver
+	name   string
+}
+
+func (b bucket) unlessFailing(key []byte, writes bool, call func() error) error {
+	s := b.driver.site
+	s.mu.Lock()
+	fault := s.fault
+	s.mu.Unlock()
+	if fault != nil {
+		if err := fault(Call{Host: b.driver.host, Bucket: b.name, Key: string(key), Writes: writes}); err != nil {
+			return err
+		}
+	}
+	return call()
+}
+
+func (b bucket) Get(ctx context.Context, key []byte) (value []byte, err error) {
+	err = b.unlessFailing(key, false, func() error {
+		value, err = b.Bucket.Get(ctx, key)
+		return err
+	})
+	return value, err
+}
+
+func (b bucket) Put(ctx context.Context, key, value []byte, ttl time.Duration) error {
+	return b.unlessFailing(key, true, func() error { return b.Bucket.Put(ctx, key, value, ttl) })
+}
+
+func (b bucket) Create(ctx context.Context, key, value []byte, ttl time.Duration) error {
+	return b.unlessFailing(key, true, func() error { return b.Bucket.Create(ctx, key, value, ttl) })
+}
+
+func (b bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.Duration) error {
+	return b.unlessFailing(key, true, func() error { return b.Bucket.Replace(ctx, key, old, value, ttl) })
+}
+
+func (b bucket) Delete(ctx context.Context, key []byte) error {
+	return b.unlessFailing(key, true, func() error { return b.Bucket.Delete(ctx, key) })
+}

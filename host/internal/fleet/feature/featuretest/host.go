@@ -1,0 +1,116 @@
+package featuretest
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
+)
+
+// Host is a running host of a site. It stops when the test ends.
+type Host struct {
+	*host.Host
+	// Client calls the host's API with the token of [admin].
+	Client
+	Log *stagetest.Log
+	// Stop drains and closes the host. Start with the same name then finds its data directory.
+	Stop func()
+
+	site *Site
+	name string
+	api  *admin.Server
+}
+
+// Start starts a host, and waits until it has loaded its handlers. texts change the site's configuration for this host.
+func (s *Site) Start(name string, texts ...string) *Host {
+	t := s.T
+	t.Helper()
+	c := s.config(name, texts)
+	if _, err := os.Stat(c.Data); err != nil {
+		hosttest.ShareCache(t, c.Data)
+		stagetest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
+		hosttest.Install(t, c.Plugins, "job", hosttest.Puppet(t))
+		hosttest.Install(t, c.Plugins, "effects", hosttest.Effects(t))
+	}
+	h := &Host{Log: &stagetest.Log{}, site: s, name: name}
+	o := host.Options{Config: c, Logger: h.Log.Logger(), Version: "test"}
+	*runtag.Of(&o) = runtag.Host{Name: name, Directory: runtag.Directory{Polled: true}}
+	h.Host = stagetest.Must(host.New(t.Context(), o))(t)
+	h.api = admin.NewServer(h.Host, c.Admin, o.Logger)
+	listener := newPipes()
+	h.Client = Client{t: t, http: listener.client(), token: Env("ADMIN")}
+
+	ctx, stop := context.WithCancel(context.Background())
+	var running errgroup.Group
+	running.Go(func() error { return h.Run(ctx) })
+	running.Go(func() error { return h.api.Serve(ctx, listener) })
+	h.Stop = sync.OnceFunc(func() {
+		stop()
+		if err := errors.Join(running.Wait(), h.Close(context.Background())); err != nil {
+			t.Errorf("stopping host %s: %v", name, err)
+		}
+		if t.Failed() {
+			t.Logf("the log of host %s:\n%s", name, h.Log)
+		}
+	})
+	t.Cleanup(h.Stop)
+	s.Until("host "+name+" is ready", func() bool { return strings.Contains(h.Log.String(), "msg=ready") })
+	return h
+}
+
+// Configure reloads the host, with texts in place of those that Start has got.
+func (h *Host) Configure(texts ...string) {
+	h.t.Helper()
+	c := h.site.config(h.name, texts)
+	_, _, errs := h.Reload(h.t.Context(), c)
+	stagetest.OK(h.t, "reloading", errors.Join(errs...))
+	h.api.SetTokens(c.Admin)
+}
+
+// Message returns a message for the handler "job", which does what the payload says. customer may be "".
+func Message(id, customer, payload string) drivers.Message {
+	m := drivers.Message{ID: id, Job: "job", Payload: []byte(payload), Headers: drivers.Header{}}
+	if customer != "" {
+		m.Headers.Set("Customer", customer)
+	}
+	return m
+}
+
+// Put sends messages to the queue "q".
+func (h *Host) Put(ms ...drivers.Message) []drivers.Sent {
+	h.t.Helper()
+	sent, err := h.Send(h.t.Context(), "q", ms)
+	stagetest.OK(h.t, "sending", errors.Join(err, drivers.FirstError(sent)))
+	return sent
+}
+
+// Ended waits until a message of the queue "q" has ended on any host, and returns its last run.
+func (h *Host) Ended(id string) *ledger.Row {
+	h.t.Helper()
+	ctx, cancel := context.WithTimeout(h.t.Context(), 10*time.Minute)
+	defer cancel()
+	row, err := h.End(ctx, "q", id)
+	stagetest.OK(h.t, "waiting for the end of message "+id, err)
+	return row
+}
+
+// ProblemsOf returns the problems and notes of one kind that `status` shows.
+func (h *Host) ProblemsOf(kind problems.ProblemKind) []problems.Problem {
+	h.t.Helper()
+	all := stagetest.Must(h.Problems(h.t.Context()))(h.t)
+	return slices.DeleteFunc(all, func(p problems.Problem) bool { return p.Kind != kind })
+}
