@@ -2,6 +2,8 @@ package featuretest
 
 import (
 	"context"
+	"log/slog"
+	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -24,10 +26,46 @@ func (s *Site) Fail(fault func(Call) error) {
 	s.fault = fault
 }
 
+// FailBucket makes each call to one bucket fail with err, in place of an earlier fault.
+func (s *Site) FailBucket(name string, err error) {
+	s.Fail(func(c Call) error {
+		if c.Bucket == name {
+			return err
+		}
+		return nil
+	})
+}
+
 // Bucket opens a bucket, so that a test can read what hosts have stored, or store what an older host would.
 func (s *Site) Bucket(name string) feature.Bucket {
 	s.T.Helper()
 	return stagetest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: name}))(s.T).(feature.Bucket)
+}
+
+func openBroker(t *testing.T) *memdriver.Driver {
+	t.Helper()
+	b := stagetest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
+	t.Cleanup(func() { stagetest.OK(t, "closing the broker", b.Close(context.Background())) })
+	return b
+}
+
+// kinds returns the drivers of one host.
+func (s *Site) kinds(host string) []*drivers.Kind {
+	kind := func(name string, broker *memdriver.Driver) *drivers.Kind {
+		k := memdriver.Kind
+		k.Name, k.Alone, k.Volatile = name, nil, false
+		k.Open = func(_ context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
+			return driver{broker.Join(o.Worker), s, host}, nil
+		}
+		return &k
+	}
+	alone, bare := kind("alone", s.second), kind("bare", s.second)
+	alone.Alone = memdriver.Kind.Alone
+	bare.Values = false
+	bare.Open = func(_ context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
+		return struct{ drivers.Driver }{s.second.Join(o.Worker)}, nil
+	}
+	return []*drivers.Kind{kind(memdriver.Kind.Name, s.Broker), kind("second", s.second), alone, bare}
 }
 
 // driver is one host's connection to the broker.

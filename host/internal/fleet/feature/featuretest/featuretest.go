@@ -48,18 +48,23 @@ handlers.effects.send = ["q"]
 
 // Site is a memory broker that hosts share. It has the name "b" and the queue "q". Each host has two handlers in its plug-in
 // directory: "job" is hosttest.Puppet, and "effects" is hosttest.Effects. The header Customer names a message's customer.
+//
+// A test can add a broker with one of these drivers: "second" is like the first broker, "alone" serves only one host, and "bare"
+// keeps no values.
 type Site struct {
 	T      *testing.T
 	Broker *memdriver.Driver
 
-	text string
-	dir  string
+	second *memdriver.Driver // for all other drivers
+	text   string
+	dir    string
 
 	mu    sync.Mutex
 	fault func(Call) error
 }
 
 // Run calls test in a synctest bubble with a new site. text has keys of the configuration, which add to the defaults or replace them.
+// The value false removes a table.
 func Run(t *testing.T, text string, test func(*testing.T, *Site)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { test(t, New(t, text)) })
@@ -69,8 +74,7 @@ func Run(t *testing.T, text string, test func(*testing.T, *Site)) {
 func New(t *testing.T, text string) *Site {
 	t.Helper()
 	s := &Site{T: t, text: text, dir: t.TempDir()}
-	s.Broker = stagetest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
-	t.Cleanup(func() { stagetest.OK(t, "closing the broker", s.Broker.Close(context.Background())) })
+	s.Broker, s.second = openBroker(t), openBroker(t)
 	return s
 }
 
@@ -86,14 +90,9 @@ func (s *Site) config(name string, texts []string) *config.Config {
 		stagetest.OK(s.T, "reading the test's configuration", toml.Unmarshal([]byte(text), &keys))
 		merge(all, keys)
 	}
-	shared := memdriver.Kind
-	shared.Alone, shared.Volatile = nil, false
-	shared.Open = func(_ context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
-		return driver{s.Broker.Join(o.Worker), s, name}, nil
-	}
 	getenv := func(name string) (string, bool) { return Env(name), true }
 	text := stagetest.Must(toml.Marshal(all))(s.T)
-	return stagetest.Must(config.Parse(filepath.Join(s.dir, name, "config.toml"), text, getenv, []*drivers.Kind{&shared}))(s.T)
+	return stagetest.Must(config.Parse(filepath.Join(s.dir, name, "config.toml"), text, getenv, s.kinds(name)))(s.T)
 }
 
 func merge(into, from map[string]any) {
@@ -101,6 +100,8 @@ func merge(into, from map[string]any) {
 		old, wasTable := into[key].(map[string]any)
 		if table, isTable := value.(map[string]any); isTable && wasTable {
 			merge(old, table)
+		} else if wasTable && value == false {
+			delete(into, key)
 		} else {
 			into[key] = value
 		}

@@ -1,14 +1,20 @@
 package featuretest
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"mime/multipart"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -75,10 +81,16 @@ func (s *Site) Start(name string, texts ...string) *Host {
 // Configure reloads the host, with texts in place of those that Start has got.
 func (h *Host) Configure(texts ...string) {
 	h.t.Helper()
+	stagetest.OK(h.t, "reloading", errors.Join(h.TryConfigure(texts...)...))
+}
+
+// TryConfigure is Configure, but returns the errors of the reload.
+func (h *Host) TryConfigure(texts ...string) []error {
+	h.t.Helper()
 	c := h.site.config(h.name, texts)
 	_, _, errs := h.Reload(h.t.Context(), c)
-	stagetest.OK(h.t, "reloading", errors.Join(errs...))
 	h.api.SetTokens(c.Admin)
+	return errs
 }
 
 // Message returns a message for the handler "job", which does what the payload says. customer may be "".
@@ -113,4 +125,37 @@ func (h *Host) ProblemsOf(kind problems.ProblemKind) []problems.Problem {
 	h.t.Helper()
 	all := stagetest.Must(h.Problems(h.t.Context()))(h.t)
 	return slices.DeleteFunc(all, func(p problems.Problem) bool { return p.Kind != kind })
+}
+
+// Scrape returns the lines of the host's metrics that begin with a prefix.
+func (h *Host) Scrape(prefix string) []string {
+	return h.lines(h.Metrics(), prefix)
+}
+
+// Collect is Scrape for the feature.Part.Metrics alone, so it asks no broker for the state of its queues.
+func (h *Host) Collect(prefix string) []string {
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(h.Features().Metrics()...)
+	return h.lines(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), prefix)
+}
+
+func (h *Host) lines(metrics http.Handler, prefix string) []string {
+	page := httptest.NewRecorder()
+	metrics.ServeHTTP(page, httptest.NewRequestWithContext(h.t.Context(), http.MethodGet, "/metrics", nil))
+	return slices.DeleteFunc(strings.Split(page.Body.String(), "\n"), func(line string) bool { return !strings.HasPrefix(line, prefix) })
+}
+
+// DeployFor deploys a module as a customer's handler in a plan, and waits until this host serves it.
+func (h *Host) DeployFor(plan, customer, job string, module []byte) {
+	h.t.Helper()
+	var body bytes.Buffer
+	form := multipart.NewWriter(&body)
+	_, err := stagetest.Must(form.CreateFormFile("module", job+".wasm"))(h.t).Write(module)
+	stagetest.OK(h.t, "writing the form", errors.Join(err, form.Close()))
+	h.Call("POST /v1/handlers/"+job+"/versions?plan="+plan+"&customer="+customer, body.Bytes(), "Content-Type",
+		form.FormDataContentType()).OK()
+	h.site.Until("the handler "+job+" is loaded", func() bool {
+		_, loaded := h.PayloadLimit("q", job)
+		return loaded
+	})
 }
