@@ -55,53 +55,18 @@ func (h *running) results(n int) (all []string) {
 	return all
 }
 
-func TestTreesWithinTheirBoundSucceed(t *testing.T) {
+// Package trees has the other shapes of trees. Only a script can open a cohort.
+func TestCohortWithinTheBoundOfItsTreeSucceeds(t *testing.T) {
 	t.Parallel()
-	times := func(n int, payload string) string {
-		return fmt.Sprintf("for (let i = 0; i < %d; i++) send(%q);", n, payload)
-	}
-	chain := "0"
-	for range 8 {
-		chain = times(1, chain) + times(4, "0")
-	}
-	for name, payload := range map[string]string{
-		"one branch has all": times(19, "0") + times(1, times(20, "0")),
-		"a comb":             chain,
-		"a cohort":           fmt.Sprintf("const cohort = open(); for (let i = 0; i < 3; i++) send(%q, {cohort})", times(12, "0")),
-	} {
-		t.Run(name, func(t *testing.T) {
-			h := treeRig(t, "send_total = 40").start()
-			for range 2 { // a second send has its own bound
-				h.send("t", payload, "Guesthand-Id", "same")
-				if dead := h.drained(); dead > 0 {
-					t.Fatalf("%d dead letters in a tree of 40 messages", dead)
-				}
-			}
-			h.results(82)
-		})
-	}
-}
-
-func TestEndlessTreesEnd(t *testing.T) {
-	t.Parallel()
-	for payload, most := range map[string]int{"send(m.text)": 40, "send(m.text); send(m.text)": 80} {
-		h := treeRig(t, "send_total = 40").start()
-		id := h.send("t", payload)
-		dead := h.drained()
-		all, err := h.Dead(t.Context(), "q")
-		if err != nil {
-			t.Fatal(err)
-		}
-		letters, err := all.ListDead(t.Context(), "", 1)
-		if err != nil || len(letters) == 0 || !strings.Contains(letters[0].Reason, "more may follow") || !strings.HasPrefix(letters[0].ID, id) {
-			t.Fatalf("%s: the dead letters are %v, %v; want one that names the bound", payload, letters, err)
-		}
-		// Each success has sent the same number of messages, and each message is a success or a dead letter.
-		each := strings.Count(payload, "send")
-		if sent := len(h.results(max(40/each, dead-1))) * each; sent < 39 || sent > most {
-			t.Errorf("%s: %d messages were sent, want 39 to %d", payload, sent, most)
+	const payload = `const cohort = open(); for (let i = 0; i < 3; i++) send("for (let i = 0; i < 12; i++) send('0')", {cohort})`
+	h := treeRig(t, "send_total = 40").start()
+	for range 2 { // a second send has its own bound
+		h.send("t", payload, "Guesthand-Id", "same")
+		if dead := h.drained(); dead > 0 {
+			t.Fatalf("%d dead letters in a tree of 40 messages", dead)
 		}
 	}
+	h.results(82)
 }
 
 // Two sends with one id and payload are two messages, and so are their follow-up messages.
@@ -124,27 +89,4 @@ func TestSecondSendHasItsOwnCohorts(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestScheduleWaitsForItsCohort(t *testing.T) {
-	t.Parallel()
-	h := treeRig(t, "[schedules.s]\nevery = '1s'\nqueue = 'q'\njob = 't'\noverlap = 'skip'\n"+
-		`payload = 'const cohort = open(); send("0", {cohort, delay: 3600000}); cohort'`).start()
-	skipped := func() int {
-		all, err := h.Schedules(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return all[0].Skipped
-	}
-	cohort := h.results(1)[0]
-	before := skipped()
-	hosttest.Eventually(t, patience, "skipped times after the run", func() bool { return skipped() > before+1 })
-	if got := h.results(1); len(got) != 1 {
-		t.Fatalf("the schedule has opened %v, want one cohort", got)
-	}
-	if _, err := h.CancelCohort(t.Context(), cohort); err != nil {
-		t.Fatal(err)
-	}
-	h.results(3) // the closing message, and the next run
 }

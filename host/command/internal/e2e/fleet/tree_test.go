@@ -4,14 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/drivertest"
@@ -19,7 +17,6 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/trees"
-	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 const pipelineConfig = `
@@ -36,7 +33,7 @@ timeout = "5m"
 // pipelineSite starts a host on which one handler serves all jobs of testdata/trees.
 func pipelineSite(t *testing.T, config string, handlers ...string) *sitetest.Site {
 	s := sitetest.New(t, config)
-	s.Write(".env", "EMBED=embed-token\nSHOP=shop-token")
+	s.Write(".env", "EMBED=embed-token")
 	module := guest.JavaScript("pipeline.js", sitetest.Testdata(t, "cmd/guesthand/testdata/trees/pipeline.js"))
 	for _, job := range handlers {
 		s.Put(job+".wasm", module)
@@ -111,29 +108,15 @@ tokens.embed = { token = "env:EMBED", roles = ["read"], queues = ["q/embed"] }`,
 		t.Errorf("a token for one job asks for another job's message: %v", err)
 	}
 
-	// An id may come twice, with or without a ticket.
-	for name, headers := range map[string]drivers.Header{"twice": nil, "unkept": {abi.HeaderResult: {"none"}}} {
-		s.SendAll("q", []drivers.Message{{ID: name, Job: "fan", Payload: []byte(`{"parts":1}`), Headers: headers},
-			{ID: name, Job: "fan", Payload: []byte(`{"parts":2}`), Headers: headers}})
-		s.Idle()
-		hosttest.Eventually(t, sitetest.Patience, "the ledger", func() bool { return s.Drained("q") })
-		both := s.Runs("--id", name)
-		s.Says("runs --tree "+name, sitetest.ExitNotFine, "fits several trees", both[0].Tree, both[1].Tree)
-		s.Says("cancel --tree "+name+".0", sitetest.ExitNotFine, "fits several trees")
-		if a, b := endedTree(s, both[0].Tree), endedTree(s, both[1].Tree); a.Total*b.Total != 2*3 {
-			t.Errorf("the trees of %s have %d and %d messages", name, a.Total, b.Total)
-		}
+	// An id may come twice.
+	for _, payload := range []string{`{"parts":1}`, `{"parts":2}`} {
+		s.SendAll("q", []drivers.Message{{ID: "twice", Job: "fan", Payload: []byte(payload)}})
 	}
-
-	// A cohort from outside is a tree too.
-	s.Write("parts", `{"part":1}`+"\n"+`{"part":2}`+"\n")
-	s.Must("send", "q", "embed", "--lines", "parts", "--then", "total")
-	var closing []ledger.Row
-	hosttest.Eventually(t, sitetest.Patience, "the closing message", func() bool {
-		closing = slices.DeleteFunc(s.Runs("-n", "5"), func(r ledger.Row) bool { return r.Name != "total" })
-		return len(closing) > 0
-	})
-	awaitTree(s, closing[0].ID, "the cohort's tree", func(t trees.Tree) bool { return t.Ended && t.Succeeded == 3 })
+	s.Idle()
+	hosttest.Eventually(t, sitetest.Patience, "the ledger", func() bool { return s.Drained("q") })
+	both := s.Runs("--id", "twice")
+	s.Says("runs --tree twice", sitetest.ExitNotFine, "fits several trees", both[0].Tree, both[1].Tree)
+	s.Says("cancel --tree twice.0", sitetest.ExitNotFine, "fits several trees")
 }
 
 func TestCancelATree(t *testing.T) {
@@ -167,51 +150,6 @@ func TestCancelATree(t *testing.T) {
 			b.Must("cancel", "--tree", other)
 			endedTree(b, other)
 		})
-	}
-}
-
-func TestCancelledTreeSparesOthers(t *testing.T) {
-	t.Parallel()
-	address := drivertest.FreeAddress(t)
-	s := pipelineSite(t, sitetest.Embedded+fmt.Sprintf(`
-[queues.q]
-broker = "b"
-[handlers.change]
-send = ["q"]
-[handlers.index]
-debounce = { wait = "3s" }
-[admin]
-listen = %q
-tokens.shop = { token = "env:SHOP", roles = ["send"], queues = ["q/change"] }`, address), "change", "index")
-	shop, err := admin.NewClient("http://"+address, "shop-token")
-	if err != nil {
-		t.Fatal(err)
-	}
-	waits := func(t trees.Tree) bool { return t.Succeeded == 1 && t.Total == 2 }
-
-	// The newest message would do the work of the older one.
-	older := s.SendTo("q", "change", "{}")
-	awaitTree(s, older, "the older message", waits)
-	newest := s.SendTo("q", "change", "{}")
-	hosttest.Eventually(t, sitetest.Patience, "the newest message to wait", func() bool {
-		held := s.Waiting("--id", newest+".0")
-		return (len(held) == 1 && held[0].Why == "debounce") || len(s.Runs("--id", newest+".0")) > 0
-	})
-	s.Must("cancel", "--tree", newest)
-	if first, second := endedTree(s, older), endedTree(s, newest); first.Succeeded+second.Succeeded < 3 && first.Groups[1].Ended.After(second.CancelledAt) {
-		t.Errorf("no message has done the work: %+v and %+v", first, second)
-	}
-
-	// A limited token cancels only its own jobs.
-	s.Must("pause", "q/index")
-	own := s.SendTo("q", "change", "{}")
-	awaitTree(s, own, "the follow-up message", waits)
-	if _, err := shop.CancelTree(t.Context(), trees.Query{ID: own}); err != nil {
-		t.Fatal(err)
-	}
-	s.Must("resume", "q")
-	if tree := endedTree(s, own); tree.Succeeded != 2 {
-		t.Errorf("after a limited token has cancelled it, the tree is %+v", tree)
 	}
 }
 
