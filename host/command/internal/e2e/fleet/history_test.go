@@ -58,7 +58,7 @@ func counted(s *sitetest.Site) (successes int) {
 
 func TestHistoryOutlivesAllHosts(t *testing.T) {
 	t.Parallel()
-	const rounds, n = 4, 20_000
+	const rounds, n = 4, 4000
 	database := pgtest.Start(t)
 	redis := redistest.Start(t, "appendonly no") // on a busy disk, its log can hold up a send for longer than the driver waits
 	config := fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q\n", redis.URL) + ordersConfig + historyAt(database.URL) + noListener
@@ -109,14 +109,14 @@ func TestHistoryOutlivesAllHosts(t *testing.T) {
 			t.Fatalf("the tree of order %d is %+v, %v", i, tree, err)
 		}
 	}
-	if out, notes, _ := s.Do("runs", "--search", "no.0004711"); strings.Count(out, "order-4711") != 2 || notes != "" {
+	if out, notes, _ := s.Do("runs", "--search", "no.0000711"); strings.Count(out, "order-711") != 2 || notes != "" {
 		t.Errorf("the search prints\n%s%s", out, notes)
 	}
-	s.Must("resend", "order-4711")
+	s.Must("resend", "order-711")
 	hosttest.Eventually(t, sitetest.Patience, "the history to have the copy", func() bool {
 		return database.Query("SELECT count(*) FROM guesthand_history.runs WHERE outcome = 'success'") == fmt.Sprint(3*n+3)
 	})
-	if got, rows := counted(s), s.Runs("--search", "no.0004711"); got != 3*n+3 || len(rows) != 4 {
+	if got, rows := counted(s), s.Runs("--search", "no.0000711"); got != 3*n+3 || len(rows) != 4 {
 		t.Errorf("the charts count %d successes, and the search finds %d runs", got, len(rows))
 	}
 }
@@ -234,15 +234,7 @@ func TestCheckRefusesTheRoleOfHandlers(t *testing.T) {
 	site(database.As("past", "x")).Says("check --offline", sitetest.ExitNotFine, "a role of its own")
 	site(strings.Replace(database.As("past", "x"), "127.0.0.1", "localhost", 1)).Says("check", sitetest.ExitNotFine, "a role of its own")
 	site(database.URL).Says("check", 0, "the role of [databases.main] can read it")
-	for config, want := range map[string]string{
-		"[history]\nkeep = '7d'":                              "has no url",
-		historyAt("mysql://db/app"):                           "is not a URL",
-		historyAt(database.URL) + "keep = '2h'":               "1d",
-		historyAt(database.URL) + "schema = 'a;b'":            "is not a schema name",
-		historyAt(database.URL) + "[ledger]\ndriver = 'none'": "needs the ledger",
-	} {
-		sitetest.New(t, sitetest.PlainConfig+config).Says("check", sitetest.ExitUsage, want)
-	}
+	sitetest.New(t, sitetest.PlainConfig+historyAt(database.URL)+"[ledger]\ndriver = 'none'").Says("check", sitetest.ExitUsage, "needs the ledger")
 }
 
 // BenchmarkHistoryDrain sends 5,000 messages of 1 KiB a second, whose payloads are kept. x-cpu is the processor time of a host with

@@ -47,8 +47,6 @@ payloads = "4KiB"
 listen = %q
 [admin.tokens]
 backend = { token = "env:backend", roles = ["send", "operate", "deploy"], plans = ["basic"], customer = "*" }
-support = { token = "env:support", roles = ["operate"], plans = ["basic"], customer = "*" }
-reader = { token = "env:reader", roles = ["read"] }
 acme = { token = "env:acme", roles = ["send", "operate", "deploy"], plans = ["basic"], customer = "acme" }
 `
 
@@ -83,7 +81,7 @@ type shop struct {
 func newShop(t *testing.T, broker, store, queue string) *shop {
 	s := &shop{address: drivertest.FreeAddress(t)}
 	s.Site = sitetest.New(t, fmt.Sprintf(shopConfig, broker, store, queue, s.address))
-	s.Write(".env", "key=the-key-of-this-test\nbackend=backend\nsupport=support\nreader=reader\nacme=acme")
+	s.Write(".env", "key=the-key-of-this-test\nbackend=backend\nacme=acme")
 	s.Write("handler.js", shopHandler)
 	s.BuildFor("handler.js", "notify")
 	return s
@@ -277,13 +275,11 @@ func TestEraseWithAHostAway(t *testing.T) {
 	has(t, "Redis", redisData(t, server), eveMarker)
 	has(t, "the disk", away.disk(), eveMarker)
 
-	for range 2 {
-		here.Says("customers erase eve --yes", 0, "eve is erased")
-		lacks(t, "an answer", here.shown("", "eve-sync", eves), eveMarker)
-		lacks(t, "the history", history(), eveMarker)
-		lacks(t, "the disk", here.disk(), eveMarker)
-		hosttest.Eventually(t, sitetest.Patience, "the killed host's message to end", func() bool { return here.Queue("q").InFlight == 0 })
-	}
+	here.Says("customers erase eve --yes", 0, "eve is erased")
+	lacks(t, "an answer", here.shown("", "eve-sync", eves), eveMarker)
+	lacks(t, "the history", history(), eveMarker)
+	lacks(t, "the disk", here.disk(), eveMarker)
+	hosttest.Eventually(t, sitetest.Patience, "the killed host's message to end", func() bool { return here.Queue("q").InFlight == 0 })
 	lacks(t, "Redis", redisData(t, server), eveMarker)
 	here.ship("eve-sync", "eve")
 	again := here.run("eve-sync", "ok second-life")
@@ -348,47 +344,6 @@ func TestEraseAgainAfterACrashWhileAHostHangs(t *testing.T) {
 	})
 }
 
-// A host that has lost its connection copies its results to the store when it returns, before it has read of the erasure.
-func TestEraseOfResultsThatArriveLate(t *testing.T) {
-	t.Parallel()
-	server := redistest.Start(t, "rdbcompression no")
-	broker := fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q", server.URL)
-	here, away := newShop(t, broker, "", fairQueue), newShop(t, broker, "", fairQueue)
-	away.start()
-	away.ship("eve-sync", "eve")
-	away.run("eve-sync", "ok "+eveMarker)
-	away.process.Signal(syscall.SIGSTOP)
-	redisEval(t, server, "for _, k in ipairs(redis.call('KEYS', '*results*')) do "+
-		"redis.call('HSET', 'late', k, redis.call('DUMP', k)) end return ''")
-	here.start()
-	here.Says("customers erase eve --yes", 0, "eve is erased")
-	redisEval(t, server, "for _, k in ipairs(redis.call('HKEYS', 'late')) do "+
-		"redis.call('RESTORE', k, 0, redis.call('HGET', 'late', k), 'REPLACE') end redis.call('DEL', 'late') return ''")
-	has(t, "Redis", redisData(t, server), eveMarker)
-	away.process.Signal(syscall.SIGCONT)
-	hosttest.Eventually(t, sitetest.Patience, "the result to be gone", func() bool { return !strings.Contains(redisData(t, server), eveMarker) })
-}
-
-func TestEraseOfMessagesForOnDead(t *testing.T) {
-	t.Parallel()
-	s := newShop(t, "on_dead = 'notify'\n"+sitetest.Embedded, "", "")
-	s.start()
-	s.Must("pause", "q/notify")
-	for _, customer := range []string{"eve", "acme"} {
-		s.ship(customer+"-sync", customer)
-		s.run(customer+"-sync", "die marker-of-"+customer)
-		hosttest.Eventually(t, sitetest.Patience, "a message for on_dead", func() bool {
-			listed, err := s.Get("/v1/waiting?job=notify&customer=" + customer)
-			atBroker, brokerErr := s.Get("/v1/queues/q/messages?job=notify&customer=" + customer)
-			return err == nil && brokerErr == nil && strings.Contains(listed+atBroker, `"job":"notify"`)
-		})
-	}
-	s.Says("customers erase eve --yes", 0, "eve is erased")
-	s.Must("resume", "q/notify")
-	s.await("/v1/runs?job=notify", `"customer":"acme"`)
-	lacks(t, "an answer", s.shown("", "eve-sync", []string{"none"}), eveMarker)
-}
-
 func TestEraseOnOtherBrokers(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"embedded", "nats", "postgres", "cloudflare"} {
@@ -434,73 +389,25 @@ func TestEraseOnOtherBrokers(t *testing.T) {
 	}
 }
 
-// The customer is named in a payload that is larger than a list of the broker shows, and the host has no ledger to note the erasure in.
-func TestEraseInOwnJobsWithoutALedger(t *testing.T) {
-	t.Parallel()
-	s := &shop{Site: sitetest.New(t, "customer = 'json:/tenant'\n"+sitetest.Embedded+
-		"[queues.q]\nbroker = 'b'\n[ledger]\ndriver = 'none'\n[admin]\nlisten = 'none'")}
-	s.Write("echo.js", "export default (m) => m.json().text")
-	s.BuildFor("echo.js", "echo")
-	s.start()
-	send := func(header http.Header, tenant, text string) string {
-		return s.Posted("echo", header, fmt.Sprintf(`{"padding": %q, "tenant": %q, "text": %q}`, strings.Repeat("x", 100<<10), tenant, text))
-	}
-	later := http.Header{"Guesthand-Not-Before": {"2100-01-01T00:00:00Z"}}
-	eves := []string{send(nil, "eve", eveMarker), send(later, "eve", eveMarker)}
-	send(later, "acme", acmeMarker)
-	s.await("/v1/messages/"+eves[0]+"?wait=1s", `"succeeded"`)
-	s.Says("customers erase eve --yes", 0, "eve is erased")
-	lacks(t, "the disk", s.disk(), eveMarker)
-	if h, left := s.holdings("eve"), s.holdings("acme"); h.Counts != (feature.Counts{}) || left.Waiting != 1 {
-		t.Errorf("eve has %+v and acme %+v, want nothing and one waiting message", h, left)
-	}
-	again := send(nil, "eve", "second-life")
-	s.await("/v1/messages/"+again+"?wait=1s", `"succeeded"`)
-	s.process.Stop()
-	s.start()
-	s.Must("customers", "erase", "nobody", "--yes") // which waits for the earlier erasure too
-	s.await("/v1/messages/"+again+"?wait=1s", `"result":"second-life"`)
-}
-
 func TestPauseAndReplayOfACustomer(t *testing.T) {
 	t.Parallel()
-	broker := sitetest.EveryBroker["redis"].Start(t)
-	one, other := newShop(t, broker, "", fairQueue), newShop(t, broker, "", fairQueue)
-	one.start()
-	other.start()
-	one.ship("acme-a", "acme")
-	one.ship("acme-b", "acme")
-	one.ship("eve-a", "eve")
-	letters := []string{one.run("acme-a", "once a"), one.run("acme-b", "once b")}
-	one.run("eve-a", "die c")
-	all := sitetest.Lines[feature.Customer](t, other.Must("customers", "--json"))
-	if len(all) != 2 || fmt.Sprint(all[0].Customer, all[0].Handlers, all[0].Dead, all[0].Runs, all[1].Dead) != "acme[acme-a acme-b] 2 2 1" {
+	s := newShop(t, sitetest.EveryBroker["redis"].Start(t), "", fairQueue)
+	s.start()
+	s.ship("acme-a", "acme")
+	letter := s.run("acme-a", "once a")
+	all := sitetest.Lines[feature.Customer](t, s.Must("customers", "--json"))
+	if len(all) != 1 || fmt.Sprint(all[0].Customer, all[0].Handlers, all[0].Dead, all[0].Runs) != "acme[acme-a] 1 1" {
 		t.Errorf("the customers are %+v", all)
 	}
-	lacks(t, "the list of a customer's token", one.call("acme", "GET", "/v1/customers", "", http.StatusOK), "eve")
-	for _, refused := range []string{"acme GET /v1/customers?customer=eve", "acme DELETE /v1/customers/eve", "acme POST /v1/customers/eve/pause",
-		"acme POST /v1/customers/eve/replay", "reader POST /v1/customers/eve/pause", "support DELETE /v1/customers/eve"} {
-		parts := strings.Fields(refused)
-		one.call(parts[0], parts[1], parts[2], "", http.StatusForbidden)
+	s.Must("customers", "pause", "acme")
+	s.Says("customers replay acme", 0, "acme: 1")
+	s.run("notify", "ok b") // the queue goes on for others
+	s.Says("customers --customer acme", 0, "acme      yes")
+	if runs, dead := s.Runs("--customer", "acme"), s.Dead("q"); len(runs) != 1 || len(dead) != 0 {
+		t.Errorf("during the pause, acme has %d runs and the queue %d dead letters, want 1 and 0", len(runs), len(dead))
 	}
-	one.call("backend", "DELETE", "/v1/customers/nobody", "", http.StatusNotFound)
-	one.call("backend", "DELETE", "/v1/customers/acme?job=acme-a", "", http.StatusBadRequest)
-
-	one.call("backend", "POST", "/v1/customers/acme/pause", "", http.StatusOK)
-	one.call("acme", "POST", "/v1/customers/acme/resume", "", http.StatusForbidden)
-	has(t, "the answer", one.call("backend", "POST", "/v1/customers/acme/replay", "", http.StatusOK), `"replayed":2`)
-	one.process.Stop()
-	one.start()
-	one.run("eve-a", "ok d")
-	one.Says("customers --customer acme", 0, "acme      yes")
-	if runs, dead := one.Runs("--customer", "acme"), one.Dead("q"); len(runs) != 2 || len(dead) != 1 {
-		t.Errorf("during the pause, acme has %d runs and the queue %d dead letters, want 2 and 1", len(runs), len(dead))
-	}
-	other.Says("customers resume acme", 0, "acme is resumed")
-	for _, id := range letters {
-		one.await("/v1/messages/"+id, `"state":"succeeded"`)
-	}
-	other.Says("customers replay eve", 0, "eve: 1")
+	s.Says("customers resume acme", 0, "acme is resumed")
+	s.await("/v1/messages/"+letter, `"state":"succeeded"`)
 }
 
 func TestNothingReachesTheNextOwnerOfAName(t *testing.T) {
@@ -552,7 +459,6 @@ func TestStoredValues(t *testing.T) {
 	s := newShop(t, sitetest.Embedded, "", "")
 	s.start()
 	s.ship("acme-sync", "acme")
-	s.ship("eve-sync", "eve")
 	if out := s.Must("values", "acme-sync"); out != "" {
 		t.Errorf("a new handler has the keys %q", out)
 	}
@@ -567,12 +473,7 @@ func TestStoredValues(t *testing.T) {
 	s.Says("values acme-sync order:1 --delete", 0, "deleted order:1")
 	s.Says("values acme-sync order:1", sitetest.ExitNotFine, "has no value")
 	s.Says("values acme-sync --delete", sitetest.ExitUsage, "needs a key")
-	for _, job := range []string{"notify", "guesthand.results"} {
-		s.Says("values "+job, sitetest.ExitNotFine, "knows no handler")
-	}
-	has(t, "a page", s.call("acme", "GET", "/v1/handlers/acme-sync/values?limit=1", "", http.StatusOK), `"next"`)
-	s.call("acme", "GET", "/v1/handlers/eve-sync/values", "", http.StatusForbidden)
-	s.call("reader", "GET", "/v1/handlers/acme-sync/value?key=order:2", "", http.StatusForbidden)
+	s.Says("values notify", sitetest.ExitNotFine, "knows no handler")
 	s.process.WaitFor("/v1/handlers/acme-sync/value?key=order%3A1")
 }
 

@@ -50,24 +50,33 @@ func (m *member) awaitMetric(name string, want float64) {
 	hosttest.Eventually(m.T, sitetest.Patience, fmt.Sprint(name, " to be ", want), func() bool { return m.Metric(name) == want })
 }
 
-func TestChangingTheKeyWithEmptyDisks(t *testing.T) {
-	t.Parallel()
-	for _, store := range []string{"nats", "postgres"} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
-			changeTheKey(t, newInstallation(t, everyStore[store](t)))
-		})
+// asleep returns a host with the key "first", and the ids of durable messages that sleep there.
+func (in *installation) asleep(messages int) (m *member, ids []string) {
+	m = in.withKeys("first").started()
+	m.Write("sleeper.js", sleeper)
+	m.Must("build", "sleeper.js", "-o", "sleeper.wasm")
+	m.Must("deploy", "sleeper.wasm")
+	for i := range messages {
+		ids = append(ids, m.SendTo("q", "sleeper", fmt.Sprint(i)))
 	}
+	hosttest.Eventually(m.T, 5*sitetest.Patience, "the messages to sleep", func() bool { return m.Queue("q").Delayed == messages })
+	return m, ids
 }
 
-func changeTheKey(t *testing.T, in *installation) {
-	original := in.withKeys("first").started()
-	original.Write("sleeper.js", sleeper)
-	original.Must("build", "sleeper.js", "-o", "sleeper.wasm")
-	original.Must("deploy", "sleeper.wasm")
-	ids := []string{original.SendTo("q", "sleeper", "1"), original.SendTo("q", "sleeper", "2")}
-	hosttest.Eventually(t, 5*sitetest.Patience, "both messages to sleep", func() bool { return original.Queue("q").Delayed == 2 })
+func TestChangingTheKeyWhileNoHostRuns(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t, everyStore["postgres"](t))
+	original, ids := in.asleep(1)
+	original.process.Stop()
+	in.withKeys("second").Says("check", sitetest.ExitNotFine, "deployed versions or secrets", "journals or signals")
+	in.withKeys("second", "first").Must("rekey")
+	in.withKeys("second").started().wakes(ids[0])
+}
 
+func TestChangingTheKeyWithEmptyDisks(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t, everyStore["nats"](t))
+	original, ids := in.asleep(2)
 	second := in.withKeys("second", "first")
 	second.Says("rekey", sitetest.ExitNotFine, "cannot read the new key")
 	in.withKeys("second").Says("check", sitetest.ExitNotFine, "deployed versions or secrets", "journals or signals")
