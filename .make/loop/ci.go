@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/.make/summary"
 )
 
-// checks stands for make check, which has a pass like a part.
+// checks stands for make check, which has one pass for all files.
 var checks = &part{Name: "check", Needs: []string{".make/rust --find"}}
 
 // provided is what the needs of a part have given.
@@ -22,10 +22,13 @@ type provided struct {
 	err error
 }
 
-// ci runs every part and the checks. mainPart always runs. The others do not if they have a pass.
+// ci runs every part and the checks. mainPart always runs. The others leave out the packages that have a pass.
 func (r *runner) ci(ctx context.Context) bool {
 	r.findFlaky = true
-	passes := openPasses(ctx, filepath.Join(r.cache, "passes"), r.again, r.out)
+	passes, err := openPasses(ctx, filepath.Join(r.cache, "passes"), r.options, r.out)
+	if err != nil {
+		fmt.Fprintf(r.out, "== every part runs, and none leaves a pass: %v\n", err)
+	}
 
 	// The later parts download what they need while the first ones run.
 	all := slices.Concat(r.table.Parts[:1], []*part{checks}, r.table.Parts[1:])
@@ -55,17 +58,19 @@ func (r *runner) ci(ctx context.Context) bool {
 		case need.err != nil:
 			r.failPart(p, need.err)
 		case p.Name == mainPart:
-			r.part(ctx, p, r.withNewCache(need.env))
+			r.part(ctx, p, r.withNewCache(need.env), nil)
 		case p.NewCache:
-			passes.unlessPassed(ctx, p.Name, need.env, func() bool { return r.part(ctx, p, r.withNewCache(need.env)) })
+			r.part(ctx, p, r.withNewCache(need.env), passes.reuseFor(p, need.env))
 		default:
-			passes.unlessPassed(ctx, p.Name, need.env, func() bool { return r.part(ctx, p, need.env) })
+			r.part(ctx, p, need.env, passes.reuseFor(p, need.env))
 		}
 	}
 	result := <-checked
 	fmt.Fprint(r.out, result.output)
 	r.ending.Failures = append(r.ending.Failures, result.failures...)
-	r.ending.Left = passes.reused
+	if passes != nil {
+		r.ending.Left = passes.reused
+	}
 	if r.only != nil {
 		r.ending.Left = append(r.ending.Left, "left to .ci/run without names: all but "+strings.Join(r.only, ", "))
 	}
@@ -85,7 +90,7 @@ type checkResult struct {
 // failedTarget matches make's line for a target that has failed.
 var failedTarget = regexp.MustCompile(`(?m)^make(?:\[\d+\])?: \*\*\* \[.*: (check-[\w-]+)\]`)
 
-// check runs make check, unless that has a pass.
+// check runs make check, unless that has a pass. passes may be nil.
 func check(ctx context.Context, passes *passes, need provided) (result checkResult) {
 	fail := func(what, target string) {
 		result.failures = append(result.failures, summary.Failure{What: what, Repeat: "make " + target})
@@ -94,21 +99,29 @@ func check(ctx context.Context, passes *passes, need provided) (result checkResu
 		fail("check: "+need.err.Error(), "check")
 		return result
 	}
-	passes.unlessPassed(ctx, checks.Name, need.env, func() bool {
-		began := time.Now()
-		// A part runs the tests of check-tree.
-		c := command(ctx, "nice", "-n", "19", "make", "--keep-going", "--assume-old=check-tree", "check")
-		c.Env = append(need.env, "LC_MESSAGES=C")
-		out, err := c.CombinedOutput()
-		result.output = fmt.Sprintf("== check\n%s== check took %.0f s beside the parts, and %.0f s of CPU time\n",
-			out, time.Since(began).Seconds(), cpuTime(c.ProcessState).Seconds())
-		for _, m := range failedTarget.FindAllSubmatch(out, -1) {
-			fail(string(m[1]), string(m[1]))
+	var own pass
+	if passes != nil {
+		own = passes.passFor(checks.Name, "", seesAll, need.env)
+		if passes.use(own) {
+			passes.tellReused(checks.Name)
+			return result
 		}
-		if err != nil && len(result.failures) == 0 {
-			fail("check: "+err.Error(), "check")
-		}
-		return err == nil
-	})
+	}
+	began := time.Now()
+	// A part runs the tests of check-tree.
+	c := command(ctx, "nice", "-n", "19", "make", "--keep-going", "--assume-old=check-tree", "check")
+	c.Env = append(need.env, "LC_MESSAGES=C")
+	out, err := c.CombinedOutput()
+	result.output = fmt.Sprintf("== check\n%s== check took %.0f s beside the parts, and %.0f s of CPU time\n",
+		out, time.Since(began).Seconds(), cpuTime(c.ProcessState).Seconds())
+	for _, m := range failedTarget.FindAllSubmatch(out, -1) {
+		fail(string(m[1]), string(m[1]))
+	}
+	if err != nil && len(result.failures) == 0 {
+		fail("check: "+err.Error(), "check")
+	}
+	if len(result.failures) == 0 && passes != nil {
+		passes.record(ctx, own)
+	}
 	return result
 }

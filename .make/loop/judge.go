@@ -17,8 +17,8 @@ import (
 const maxRepeated = 8
 
 // judge adds the failures of a part to the ending. Besides failed tests, those are the ways in which a test could stay out of
-// all runs unnoticed.
-func (r *runner) judge(ctx context.Context, p *part, env []string, report *summary.Report, chosen []chosenPackage) {
+// all runs unnoticed. reused has the folders of the packages that did not run because they have a pass.
+func (r *runner) judge(ctx context.Context, p *part, env []string, report *summary.Report, chosen []chosenPackage, reused []string) {
 	fail := func(t summary.Result, why string) {
 		what := strings.TrimSpace(r.folder(t.Package) + " " + t.Test)
 		r.ending.Failures = append(r.ending.Failures, summary.Failure{What: what + why, Repeat: r.repeat(p, t)})
@@ -35,13 +35,23 @@ func (r *runner) judge(ctx context.Context, p *part, env []string, report *summa
 		return // some tests may not have begun
 	}
 	for _, t := range report.Results {
-		if os.Getenv("CI") == "true" && !p.Beside && lacksProvision.MatchString(t.Reason) {
+		if isForbiddenSkip(p, t) {
 			fail(t, fmt.Sprintf(" may not be skipped in CI (%s); give it to a part of %s that has what it needs", t.Reason, tableFile))
 		}
 	}
-	for _, stale := range r.staleNames(p, report.Results, chosen) {
+	for _, stale := range r.staleNames(p, report.Results, chosen, reused) {
 		r.failPart(p, fmt.Errorf("%s lists %s, but no such test has run", tableFile, stale))
 	}
+}
+
+// faultless reports whether the results of a package give judge no reason for a failure.
+func faultless(p *part, folder string, results []summary.Result) bool {
+	isFault := func(t summary.Result) bool { return t.Outcome == summary.Fail || isForbiddenSkip(p, t) }
+	return len(results) > 0 && !slices.ContainsFunc(results, isFault) && len(staleEntries(p, folder, results)) == 0
+}
+
+func isForbiddenSkip(p *part, t summary.Result) bool {
+	return os.Getenv("CI") == "true" && !p.Beside && lacksProvision.MatchString(t.Reason)
 }
 
 // lacksProvision matches the reason of a test that lacks a server, a library or a toolchain that some part provides.
@@ -77,16 +87,23 @@ func exactly(test string) string {
 }
 
 // staleNames returns the entries of a part that match no result.
-func (r *runner) staleNames(p *part, results []summary.Result, chosen []chosenPackage) (stale []string) {
+func (r *runner) staleNames(p *part, results []summary.Result, chosen []chosenPackage, reused []string) (stale []string) {
 	for _, folder := range slices.Sorted(maps.Keys(p.Tests)) {
-		if r.pkg != "" && !slices.ContainsFunc(chosen, func(c chosenPackage) bool { return c.folder == folder }) {
+		leftOut := r.pkg != "" && !slices.ContainsFunc(chosen, func(c chosenPackage) bool { return c.folder == folder })
+		if leftOut || slices.Contains(reused, folder) {
 			continue
 		}
 		own := slices.DeleteFunc(slices.Clone(results), func(t summary.Result) bool { return r.folder(t.Package) != folder })
-		for _, entry := range p.Tests[folder] {
-			if !slices.ContainsFunc(own, func(t summary.Result) bool { return covers(entry, t) }) {
-				stale = append(stale, folder+" "+entry)
-			}
+		stale = append(stale, staleEntries(p, folder, own)...)
+	}
+	return stale
+}
+
+// staleEntries returns the entries for a folder that match none of its package's results.
+func staleEntries(p *part, folder string, results []summary.Result) (stale []string) {
+	for _, entry := range p.Tests[folder] {
+		if !slices.ContainsFunc(results, func(t summary.Result) bool { return covers(entry, t) }) {
+			stale = append(stale, folder+" "+entry)
 		}
 	}
 	return stale

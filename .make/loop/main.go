@@ -20,7 +20,7 @@ WHAT is one of these, or the names of parts in .make/parts.toml. The default is 
   quick   the changed packages and their importers
   all     the part "test", and all parts of make test-all
   whole   the same tests in one go, for a profile of the coverage
-  ci      all parts and the checks, except those that have passed for this tree; before ci, names choose some of them
+  ci      all parts and the checks, except what has passed for the same files; before ci, names choose some of them
 
 `
 

@@ -15,6 +15,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == startWord {
 		os.Exit(startBinary(os.Args[2:]))
 	}
+	programs = []string{"make"} // asking all compilers for their versions would take most of the tests' time
 	os.Exit(m.Run())
 }
 
@@ -66,15 +67,18 @@ type project struct {
 	outside string // a folder for the cache and the files of the variables
 }
 
-func newProject(t *testing.T) project {
+// newProject commits projectFiles, with the files of more on top.
+func newProject(t *testing.T, more ...map[string]string) project {
 	p := project{t, t.TempDir()}
 	t.Chdir(t.TempDir())
 	t.Setenv("LOG", filepath.Join(p.outside, "log"))
 	t.Setenv("BROKEN", filepath.Join(p.outside, "broken"))
 	t.Setenv("CI", "true")
 	t.Setenv("MAKEFLAGS", "")
-	for file, text := range projectFiles {
-		p.write(file, text)
+	for _, files := range append([]map[string]string{projectFiles}, more...) {
+		for file, text := range files {
+			p.write(file, text)
+		}
 	}
 	p.git("init", "--quiet")
 	p.commit()

@@ -19,78 +19,116 @@ import (
 // keepPasses is the age at which a pass is deleted.
 const keepPasses = 30 * 24 * time.Hour
 
-// passes remembers which parts have passed on this machine. A pass is an empty file, named after all that the part's result
-// depends on: the Git tree, the toolchains, the settings, and the servers and libraries. Its methods may be called concurrently.
+// passes remembers what has passed on this machine: the checks, and each package of each part. A pass is an empty file, named
+// after all that the result depends on: the files in its view, the toolchains, the settings, and the servers and libraries. Its
+// methods may be called concurrently.
 type passes struct {
 	dir     string
 	again   bool
 	out     io.Writer
-	tree    tree   // when the run began. If it is not clean, no pass is used or made.
+	tree    tree // when the run began
+	inputs  *inputs
 	machine string // what describeMachine has printed
 
 	mu     sync.Mutex
-	reused []string // a line for each pass that was used
+	reused []string // a line for each part with a pass that was used
 }
 
-func openPasses(ctx context.Context, dir string, again bool, out io.Writer) *passes {
-	p := &passes{dir: dir, again: again, out: out}
-	machine, err := output(command(ctx, "bash", "-c", describeMachine))
-	if err == nil {
-		p.machine = string(machine)
-		err = p.dropOld()
+// openPasses returns an error if the run may neither use nor leave a pass.
+func openPasses(ctx context.Context, dir string, o options, out io.Writer) (p *passes, err error) {
+	if o.run != "" || len(o.goFlags) > 0 {
+		return nil, errors.New("-run and the flags of go test change what a part tests")
 	}
-	if err == nil {
-		p.tree, err = cleanTree(ctx)
+	p = &passes{dir: dir, again: o.again, out: out}
+	if p.tree, err = readTree(ctx); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		fmt.Fprintf(out, "== every part runs, and none leaves a pass: %v\n", err)
+	if len(p.tree.uncommitted) > 0 {
+		return nil, fmt.Errorf("the tree has changes that are not committed, such as %s", p.tree.uncommitted[0])
 	}
-	return p
+	if p.inputs, err = findInputs(p.tree); err != nil {
+		return nil, err
+	}
+	machine, err := output(command(ctx, "bash", append([]string{"-c", describeMachine, "bash"}, programs...)...))
+	if err = errors.Join(err, p.dropOld()); err != nil {
+		return nil, err
+	}
+	p.machine = string(machine)
+	return p, nil
 }
 
-// describeMachine prints the machine, the user, and the versions of the programs that tests and checks run. A missing program
-// counts too.
+// programs are what tests and checks run besides Go.
+var programs = strings.Fields("make git cc node npm python3 python3.13 rustc cargo clang clang-19 wat2wasm zig tinygo asc ruff mypy")
+
+// describeMachine prints the machine, the user, and the versions of the programs in its arguments. A missing program counts too.
 const describeMachine = `uname -nsrm; cat /etc/machine-id 2>&1; id -u; getconf _NPROCESSORS_ONLN; go version
 go env | grep -Ev '^(GOMOD|GOGCCFLAGS|GOWORK)='
-for program in make git cc node npm python3 python3.13 rustc cargo clang clang-19 wat2wasm zig tinygo asc ruff mypy; do
+for program; do
 	command -v $program && { $program --version || $program version; } 2>&1 | head -n 1
 done; true`
 
-// unlessPassed calls run unless a part has a pass, and records one if run returns true. env is the part's environment.
-func (p *passes) unlessPassed(ctx context.Context, part string, env []string, run func() bool) {
-	if p.tree == (tree{}) {
-		run()
-		return
-	}
-	file := filepath.Join(p.dir, fmt.Sprintf("%s-%x", part, sha256.Sum256([]byte(p.tree.id+p.machine+settings(env)))))
-	if info, err := os.Stat(file); err == nil && !p.again {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.reused = append(p.reused, fmt.Sprintf("reused: %s passed at %s for the tree %.8s; .ci/run -again repeats it",
-			part, info.ModTime().Format(time.DateTime), p.tree.id))
-		return
-	}
-	err := os.Remove(file) // so that a failure or an interruption leaves no pass
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	if run() {
-		err = p.record(ctx, file)
-	}
-	if err != nil {
-		fmt.Fprintf(p.out, "== could not renew the pass of %s: %v\n", part, err)
-	}
+// pass is the pass of the checks, or of one package in a part. It need not exist.
+type pass struct {
+	name string
+	file string
+	sees view
 }
 
-func (p *passes) record(ctx context.Context, file string) error {
-	now, err := cleanTree(ctx)
-	if err != nil {
-		return err
+// passFor returns the pass of a folder in a part. env is the part's environment. The table of parts is in every view, so the
+// part's flags and its choice of tests count too.
+func (p *passes) passFor(part, folder string, sees view, env []string) pass {
+	key := sha256.New()
+	fmt.Fprintf(key, "%q %q %q\n", folder, p.machine, settings(env))
+	for _, file := range p.inputs.files {
+		if sees(file) {
+			fmt.Fprint(key, file, "\x00", p.tree.files[file].content, "\x00")
+		}
 	}
-	if now != p.tree {
-		return errors.New("files were changed during the run")
+	return pass{strings.TrimSpace(part + " " + folder), filepath.Join(p.dir, fmt.Sprintf("%s-%x", part, key.Sum(nil))), sees}
+}
+
+// use reports whether a pass saves its run. With -again it deletes the pass, so that a failure or an interruption leaves none.
+func (p *passes) use(one pass) bool {
+	var err error
+	if p.again {
+		err = os.Remove(one.file)
+	} else {
+		_, err = os.Stat(one.file)
 	}
-	return errors.Join(os.MkdirAll(p.dir, 0o700), os.WriteFile(file, nil, 0o600))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(p.out, "== could not renew the pass of %s: %v\n", one.name, err)
+	}
+	return err == nil && !p.again
+}
+
+// tellReused adds a line to the ending.
+func (p *passes) tellReused(what string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reused = append(p.reused, "reused: "+what+" passed before with the same files; .ci/run -again repeats that")
+}
+
+// record makes the passes in whose view no file was touched during the run. It also works after an interruption.
+func (p *passes) record(ctx context.Context, earned ...pass) {
+	if len(earned) == 0 {
+		return
+	}
+	now, err := readTree(context.WithoutCancel(ctx))
+	if err = errors.Join(err, os.MkdirAll(p.dir, 0o700)); err != nil {
+		fmt.Fprintf(p.out, "== could not record any pass: %v\n", err)
+		return
+	}
+	touched := now.touchedSince(p.tree)
+	for _, one := range earned {
+		if at := slices.IndexFunc(touched, one.sees); at >= 0 {
+			err = fmt.Errorf("%s was changed during the run", touched[at])
+		} else {
+			err = os.WriteFile(one.file, nil, 0o600)
+		}
+		if err != nil {
+			fmt.Fprintf(p.out, "== could not renew the pass of %s: %v\n", one.name, err)
+		}
+	}
 }
 
 func (p *passes) dropOld() error {
@@ -124,36 +162,4 @@ func settings(env []string) string {
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
-}
-
-// tree is the state of a clean working tree.
-type tree struct {
-	id    string            // Git's name for its content
-	times [sha256.Size]byte // of its files, which show an edit that was taken back
-}
-
-// cleanTree returns an error if the working tree differs from its commit.
-func cleanTree(ctx context.Context) (tree, error) {
-	status, statusErr := output(command(ctx, "git", "status", "--porcelain", "--untracked-files=all"))
-	id, idErr := output(command(ctx, "git", "rev-parse", "HEAD^{tree}"))
-	files, filesErr := output(command(ctx, "git", "ls-files", "-z", "-v"))
-	if err := errors.Join(statusErr, idErr, filesErr); err != nil {
-		return tree{}, err
-	}
-	if first, _, _ := strings.Cut(string(status), "\n"); first != "" {
-		return tree{}, fmt.Errorf("the tree has changes that are not committed, such as %s", strings.TrimSpace(first))
-	}
-	var times []byte
-	for entry := range strings.SplitSeq(strings.TrimSuffix(string(files), "\x00"), "\x00") {
-		file, watched := strings.CutPrefix(entry, "H ")
-		if !watched {
-			return tree{}, fmt.Errorf("git is told to ignore changes to %s", entry[2:])
-		}
-		info, err := os.Lstat(file)
-		if err != nil {
-			return tree{}, err
-		}
-		times = fmt.Appendln(times, info.ModTime().UnixNano())
-	}
-	return tree{id: strings.TrimSpace(string(id)), times: sha256.Sum256(times)}, nil
 }

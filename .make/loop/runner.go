@@ -62,7 +62,7 @@ func (r *runner) parts(ctx context.Context, parts []*part) bool {
 			r.failPart(p, err)
 			continue
 		}
-		r.part(ctx, p, env)
+		r.part(ctx, p, env, nil)
 	}
 	if len(parts) == 1 && parts[0].Name == mainPart && r.pkg == "" {
 		for _, p := range r.table.rest() {
@@ -83,15 +83,14 @@ func (r *runner) finish(ctx context.Context) bool {
 	return r.ending.Print(r.out)
 }
 
-// part runs a part with the environment that its needs have given, and reports whether it has passed.
-func (r *runner) part(ctx context.Context, p *part, env []string) bool {
-	began, cpu, failures := time.Now(), r.used(), len(r.ending.Failures)
+// part runs a part with the environment that its needs have given.
+func (r *runner) part(ctx context.Context, p *part, env []string, passes *reuse) {
+	began, cpu := time.Now(), r.used()
 	fmt.Fprintf(r.out, "== %s: %s\n", p.Name, p.About)
-	if err := r.test(ctx, p, slices.Concat(env, p.Env)); err != nil {
+	if err := r.test(ctx, p, slices.Concat(env, p.Env), passes); err != nil {
 		r.failPart(p, err)
 	}
 	fmt.Fprintf(r.out, "== %s took %.0f s, and %.0f s of CPU time\n", p.Name, time.Since(began).Seconds(), (r.used() - cpu).Seconds())
-	return len(r.ending.Failures) == failures && ctx.Err() == nil
 }
 
 func (r *runner) used() time.Duration { return time.Duration(r.cpu.Load()) }
@@ -100,26 +99,35 @@ func (r *runner) failPart(p *part, err error) {
 	r.ending.Failures = append(r.ending.Failures, summary.Failure{What: fmt.Sprintf("%s: %v", p.Name, err), Repeat: ".make/test " + p.Name})
 }
 
-func (r *runner) test(ctx context.Context, p *part, env []string) (err error) {
-	if p.Prepare != "" {
-		if env, err = provide(ctx, append(env, "GUESTHAND_TEST_WORK="+r.work), p.Prepare); err != nil {
-			return err
-		}
-	}
+func (r *runner) test(ctx context.Context, p *part, env []string, passes *reuse) error {
 	chosen, err := r.choosePackages(ctx, p, env)
 	if err != nil {
 		return err
 	}
-	report := summary.New(r.out)
-	report.Costs = r.meter
-	for _, group := range groups(p, chosen) {
-		err = errors.Join(err, r.runGroup(ctx, report, p, env, group))
+	due, reused := passes.divide(r, chosen)
+	if p.Prepare != "" && len(due) > 0 {
+		if env, err = provide(ctx, append(env, "GUESTHAND_TEST_WORK="+r.work), p.Prepare); err != nil {
+			return err
+		}
 	}
-	if len(report.Results) == 0 {
+	ended := &endWatcher{Writer: r.out}
+	report := summary.New(ended)
+	report.Costs = r.meter
+	for _, group := range groups(p, due) {
+		groupErr := r.runGroup(ctx, report, p, env, group)
+		if groupErr == nil || ctx.Err() != nil { // an error without a known cause may concern any package of the group
+			passes.record(ctx, group, ended, report.Results)
+		}
+		err = errors.Join(err, groupErr)
+	}
+	if len(report.Results)+len(reused) == 0 {
 		err = errors.Join(err, errors.New("no test ran"))
 	}
 	r.ending.Results = append(r.ending.Results, report.Results...)
-	r.judge(ctx, p, env, report, chosen)
+	r.judge(ctx, p, env, report, due, reused)
+	if len(due) == 0 { // the list of the run that has left the passes stays
+		return err
+	}
 	return errors.Join(err, r.writeResults(p, report.Results))
 }
 

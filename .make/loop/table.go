@@ -21,6 +21,7 @@ type table struct {
 	Packages []string
 	Modules  []string
 	Slowest  []string
+	Harmless map[string][]string
 	Parts    []*part `toml:"part"`
 }
 

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/.make/summary"
+)
+
+// These tests start no test binary. They ask which packages are due, and then act as if those had passed.
+
+// twoParts has the package a in two parts, and b and c in one each. Of these, b names a page, and c names a test file of a.
+var twoParts = map[string]string{
+	tableFile: `packages = ["./..."]
+[[part]]
+name = "test"
+[[part]]
+name = "one"
+tests = { a = ["*"], b = ["*"] }
+[[part]]
+name = "two"
+tests = { a = ["TestShared"], c = ["*"] }
+`,
+	"b/b_test.go":            testFile("b", `os.ReadFile("../docs/read.md")`),
+	"c/c_test.go":            testFile("c", `os.ReadFile("../a/example_test.go")`),
+	"a/example_test.go":      "package a\n",
+	"lib/lib.go":             "package lib\n\n//go:embed page.html help.md all:sdk\nvar files string\n",
+	"lib/page.html":          "",
+	"lib/help.md":            "",
+	"lib/sdk/sdk_test.go":    "package sdk\n",
+	"a/testdata/one_test.go": "",
+	"samples/mail/text.md":   "",
+	"docs/read.md":           "",
+	"docs/other.md":          "",
+	"docs/linked.md":         "",
+	"README.md":              "",
+}
+
+const allPackages = "one/a one/b two/a two/c"
+
+// due returns the packages without a pass, and gives them one. It calls meanwhile in between.
+func (p project) due(r *runner, meanwhile func()) string {
+	p.Helper()
+	passes, err := openPasses(p.Context(), p.outside+"/passes", options{}, io.Discard)
+	if err != nil {
+		p.Fatal(err)
+	}
+	var names []string
+	var earned []pass
+	for _, part := range r.table.rest() {
+		chosen, err := r.choosePackages(p.Context(), part, nil)
+		if err != nil {
+			p.Fatal(err)
+		}
+		u := passes.reuseFor(part, nil)
+		due, _ := u.divide(r, chosen)
+		for _, c := range due {
+			names = append(names, part.Name+"/"+c.folder)
+			earned = append(earned, u.due[c.folder])
+		}
+	}
+	meanwhile()
+	passes.record(p.Context(), earned...)
+	return strings.Join(slices.Sorted(slices.Values(names)), " ")
+}
+
+func (p project) runner() *runner {
+	p.Helper()
+	r, err := newRunner(p.Context(), options{}, io.Discard)
+	p.must(err)
+	p.Cleanup(func() { p.must(os.RemoveAll(r.work)) })
+	return r
+}
+
+func (p project) must(err error) {
+	p.Helper()
+	if err != nil {
+		p.Fatal(err)
+	}
+}
+
+// change adds an empty line to a file, which may be new.
+func (p project) change(file string) {
+	p.Helper()
+	text, err := os.ReadFile(file)
+	if !os.IsNotExist(err) {
+		p.must(err)
+	}
+	p.write(file, string(text)+"\n")
+}
+
+func TestAChangeRepeatsThePackagesThatCanSeeIt(t *testing.T) {
+	p := newProject(t, twoParts)
+	p.must(os.Symlink("../../docs/linked.md", "a/testdata/link"))
+	p.commit()
+	r := p.runner()
+	expect := func(what, want string) {
+		t.Helper()
+		p.commit()
+		if got := p.due(r, func() {}); got != want {
+			t.Errorf("after a change to %s, these packages run: %q, want %q", what, got, want)
+		}
+	}
+	p.due(r, func() {})
+	for _, tt := range []struct{ what, file, want string }{
+		{"a source file", "lib/lib.go", allPackages},
+		{"an embedded file", "lib/page.html", allPackages},
+		{"embedded Markdown", "lib/help.md", allPackages},
+		{"a test file in an embedded folder", "lib/sdk/sdk_test.go", allPackages},
+		{"a test file in testdata", "a/testdata/one_test.go", allPackages},
+		{"a sample's Markdown", "samples/mail/text.md", allPackages},
+		{"the target of a link", "docs/linked.md", allPackages},
+		{"a script", ".make/rust", allPackages},
+		{"the table", tableFile, allPackages},
+		{"a page with a reader", "docs/read.md", "one/b"},
+		{"a page without a reader", "docs/other.md", ""},
+		{"the README", "README.md", ""},
+		{"a test file", "a/a_test.go", "one/a two/a"},
+		{"a test file with a reader", "a/example_test.go", "one/a two/a two/c"},
+	} {
+		p.change(tt.file)
+		expect(tt.what, tt.want)
+	}
+	p.must(os.Chmod(".make/rust", 0o600))
+	expect("a script's mode", allPackages)
+	p.must(os.Remove("docs/read.md"))
+	expect("the list of pages", "one/b")
+}
+
+func TestAnEditDuringARunSpoilsThePassesThatCanSeeIt(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		meanwhile func(project)
+		want      string
+	}{
+		{"an edit that is taken back", func(p project) { p.must(os.Chtimes("data.txt", time.Time{}, time.Unix(1, 0))) }, allPackages},
+		{"a new file", func(p project) { p.change("b/new_test.go") }, "one/b"},
+		{"a commit of prose", func(p project) {
+			p.change("docs/read.md")
+			p.change("docs/new.md")
+			p.commit()
+		}, "one/b"},
+		{"a commit that removes a file", func(p project) {
+			p.must(os.Remove("a/example_test.go"))
+			p.commit()
+		}, "one/a two/a two/c"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			p := newProject(t, twoParts)
+			r := p.runner()
+			p.git("tag", "before")
+			p.due(r, func() { tt.meanwhile(p) })
+			p.git("reset", "--quiet", "--hard", "before")
+			p.git("clean", "--quiet", "--force")
+			if got := p.due(r, func() {}); got != tt.want {
+				t.Errorf("these packages have no pass: %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+// After an interruption, all results of a package may be good although some of its tests never began.
+func TestAPassNeedsTheEndOfThePackageAndAResult(t *testing.T) {
+	p := newProject(t, twoParts)
+	r := p.runner()
+	passes, err := openPasses(t.Context(), p.outside+"/passes", options{}, io.Discard)
+	p.must(err)
+	part := &part{Name: "one", Beside: true}
+	chosen, err := r.choosePackages(t.Context(), part, nil)
+	p.must(err)
+	u := passes.reuseFor(part, nil)
+	u.divide(r, chosen)
+
+	ended := &endWatcher{Writer: io.Discard}
+	report := summary.New(ended)
+	report.PrintPackage("example.com/small/a", true, 0)
+	report.PrintPackage("example.com/small/c", true, 0)
+	u.record(t.Context(), chosen, ended, []summary.Result{
+		{Package: "example.com/small/a", Test: "TestIt", Outcome: summary.Pass},
+		{Package: "example.com/small/b", Test: "TestIt", Outcome: summary.Pass},
+	})
+	if _, reused := u.divide(r, chosen); !slices.Equal(reused, []string{"a"}) {
+		t.Errorf("the packages %q have a pass, want only a", reused)
+	}
+}
