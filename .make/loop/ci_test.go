@@ -82,13 +82,13 @@ tests = { ` + entries + ` }
 func TestOnlyPackagesWithoutAPassRun(t *testing.T) {
 	p := newProject(t, map[string]string{
 		tableFile:           tableWith(`b = ["TestIt"], "x/e2e/c" = ["*"]`),
-		"docs/page.md":      "a",
+		"docs/tutorial.md":  "a",
 		"a/a_test.go":       testFile("a", ""),
-		"b/b_test.go":       testFile("b", `os.ReadFile("../docs/page.md")`),
+		"b/b_test.go":       testFile("b", `os.ReadFile("../docs/tutorial.md")`),
 		"x/e2e/c/c_test.go": testFile("c", ""),
 	})
 	p.run("the first run", onlyMore, true, "b c prepare")
-	p.write("docs/page.md", "b")
+	p.write("docs/tutorial.md", "b")
 	p.commit()
 	p.run("a changed page", onlyMore, true, "b prepare", "reused: 1 of 2 packages of more")
 	p.write("x/e2e/c/c_test.go", testFile("c", "// changed"))
@@ -110,8 +110,9 @@ func TestOnlyPackagesWithoutAPassRun(t *testing.T) {
 }
 
 func TestAFaultLeavesOnlyThePassesOfOthers(t *testing.T) {
+	const entries = `good = ["*"], fails = ["*"], exits = ["*"], broken = ["*"], skips = ["*"], stale = ["TestIt", "TestGone"]`
 	p := newProject(t, map[string]string{
-		tableFile:          tableWith(`good = ["*"], fails = ["*"], exits = ["*"], broken = ["*"], skips = ["*"], stale = ["TestIt", "TestGone"]`),
+		tableFile:          tableWith(entries),
 		"good/a_test.go":   testFile("good", ""),
 		"fails/a_test.go":  testFile("fails", "t.Fail()"),
 		"exits/a_test.go":  testFile("exits", "t.Run(`first`, func(*testing.T) {}); os.Exit(3)"),

@@ -8,15 +8,15 @@ import (
 )
 
 func TestMentions(t *testing.T) {
-	const prose, tests = "README.md docs/a/one.md docs/two.md", "b/b_test.go c/c_test.go"
+	const prose, tests = "README.md docs/brokers/nats.md docs/tutorial.md", "b/b_test.go c/c_test.go"
 	p := project{T: t}
 	t.Chdir(t.TempDir())
 	files := map[string]string{
 		"a/a_test.go":      "",
 		"outertest/a.go":   `package outertest; import _ "m/inner"`,
-		"inner/a.go":       `package inner; const page = "two.md"`,
-		"product/a.go":     `package product; const hint = "see docs/two.md"`,
-		".make/release":    "# docs/two.md\n.make/pack\n",
+		"inner/a.go":       `package inner; const page = "tutorial.md"`,
+		"product/a.go":     `package product; const hint = "see docs/tutorial.md"`,
+		".make/release":    "# docs/tutorial.md\n.make/pack\n",
 		".make/pack":       "cp README.md b/b_test.go $1\n",
 		"inner/in_test.go": `package inner; const page = "README.md"`,
 	}
@@ -28,11 +28,11 @@ func TestMentions(t *testing.T) {
 		{ImportPath: "m/inner", folder: "inner", Imports: []string{"testing"}}, {ImportPath: "m/product", folder: "product"},
 	}
 	for _, tt := range []struct{ code, prepare, want string }{
-		{code: `// docs/two.md`},
-		{code: `var _ = read("../docs/a/one.md")`, want: "docs/a/one.md"},
-		{code: `var _ = filepath.Join(root, "docs", "a", name)`, want: "docs/a/one.md"},
+		{code: `// docs/tutorial.md`},
+		{code: `var _ = read("../docs/brokers/nats.md")`, want: "docs/brokers/nats.md"},
+		{code: `var _ = filepath.Join(root, "docs", "brokers", name)`, want: "docs/brokers/nats.md"},
 		{code: `var _ = filepath.Join(root, "docs", "screenshots")`},
-		{code: `var _ = []string{"docs", "abi"}`, want: "docs/a/one.md docs/two.md"},
+		{code: `var _ = []string{"docs", "abi"}`, want: "docs/brokers/nats.md docs/tutorial.md"},
 		{code: `var _ = name + ".md"`, want: prose},
 		{code: `var _ = fmt.Sprintf("%s.md", name)`, want: prose},
 		{code: `var _ = glob("../*.md")`, want: prose},
@@ -43,7 +43,7 @@ func TestMentions(t *testing.T) {
 		{code: `var _ = filepath.WalkDir(root, endsWith(".go"))`, want: tests},
 		{code: `var _ = exec.Command("git", "grep", word)`, want: prose + " " + tests},
 		{code: `var _ = shell("cd new && go test")`}, // harmless
-		{code: `import _ "m/outertest"`, want: "docs/two.md"},
+		{code: `import _ "m/outertest"`, want: "docs/tutorial.md"},
 		{code: `import _ "m/product"`},
 		{code: `var _ = filepath.Join(root, ".make", "release")`, want: "README.md b/b_test.go"},
 		{prepare: ".make/pack now", want: "README.md b/b_test.go"},

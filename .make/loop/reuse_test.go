@@ -25,7 +25,7 @@ tests = { a = ["*"], b = ["*"] }
 name = "two"
 tests = { a = ["TestShared"], c = ["*"] }
 `,
-	"b/b_test.go":            testFile("b", `os.ReadFile("../docs/read.md")`),
+	"b/b_test.go":            testFile("b", `os.ReadFile("../docs/tutorial.md")`),
 	"c/c_test.go":            testFile("c", `os.ReadFile("../a/example_test.go")`),
 	"a/example_test.go":      "package a\n",
 	"lib/lib.go":             "package lib\n\n//go:embed page.html help.md all:sdk\nvar files string\n",
@@ -34,9 +34,9 @@ tests = { a = ["TestShared"], c = ["*"] }
 	"lib/sdk/sdk_test.go":    "package sdk\n",
 	"a/testdata/one_test.go": "",
 	"samples/mail/text.md":   "",
-	"docs/read.md":           "",
-	"docs/other.md":          "",
-	"docs/linked.md":         "",
+	"docs/tutorial.md":       "",
+	"docs/brokers/nats.md":   "",
+	"docs/brokers/redis.md":  "",
 	"README.md":              "",
 }
 
@@ -95,7 +95,7 @@ func (p project) change(file string) {
 
 func TestAChangeRepeatsThePackagesThatCanSeeIt(t *testing.T) {
 	p := newProject(t, twoParts)
-	p.must(os.Symlink("../../docs/linked.md", "a/testdata/link"))
+	p.must(os.Symlink("../../docs/brokers/redis.md", "a/testdata/link"))
 	p.commit()
 	r := p.runner()
 	expect := func(what, want string) {
@@ -113,11 +113,11 @@ func TestAChangeRepeatsThePackagesThatCanSeeIt(t *testing.T) {
 		{"a test file in an embedded folder", "lib/sdk/sdk_test.go", allPackages},
 		{"a test file in testdata", "a/testdata/one_test.go", allPackages},
 		{"a sample's Markdown", "samples/mail/text.md", allPackages},
-		{"the target of a link", "docs/linked.md", allPackages},
+		{"the target of a link", "docs/brokers/redis.md", allPackages},
 		{"a script", ".make/rust", allPackages},
 		{"the table", tableFile, allPackages},
-		{"a page with a reader", "docs/read.md", "one/b"},
-		{"a page without a reader", "docs/other.md", ""},
+		{"a page with a reader", "docs/tutorial.md", "one/b"},
+		{"a page without a reader", "docs/brokers/nats.md", ""},
 		{"the README", "README.md", ""},
 		{"a test file", "a/a_test.go", "one/a two/a"},
 		{"a test file with a reader", "a/example_test.go", "one/a two/a two/c"},
@@ -127,7 +127,7 @@ func TestAChangeRepeatsThePackagesThatCanSeeIt(t *testing.T) {
 	}
 	p.must(os.Chmod(".make/rust", 0o600))
 	expect("a script's mode", allPackages)
-	p.must(os.Remove("docs/read.md"))
+	p.must(os.Remove("docs/tutorial.md"))
 	expect("the list of pages", "one/b")
 }
 
@@ -140,8 +140,8 @@ func TestAnEditDuringARunSpoilsThePassesThatCanSeeIt(t *testing.T) {
 		{"an edit that is taken back", func(p project) { p.must(os.Chtimes("data.txt", time.Time{}, time.Unix(1, 0))) }, allPackages},
 		{"a new file", func(p project) { p.change("b/new_test.go") }, "one/b"},
 		{"a commit of prose", func(p project) {
-			p.change("docs/read.md")
-			p.change("docs/new.md")
+			p.change("docs/tutorial.md")
+			p.change("docs/brokers/postgresql.md")
 			p.commit()
 		}, "one/b"},
 		{"a commit that removes a file", func(p project) {
