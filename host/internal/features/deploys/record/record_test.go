@@ -2,11 +2,13 @@ package record_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
@@ -161,5 +163,56 @@ func TestJudge(t *testing.T) {
 		if got := c.rules.Judge(c.counts); got != c.want {
 			t.Errorf("%+v.Judge(%+v) = %s, want %s", c.rules, c.counts, got, c.want)
 		}
+	}
+}
+
+func TestOnlyTheServingAndTheLatestCheckStay(t *testing.T) {
+	r := served(1)
+	for _, digest := range []string{"0", "first canary", "second canary"} {
+		r.NoteCheck(digest, "check of "+digest)
+	}
+	if want := map[string]string{"0": "check of 0", "second c": "check of second canary"}; !maps.Equal(r.Checks, want) {
+		t.Errorf("the checks are %q, want %q", r.Checks, want)
+	}
+	if r.NoteCheck("third", ""); len(r.Checks) != 1 || r.CheckOf("0") != "check of 0" {
+		t.Errorf("after a version without a check, the checks are %q", r.Checks)
+	}
+}
+
+func TestSecretsOfACanaryCountOnlyIfItIsAccepted(t *testing.T) {
+	for state, want := range map[record.State]string{record.Accepted: "map[A:new B:kept]", record.Rejected: "map[A:old B:kept]"} {
+		r := served(1)
+		r.Owner.Secrets, r.CanarySecrets = map[string][]byte{"A": []byte("old"), "B": []byte("kept")}, map[string][]byte{"A": []byte("new")}
+		beginCanary(&r, version(1))
+		before := r.Clone()
+		r.EndCanary(state, "why", record.Counts{Failed: 1}, now)
+		if got := fmt.Sprintf("%s", r.Owner.Secrets); got != want || r.CanarySecrets != nil {
+			t.Errorf("%s: the secrets are %s, and those of the canary %s; want %s and none", state, got, r.CanarySecrets, want)
+		}
+		if want := (record.Canary{Version: 2, State: state, Ended: now, Reason: "why", Counts: record.Counts{Failed: 1}}); *r.Canary != want {
+			t.Errorf("the canary is %+v, want %+v", *r.Canary, want)
+		}
+		if before.Running() == nil || len(before.CanarySecrets) != 1 {
+			t.Errorf("%s: a clone has changed too", state)
+		}
+	}
+}
+
+func TestANewOwnerGetsNoEarlierVersion(t *testing.T) {
+	r := served(1)
+	r.Add(record.Version{Digest: "own", Owner: "next", Module: "module", Sidecar: "sidecar"})
+	r.Add(record.Version{Digest: "bare", Owner: "next", Module: "other"})
+	r.Own(whose.Owner{ID: "next"})
+	if got, want := record.IDs(r.Versions...), []string{"module", "sidecar", "other"}; !slices.Equal(got, want) || r.Owner.ID != "next" {
+		t.Errorf("the owner %q has the contents %q, want %q", r.Owner.ID, got, want)
+	}
+}
+
+func TestCountsKeepTheLatestFailure(t *testing.T) {
+	c := record.Counts{Succeeded: 1, Failed: 1, FailedBoth: 1, Message: "first", Error: "trap"}
+	c.Add(record.Counts{Failed: 1, Message: "second", Error: "timeout"})
+	c.Add(record.Counts{Succeeded: 2, FailedBoth: 3})
+	if want := (record.Counts{Succeeded: 3, Failed: 2, FailedBoth: 4, Message: "second", Error: "timeout"}); c != want {
+		t.Errorf("the counts are %+v, want %+v", c, want)
 	}
 }
