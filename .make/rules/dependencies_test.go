@@ -123,7 +123,8 @@ func moduleUsers(t *testing.T) map[string][]string {
 
 // isTest reports whether a file belongs to a test or to the conformance suite, and so to no binary.
 func isTest(file string) bool {
-	return strings.HasSuffix(file, "_test.go") || underAny(file, []string{"drivers/drivertest", "host/command/internal/e2e"})
+	return strings.HasSuffix(file, "_test.go") || underAny(file, []string{"drivers/drivertest", "host/command/internal/e2e",
+		"host/internal/fleet/feature/featuretest"})
 }
 
 // moduleOf returns the required module of a package. If several match, it is the longest.

@@ -96,6 +96,13 @@ func TestImportRule(t *testing.T) {
 		{"cmd/guesthand/main.go", module + "/" + barrier, false},
 		{"host/host.go", module + "/host/worker", true},
 		{"host/host.go", module + "/host/admin", false},
+		{"host/internal/store/cas/cas.go", module + "/host/internal/base/clock", true},
+		{"host/internal/store/cas/cas.go", module + "/host/internal/store/fill", true},
+		{"host/internal/store/cas/cas.go", module + "/host/internal/ledger", false},
+		{"host/internal/store/cas/cas.go", module + "/host/engine", false},
+		{"host/engine/internal/cpu/cpu.go", module + "/host/internal/config", false},
+		{"host/internal/fleet/api/api.go", module + "/host/internal/features/quota", false},
+		{"host/internal/features/quota/quota_test.go", module + "/host", true},
 		{"host/worker/queue.go", module + "/host", false},
 		{worker + "/attempt.go", module + "/host/internal/pipeline/stage", true},
 		{worker + "/attempt.go", module + "/host/internal/store/cohort", false},
@@ -159,7 +166,7 @@ var workerMayImport = []string{"host/internal/config", "host/engine", "host/even
 	"host/plugindir", "host/tracing", "host/internal/pipeline/admit", "host/internal/sandbox/capability/builtin", "host/internal/store/health",
 	"host/internal/store/tree", "host/internal/base/runtag", "host/internal/pipeline/stage", policy}
 
-// features has the list of the features. Its test adds one to a whole host.
+// features has the list of the features.
 const features = "host/internal/features"
 
 // builders make modules from source code. They know the names of packages, some of which are those of brokers.
@@ -239,12 +246,8 @@ func ownBreaks(dir, own string, test bool) string {
 		return "the worker knows no feature; write one with a stage, and list it in " + features
 	case under(own, commands) && inHost(dir):
 		return "the commands are built on the host, never the other way round"
-	case under(own, "host/admin") && !under(dir, "host/admin") && inHost(dir) && !(test && dir == features):
-		return "the API is built on the host, never the other way round"
-	case own == "host/config" && inHost(dir) && dir != "host" && !under(dir, "host/admin") && !test:
-		return "host/config adds the features, so the packages below host import host/internal/config"
-	case own == "host" && inHost(dir) && !underAny(dir, []string{"host/admin", "host/internal/operations/service"}) && !test:
-		return "host imports the packages below it, so of these only the API and its interfaces may import host"
+	case inHost(dir) && inHost(own) && !test && !strings.HasSuffix(dir, "test") && layerOf(own) > layerOf(dir):
+		return "the layer " + layers[layerOf(dir)].name + " is below " + layers[layerOf(own)].name
 	case inHost(dir):
 		if underAny(own, []string{"abi", "host"}) || own == "drivers" ||
 			((test || strings.HasSuffix(dir, "test")) && underAny(own, []string{"drivers/memdriver", "drivers/drivertest"})) {
