@@ -71,6 +71,7 @@ func (r *runner) ci(ctx context.Context) bool {
 	if passes != nil {
 		r.ending.Left = passes.reused
 	}
+	r.ending.Vouched = len(r.ending.Left) > 0 || slices.Equal(r.only, []string{checks.Name})
 	if r.only != nil {
 		r.ending.Left = append(r.ending.Left, "left to .ci/run without names: all but "+strings.Join(r.only, ", "))
 	}

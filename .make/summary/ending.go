@@ -17,6 +17,7 @@ type Ending struct {
 	Results  []Result
 	Failures []Failure
 	Left     []string // a line for each part that the run has left to another target
+	Vouched  bool     // the run may pass without a test: it has used passes, or was to run only the checks
 	Details  string   // where all results are listed, with the reason for each skip
 }
 
@@ -37,10 +38,11 @@ func (e Ending) Print(out io.Writer) bool {
 	for _, f := range e.Failures {
 		fmt.Fprintf(out, "failed: %s\n    %s\n", f.What, f.Repeat)
 	}
-	if count[Pass]+len(e.Failures) == 0 {
+	tested := count[Pass] > 0 || e.Vouched
+	if !tested && len(e.Failures) == 0 {
 		fmt.Fprintln(out, "no test ran")
 	}
-	passed := len(e.Failures) == 0 && count[Pass] > 0
+	passed := len(e.Failures) == 0 && tested
 	verdict := "FAIL"
 	if passed {
 		verdict = "PASS"

@@ -37,3 +37,15 @@ func TestSkipsFitTheScreen(t *testing.T) {
 		}
 	}
 }
+
+func TestARunWithoutATestFailsUnlessItIsVouchedFor(t *testing.T) {
+	for _, tc := range []struct {
+		ending Ending
+		want   bool
+	}{{Ending{}, false}, {Ending{Vouched: true}, true}, {Ending{Vouched: true, Failures: []Failure{{What: "check"}}}, false}} {
+		var out strings.Builder
+		if got := tc.ending.Print(&out); got != tc.want {
+			t.Errorf("%+v has passed: %t, want %t\n%s", tc.ending, got, tc.want, &out)
+		}
+	}
+}

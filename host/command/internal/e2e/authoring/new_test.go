@@ -89,7 +89,7 @@ func toolchain(t *testing.T, lang string) (env []string) {
 // language and dialect.
 func tutorial(t *testing.T, l scaffold.Language, dialect engine.Dialect) string {
 	t.Helper()
-	command, ok := strings.CutSuffix(indented(manualPage(t, "handlers/developing"))[0], " --lang go\n")
+	command, ok := strings.CutSuffix(indented(manualPage(t, "docs/handlers/developing.md"))[0], " --lang go\n")
 	if !ok {
 		t.Fatal("docs/handlers/developing.md has no commands to make a project")
 	}
@@ -98,7 +98,7 @@ func tutorial(t *testing.T, l scaffold.Language, dialect engine.Dialect) string 
 		command += " --dialect " + string(dialect)
 	}
 	host := indented(handlersSection(t, "A host to try them on"))
-	return strings.Join(slices.Concat([]string{command + "\n"}, indented(manualPage(t, "handlers/developing"))[1:4], host[2:]), "")
+	return strings.Join(slices.Concat([]string{command + "\n"}, indented(manualPage(t, "docs/handlers/developing.md"))[1:4], host[2:]), "")
 }
 
 // indented returns the lines of a page that show what to type.
@@ -113,7 +113,7 @@ func indented(page string) (typed []string) {
 
 func manualPage(t *testing.T, name string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../../docs/" + name + ".md")
+	doc, err := os.ReadFile("../../" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,8 +124,9 @@ func manualPage(t *testing.T, name string) string {
 func handlersSection(t *testing.T, title string) string {
 	t.Helper()
 	for _, name := range []string{
-		"handlers/developing", "handlers/http",
-		"languages/go", "languages/javascript", "languages/python", "languages/rust", "languages/others",
+		"docs/handlers/developing.md", "docs/handlers/http.md",
+		"docs/languages/go.md", "docs/languages/javascript.md", "docs/languages/python.md",
+		"docs/languages/rust.md", "docs/languages/others.md",
 	} {
 		if _, section, ok := strings.Cut(manualPage(t, name), "# "+title+"\n"); ok {
 			section, _, _ = strings.Cut(section, "\n## ")
