@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/google/uuid"
@@ -80,23 +79,4 @@ func (c callCounter) Called(name string, call *engine.OutsideCall, began time.Ti
 	kind, _ := builtin.Of(call.Name)
 	c.metrics.Call(c.job, name, kind.Failure(call, err) == "")
 	c.metrics.CallTook(c.job, name, time.Since(began))
-}
-
-// TrialHome is Try for what a worker instance does without a message. Its messages are only logged, and it has no bucket.
-func (r Resources) TrialHome(h config.Handler, commit bool, log *slog.Logger) (engine.Home, error) {
-	home, err := r.home(h, commit)
-	home.Send = func(_ context.Context, s engine.Send) error {
-		log.Info("background work would send a message", logkey.Queue, s.Queue, "to", s.Message.Job)
-		return nil
-	}
-	return home, err
-}
-
-func (r Resources) home(h config.Handler, commit bool) (engine.Home, error) {
-	at, grant, err := r.All.Of(&h)
-	if at == nil {
-		return engine.Home{}, err
-	}
-	v := capability.Visit{Job: h.Job, Grant: grant, Timeout: h.Timeout, RollBack: !commit}
-	return engine.Home{Seat: func() engine.Seat { return at.WorkerSeat(v) }, Commits: at.Commits(grant, false)}, nil
 }

@@ -117,9 +117,7 @@ func WorkerName() string {
 // queues. It fails if a broker or queue cannot be opened. Modules are loaded by Run, so that a slow one does not
 // delay the start.
 func New(ctx context.Context, o Options) (*Host, error) {
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	h := &Host{log: o.Logger, id: rand.Text(), name: cmp.Or(runtag.Of(&o).Name, WorkerName()),
 		followers: map[string]*peers.Follower{}, replayed: dead.NewReplayLog()}
 	h.current.Store(o.Config)
@@ -141,8 +139,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.ops.Journals = brokers.NewJournals(all, o.Config, o.Logger, h.ops.Stores)
 	h.openLimits(o.Config)
 	reporting := events.Options{Worker: h.name, Config: h.Config, Queue: h.ops.Metered, Count: h.status.Metrics.Event, Logger: h.log}
-	runtag.Of(&reporting).Customer = h.customerOf
-	runtag.Of(&reporting).Hold = h.held.Count
+	*runtag.Of(&reporting) = runtag.Events{Customer: h.customerOf, Hold: h.held.Count}
 	h.events = events.New(reporting)
 	if err := h.open(ctx, o); err != nil {
 		err = errors.Join(err, status.FullDisk(o.Config)) // SQLite, for one, says only "disk I/O error"
@@ -189,14 +186,16 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	h.shipping = feature.Of[shipping.Shipper](h.Features())
-	h.plugins, h.status.Shipping = h.shipping.Plugins, h.shipping
+	h.plugins = h.shipping.Plugins
+	h.status.AddFeatures()
 	ledger.SetOwners(h.ops.Ledger, h.shipping.Owners.CustomerOf)
 	stages := core.With(h.Features().Stages()...)
 	if err := stages.Check(); err != nil {
 		return err
 	}
 	h.ops.Worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
-		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld, Past: h.past(),
+		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld,
+		Past:   stage.Past{Erased: feature.Of[customers.Customers](h.Features()).Erased, Owners: h.shipping.Owners.Of},
 		Events: h.events, Metrics: h.status.Metrics, Ledger: h.ops.Ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
 		OnEnd: h.messageEnded, Memory: h.held})
 	if err := h.openStore(ctx, c); err != nil {
@@ -227,7 +226,7 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 			Compiler: o.Compiler, Memory: c.Memory},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.status.Metrics.HTTPCall,
 			Origin: h.ops.Journals.Origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.status.Version}}
-	*runtag.Of(&running.Plugins) = runtag.Of(&o).Directory
+	*runtag.Of(&running.Plugins) = *runtag.Of(&o)
 	return running
 }
 
@@ -460,10 +459,6 @@ func makeRoom(ctx context.Context, c *config.Config, log *slog.Logger) error {
 		return err
 	}
 	return e.Close(ctx)
-}
-
-func (h *Host) past() stage.Past {
-	return stage.Past{Erased: feature.Of[customers.Customers](h.Features()).Erased, Owners: h.shipping.Owners.Of}
 }
 
 func (h *Host) customerOf(queue string, d *drivers.Delivery) string {

@@ -5,8 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	internal "github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Reload applies the parts of a new configuration that a running host can change. It returns the changed keys:
@@ -26,4 +28,33 @@ func (h *Host) Reload(ctx context.Context, c *config.Config) (applied, restart [
 		}
 	}
 	return applied, restart, errs
+}
+
+// describeQueues tells the brokers what clients need to know if they send without a host. The host works without that, so
+// a failure is only logged.
+func (h *Host) describeQueues(ctx context.Context, c *config.Config) {
+	for name, qc := range c.Queues {
+		q, err := h.ops.Brokers.Queue(ctx, name)
+		if d, ok := q.(drivers.Describer); ok {
+			err = d.Describe(ctx, prioritiesOf(c, qc))
+		}
+		if err != nil {
+			h.log.Warn("send_tx may not work as configured", logkey.Queue, name, logkey.Error, err)
+		}
+	}
+}
+
+// prioritiesOf returns the priorities of the jobs that messages of a queue can name. "" stands for every job.
+func prioritiesOf(c *config.Config, q config.Queue) map[string]string {
+	jobs := []string{""}
+	if q.Handler == "" {
+		jobs = slices.AppendSeq(slices.Collect(maps.Keys(c.Handlers)), maps.Keys(q.Jobs))
+	}
+	priorities := map[string]string{}
+	for _, job := range jobs {
+		if priority := c.Handlers[q.Route(job)].Priority; priority != "" {
+			priorities[job] = priority
+		}
+	}
+	return priorities
 }

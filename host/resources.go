@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Resources are what the handlers of a configuration share through their capabilities: its databases. Commands use them
@@ -73,4 +74,23 @@ func (t Trial) End(end *abi.End) (rolledBack bool) {
 		}
 	}
 	return !t.commit || t.whole && !succeeded
+}
+
+// TrialHome is Try for what a worker instance does without a message. Its messages are only logged, and it has no bucket.
+func (r Resources) TrialHome(h config.Handler, commit bool, log *slog.Logger) (engine.Home, error) {
+	home, err := r.home(h, commit)
+	home.Send = func(_ context.Context, s engine.Send) error {
+		log.Info("background work would send a message", logkey.Queue, s.Queue, "to", s.Message.Job)
+		return nil
+	}
+	return home, err
+}
+
+func (r Resources) home(h config.Handler, commit bool) (engine.Home, error) {
+	at, grant, err := r.All.Of(&h)
+	if at == nil {
+		return engine.Home{}, err
+	}
+	v := capability.Visit{Job: h.Job, Grant: grant, Timeout: h.Timeout, RollBack: !commit}
+	return engine.Home{Seat: func() engine.Seat { return at.WorkerSeat(v) }, Commits: at.Commits(grant, false)}, nil
 }

@@ -327,7 +327,7 @@ func TestStuck(t *testing.T) {
 				w, began := newWard(t, c.config, c.fault), time.Now()
 				w.offer(3, c.message)
 				time.Sleep(10 * time.Second)
-				if early := w.stuckProblems(nil); len(early) > 0 {
+				if early := w.status.StuckProblems(nil); len(early) > 0 {
 					t.Errorf("after 10 seconds: %+v", early)
 				}
 				time.Sleep(49 * time.Second)

@@ -50,21 +50,15 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.URL == "" {
-		o.URL = defaultURL
-	}
+	o.URL = cmp.Or(o.URL, defaultURL)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.FirstPoll == 0 {
-		o.FirstPoll = firstPoll
-	}
+	o.FirstPoll = cmp.Or(o.FirstPoll, firstPoll)
 	if o.LastPoll == 0 {
 		o.LastPoll = max(lastPoll, o.FirstPoll)
 	}
-	if o.CallTimeout == 0 {
-		o.CallTimeout = callTimeout
-	}
+	o.CallTimeout = cmp.Or(o.CallTimeout, callTimeout)
 	return o
 }
 

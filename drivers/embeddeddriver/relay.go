@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 )
 
@@ -248,10 +249,7 @@ func (r *relay) collect(p *producer) {
 			r.dropSlowest()
 		}
 		r.mu.Unlock()
-		select {
-		case p.wake <- struct{}{}:
-		default:
-		}
+		chans.Ring(p.wake)
 	}
 }
 

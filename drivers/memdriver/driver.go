@@ -68,9 +68,7 @@ func (o Options) withDefaults() Options {
 	set(&o.MaxPayload, 64<<20)
 	set(&o.MaxBytes, 1<<30)
 	set(&o.DeadMax, 100_000)
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
 

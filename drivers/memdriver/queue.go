@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
@@ -33,14 +34,7 @@ func (q *queue) Info() drivers.Info {
 	return info
 }
 
-func (q *queue) closed() bool {
-	select {
-	case <-q.done:
-		return true
-	default:
-		return false
-	}
-}
+func (q *queue) closed() bool { return chans.Closed(q.done) }
 
 // Receive implements drivers.Queue.
 func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, error) {

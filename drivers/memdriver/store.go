@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/deadlog"
 	"github.com/guesthand/guesthand/drivers/internal/passing"
 	"github.com/guesthand/guesthand/drivers/internal/records"
@@ -233,10 +234,7 @@ func (s *store) wakeAll() {
 
 func (s *store) rouse(q *queue) {
 	delete(s.waiters, q)
-	select {
-	case q.wake <- struct{}{}:
-	default: // it was woken already
-	}
+	chans.Ring(q.wake) // it was woken already
 }
 
 // msgHeap is a heap of messages, which know their index in it.

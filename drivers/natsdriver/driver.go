@@ -1,6 +1,7 @@
 package natsdriver
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -95,15 +96,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.URL == "" {
-		o.URL = nats.DefaultURL
-	}
-	if o.Name == "" {
-		o.Name = "guesthand"
-	}
-	if o.InboxPrefix == "" {
-		o.InboxPrefix = standardInbox
-	}
+	o.URL = cmp.Or(o.URL, nats.DefaultURL)
+	o.Name = cmp.Or(o.Name, "guesthand")
+	o.InboxPrefix = cmp.Or(o.InboxPrefix, standardInbox)
 	if o.PingEvery <= 0 {
 		o.PingEvery = 5 * time.Second
 	}

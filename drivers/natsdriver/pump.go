@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
@@ -121,12 +122,7 @@ func (p *pump) measure() {
 	p.mu.Unlock()
 }
 
-func (p *pump) signal() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
+func (p *pump) signal() { chans.Ring(p.wake) }
 
 // arrived is called by the client for each message and each notice, in order.
 func (p *pump) arrived(m *nats.Msg) {

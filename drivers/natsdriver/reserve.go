@@ -1,6 +1,7 @@
 package natsdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -217,9 +218,7 @@ func (rk *reserveKeeper) addParts(ctx context.Context) error {
 	if err != nil || len(parts) == reserveParts {
 		return err
 	}
-	if stream == "" {
-		stream = rk.tally.stream
-	}
+	stream = cmp.Or(stream, rk.tally.stream)
 	s, err := rk.d.stream(ctx, stream)
 	if err != nil {
 		return err

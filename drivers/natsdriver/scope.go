@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 )
 
 // scope is what all parts of one queue share: the connection, the configuration, and whether the queue is still open.
@@ -53,11 +54,4 @@ func (sc *scope) mayHaveLevels() bool {
 // sharesStream reports whether the consumers of several priority levels read the queue's stream.
 func (sc *scope) sharesStream() bool { return sc.isLevel || sc.levelsOpen.Load() }
 
-func (sc *scope) isDone() bool {
-	select {
-	case <-sc.done:
-		return true
-	default:
-		return false
-	}
-}
+func (sc *scope) isDone() bool { return chans.Closed(sc.done) }

@@ -1,6 +1,7 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,13 +25,8 @@ type bucket struct {
 // OpenBucket implements drivers.KeyValue. It creates the schema if that is missing. The first write creates the
 // bucket.
 func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drivers.Bucket, error) {
-	switch err := drivers.CheckBucketName(o.Name); {
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
-	case err != nil:
+	if err := cmp.Or(ctx.Err(), drivers.CheckBucketName(o.Name), d.queues.Usable(ctx)); err != nil {
 		return nil, err
-	case d.queues.Closed():
-		return nil, drivers.ErrClosed
 	}
 	version, err := d.ready(ctx, true)
 	if err != nil {
@@ -44,13 +40,7 @@ func (d *Driver) OpenBucket(ctx context.Context, o drivers.BucketOptions) (drive
 
 // check returns the errors that need no request to the server.
 func (b *bucket) check(ctx context.Context, key []byte) error {
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case b.d.queues.Closed():
-		return drivers.ErrClosed
-	}
-	return drivers.CheckKey(key)
+	return cmp.Or(b.d.queues.Usable(ctx), drivers.CheckKey(key))
 }
 
 // row is Driver.row within the handlers' share of the pool.

@@ -1,6 +1,7 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -76,15 +77,11 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.PingEvery, 20*time.Second)
 	orDefault(&o.LongTransaction, 5*time.Minute)
 	orDefault(&o.patience, lockPatience)
-	if o.Schema == "" {
-		o.Schema = defaultSchema
-	}
+	o.Schema = cmp.Or(o.Schema, defaultSchema)
 	if o.files == nil {
 		o.files = migrationFiles
 	}
-	if o.Name == "" {
-		o.Name = "guesthand"
-	}
+	o.Name = cmp.Or(o.Name, "guesthand")
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

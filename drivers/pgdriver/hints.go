@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
@@ -57,10 +58,7 @@ func (d *Driver) announce(name string) {
 		h.pending = append(h.pending, name)
 	}
 	h.mu.Unlock()
-	select {
-	case h.kick <- struct{}{}:
-	default:
-	}
+	chans.Ring(h.kick)
 }
 
 // wakeLocal wakes this driver's own workers of a queue.

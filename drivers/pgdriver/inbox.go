@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
@@ -82,12 +83,7 @@ func (i *inbox) ended(ctx context.Context) error {
 }
 
 // signal makes a waiting Next look for answers.
-func (i *inbox) signal() {
-	select {
-	case i.wake <- struct{}{}:
-	default:
-	}
-}
+func (i *inbox) signal() { chans.Ring(i.wake) }
 
 func (i *inbox) sleep(ctx context.Context, wait time.Duration) {
 	t := time.NewTimer(wait)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 )
 
 const (
@@ -52,12 +54,7 @@ func (d *Driver) maintenance() {
 }
 
 // maintainNow wakes the maintenance.
-func (d *Driver) maintainNow() {
-	select {
-	case d.maintain <- struct{}{}:
-	default:
-	}
-}
+func (d *Driver) maintainNow() { chans.Ring(d.maintain) }
 
 // maintainOnce does one round. A full one also looks for what rarely happens, and deletes what has expired.
 func (d *Driver) maintainOnce(ctx context.Context, full bool) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
@@ -121,10 +123,7 @@ func (q *queue) Info() drivers.Info {
 // signal makes a waiting Receive look for messages.
 func (q *queue) signal() {
 	q.woken.Store(true)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	chans.Ring(q.wake)
 }
 
 // The states of a token. A settled token has settledAs plus the verdict, or settledAs alone if its lease was lost.
@@ -187,11 +186,7 @@ func (h *holdings) forget(ts ...*token) {
 func (h *holdings) heldEntries() []int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	entries := make([]int64, 0, len(h.held))
-	for e := range h.held {
-		entries = append(entries, e)
-	}
-	return entries
+	return slices.AppendSeq([]int64{}, maps.Keys(h.held))
 }
 
 // neglected returns up to batch tokens that the host has neither renewed in time nor settled.

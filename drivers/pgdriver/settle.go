@@ -1,6 +1,7 @@
 package pgdriver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -200,9 +201,7 @@ func (q *queue) addDeath(g *group, t *token, fate string, d drivers.Death) {
 	if d.Time.IsZero() {
 		d.Time = time.Now()
 	}
-	if d.Worker == "" {
-		d.Worker = q.o.Worker
-	}
+	d.Worker = cmp.Or(d.Worker, q.o.Worker)
 	text := q.d.server.storable
 	g.fates, g.died = append(g.fates, fate), append(g.died, d.Time)
 	g.reasons = append(g.reasons, text(d.Reason))

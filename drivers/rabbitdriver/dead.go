@@ -1,6 +1,7 @@
 package rabbitdriver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -96,12 +97,8 @@ func (dl *deadLetters) letter(m *amqp.Delivery) drivers.DeadLetter {
 		}
 	}
 	d.Subject = routingKeyOf(m)
-	if d.ID == "" {
-		d.ID = m.MessageId
-	}
-	if d.Job == "" {
-		d.Job = m.Type
-	}
+	d.ID = cmp.Or(d.ID, m.MessageId)
+	d.Job = cmp.Or(d.Job, m.Type)
 	if d.Entry == "" {
 		d.Entry = foreignEntry(m)
 	}

@@ -1,6 +1,7 @@
 package rabbitdriver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -55,12 +56,8 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.URL == "" {
-		o.URL = defaultURL
-	}
-	if o.Name == "" {
-		o.Name = "guesthand"
-	}
+	o.URL = cmp.Or(o.URL, defaultURL)
+	o.Name = cmp.Or(o.Name, "guesthand")
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

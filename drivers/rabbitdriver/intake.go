@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
@@ -122,14 +123,7 @@ func (in *intake) watch(closes <-chan *amqp.Error, cancels <-chan string) {
 	}
 }
 
-func (in *intake) isGone() bool {
-	select {
-	case <-in.gone:
-		return true
-	default:
-		return false
-	}
-}
+func (in *intake) isGone() bool { return chans.Closed(in.gone) }
 
 // bounded runs a request on the channel, one at a time. It closes the connection if the answer takes too long.
 func (in *intake) bounded(request func() error) error {

@@ -14,6 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
@@ -42,14 +43,7 @@ type session struct {
 // kill closes the socket, which ends every call that waits for it.
 func (s *session) kill() { _ = s.raw.Close() }
 
-func (s *session) alive() bool {
-	select {
-	case <-s.ended:
-		return false
-	default:
-		return true
-	}
-}
+func (s *session) alive() bool { return !chans.Closed(s.ended) }
 
 // call runs a request of the client library, which may wait for ever. Without an answer in time the connection is
 // closed. If ctx ends first, the request continues in the background.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/sampling"
@@ -34,14 +35,7 @@ type scope struct {
 	done chan struct{} // closed when the queue stops receiving
 }
 
-func (sc *scope) isDone() bool {
-	select {
-	case <-sc.done:
-		return true
-	default:
-		return false
-	}
-}
+func (sc *scope) isDone() bool { return chans.Closed(sc.done) }
 
 // queue implements drivers.Queue, drivers.DeadLetters and drivers.Replier. Fields without a note do not change
 // after setup.
@@ -117,20 +111,10 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 func (q *queue) Info() drivers.Info { return q.info }
 
 // signal wakes a waiting Receive.
-func (q *queue) signal() {
-	select {
-	case q.arrived <- struct{}{}:
-	default:
-	}
-}
+func (q *queue) signal() { chans.Ring(q.arrived) }
 
 // wake makes the manager check the queue again.
-func (q *queue) wake() {
-	select {
-	case q.kick <- struct{}{}:
-	default:
-	}
-}
+func (q *queue) wake() { chans.Ring(q.kick) }
 
 // wakeIfAsleep wakes the manager, unless it will soon check the queue anyway.
 func (q *queue) wakeIfAsleep() {

@@ -71,8 +71,8 @@ func (b *bucket) WriteMany(ctx context.Context, writes []drivers.BucketWrite) []
 	return errs
 }
 
-// writeTogether makes the writes at some places in one round trip, and sets their errors. If the server is full, it returns that error
-// with the places from the first refusal on. Given that error, it uses the reserve.
+// writeTogether sends the writes with the indexes in places in one round trip, and sets their errs. If the server is full, it returns the
+// indexes from the first refused write on, and the error. The caller then passes that error as full, to repeat them with the reserve.
 func (b *bucket) writeTogether(ctx context.Context, writes []drivers.BucketWrite, places []int, errs []error,
 	full error) (refused []int, _ error) {
 	if len(places) == 0 {

@@ -1,6 +1,7 @@
 package redisdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,12 +65,8 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.URL == "" {
-		o.URL = DefaultURL
-	}
-	if o.Name == "" {
-		o.Name = "guesthand"
-	}
+	o.URL = cmp.Or(o.URL, DefaultURL)
+	o.Name = cmp.Or(o.Name, "guesthand")
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/celery"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
 
@@ -107,12 +109,7 @@ func (q *queue) Info() drivers.Info {
 	return info
 }
 
-func (q *queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
-}
+func (q *queue) signal() { chans.Ring(q.wake) }
 
 // The states of a token. A settled one has the state settledAs plus the verdict.
 const (
@@ -177,12 +174,8 @@ func (q *queue) dropLost() {
 func (q *queue) takeHeld() []*token {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	ts := make([]*token, 0, len(q.held))
-	for t := range q.held {
-		ts = append(ts, t)
-	}
+	ts := slices.SortedFunc(maps.Keys(q.held), func(a, b *token) int { return cmp.Compare(a.order, b.order) })
 	clear(q.held)
-	slices.SortFunc(ts, func(a, b *token) int { return cmp.Compare(a.order, b.order) })
 	return ts
 }
 

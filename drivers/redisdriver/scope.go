@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 )
 
 // scope is what all parts of one queue share: the connection, the configuration, and whether the queue is still open.
@@ -24,14 +25,7 @@ func (sc *scope) call(s *script, args ...any) *call {
 	return &call{script: s, keys: []string{sc.prefix + ":ready"}, args: append([]any{sc.prefix}, args...)}
 }
 
-func (sc *scope) isDone() bool {
-	select {
-	case <-sc.done:
-		return true
-	default:
-		return false
-	}
-}
+func (sc *scope) isDone() bool { return chans.Closed(sc.done) }
 
 // step reads some of the server's keys. It returns the ids of this queue's messages among them, and
 // the cursor for the next step, which is 0 at the end.

@@ -1,6 +1,7 @@
 package redisdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -200,9 +201,7 @@ func (q *queue) buryArgs(t *token, s drivers.Settlement) ([]any, error) {
 	if died.IsZero() {
 		died = time.Now()
 	}
-	if worker == "" {
-		worker = q.o.Worker
-	}
+	worker = cmp.Or(worker, q.o.Worker)
 	return []any{t.id, t.lease, s.Carry.Stalls, carry, s.Death.Reason, s.Death.Outcome, s.Death.Cause, q.o.Name,
 		died.UTC().Format(time.RFC3339Nano), s.Death.Digest, worker, strconv.Itoa(s.Carry.Attempt() - 1)}, nil
 }

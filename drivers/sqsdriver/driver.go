@@ -1,6 +1,7 @@
 package sqsdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,12 +63,8 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Wait == 0 {
-		o.Wait = defaultWait
-	}
-	if o.CallTimeout == 0 {
-		o.CallTimeout = callTimeout
-	}
+	o.Wait = cmp.Or(o.Wait, defaultWait)
+	o.CallTimeout = cmp.Or(o.CallTimeout, callTimeout)
 	return o
 }
 

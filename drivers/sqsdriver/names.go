@@ -223,9 +223,7 @@ func describe(name string, a map[string]string) (description, error) {
 
 // bucketOf returns the name of the bucket in the [store] that all hosts of a queue share.
 func bucketOf(arn, url string) string {
-	if arn == "" {
-		arn = url
-	}
+	arn = cmp.Or(arn, url)
 	sum := sha256.Sum256([]byte(arn))
 	return "sqs-tally." + hex.EncodeToString(sum[:12])
 }

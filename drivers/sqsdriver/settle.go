@@ -1,6 +1,7 @@
 package sqsdriver
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -61,15 +62,12 @@ func (q *queue) changeVisibility(ctx context.Context, url string, vs []visibilit
 		call, cancel := q.call(ctx)
 		defer cancel()
 		out, err := q.d.c.ChangeMessageVisibilityBatch(call, in, q.repeatedAbove(url))
+		out = cmp.Or(out, &sqs.ChangeMessageVisibilityBatchOutput{})
 		var ok []string
-		var failed []types.BatchResultErrorEntry
-		if err == nil {
-			for _, e := range out.Successful {
-				ok = append(ok, aws.ToString(e.Id))
-			}
-			failed = out.Failed
+		for _, e := range out.Successful {
+			ok = append(ok, aws.ToString(e.Id))
 		}
-		for i, err := range results(to-from, ok, failed, err) {
+		for i, err := range results(to-from, ok, out.Failed, err) {
 			errs[from+i] = leaseLost(err)
 		}
 	})
@@ -88,15 +86,12 @@ func (q *queue) delete(ctx context.Context, url string, receipts []string) []err
 		call, cancel := q.call(ctx)
 		defer cancel()
 		out, err := q.d.c.DeleteMessageBatch(call, in, q.repeatedAbove(url))
+		out = cmp.Or(out, &sqs.DeleteMessageBatchOutput{})
 		var ok []string
-		var failed []types.BatchResultErrorEntry
-		if err == nil {
-			for _, e := range out.Successful {
-				ok = append(ok, aws.ToString(e.Id))
-			}
-			failed = out.Failed
+		for _, e := range out.Successful {
+			ok = append(ok, aws.ToString(e.Id))
 		}
-		for i, err := range results(to-from, ok, failed, err) {
+		for i, err := range results(to-from, ok, out.Failed, err) {
 			errs[from+i] = leaseLost(err)
 		}
 	})

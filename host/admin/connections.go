@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 )
 
 // limitListener limits the number of open connections. A further client waits until a connection ends, or until one
@@ -167,12 +169,7 @@ func (c *limitListener) addParked(n int) {
 }
 
 // wake lets a waiting client try again.
-func (c *limitListener) wake() {
-	select {
-	case c.ended <- struct{}{}:
-	default:
-	}
-}
+func (c *limitListener) wake() { chans.Ring(c.ended) }
 
 func (m *limitedConn) touch() { m.moved.Store(time.Now().UnixNano()) }
 

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding"
 	"maps"
 	"reflect"
@@ -114,9 +115,7 @@ func (all schemas) ofStruct(t reflect.Type) object {
 		if f.Anonymous || !f.IsExported() || name == "-" {
 			continue
 		}
-		if name == "" {
-			name = f.Name
-		}
+		name = cmp.Or(name, f.Name)
 		properties[name] = all.of(f.Type)
 		if !strings.Contains(options, "omit") {
 			required = append(required, name)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 const (
@@ -147,9 +148,7 @@ func (g *Groups) makeRoom() {
 		if c.First.Before(g.rare.First) {
 			g.rare.First = c.First
 		}
-		if c.Last.After(g.rare.Last) {
-			g.rare.Last = c.Last
-		}
+		g.rare.Last = clock.Later(g.rare.Last, c.Last)
 		delete(g.groups, c.ID)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -113,10 +114,5 @@ func isSign(r rune) bool {
 }
 
 func (c *Client) allowed(server Target) bool {
-	for _, t := range c.o.Allow {
-		if t.Allows(server) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.o.Allow, func(t Target) bool { return t.Allows(server) })
 }

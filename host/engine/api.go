@@ -6,6 +6,16 @@
 //
 // A run never harms the host or another run. Traps, endless loops, endless recursion, sleeps, unlimited
 // memory.grow and proc_exit all end in a Result. The host itself establishes the cause that the Result names.
+//
+// A Module has a pool with as many instances as it needed recently, and reserves their memory within the host's limit. A Call is one
+// run, and keeps its thread while it computes, so that the thread's clock gives its processor time (processor.go). A capability
+// admits each request of the guest, the tape notes it or knows the answer, and the capability makes it. After a timeout, the host
+// reads Go's stack from the guest's memory, and an interpreter describes its own (overtime.go).
+//
+// An interpreter starts once without a name, settings and secrets, and that memory is the base of all scripts (base.go). A module with
+// samples gets a second, warm image, which messages use while the database confirms what it has kept. A worker instance has no
+// image, but one Call for its whole life, and a goroutine between messages. line.go decides how many such instances there are, and
+// holdings.go replaces a shared instance that nears a limit. random.go makes the random numbers of a start anew for each message.
 package engine
 
 import (

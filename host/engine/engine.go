@@ -49,9 +49,7 @@ type Engine struct {
 // New makes an engine. If the cache directory cannot be used, New logs that and continues without it.
 func New(o Options) (*Engine, error) {
 	logger := o.Logger
-	if logger == nil {
-		logger = slog.Default()
-	}
+	logger = cmp.Or(logger, slog.Default())
 	cache := codecache.Open(o.CacheDir, logger)
 	cache.Other = o.OtherCacheDir
 	e := &Engine{afterwork: capability.NewAfterwork(),

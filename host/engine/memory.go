@@ -142,24 +142,18 @@ func (l *linearMemory) Claim(total uint64) bool {
 }
 
 // holdFiles sets the size of /tmp, under the same rules as Claim.
-func (l *linearMemory) holdFiles(size uint64) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.claim(l.external - l.files + size) {
-		return false
-	}
-	l.files = size
-	return true
-}
+func (l *linearMemory) holdFiles(size uint64) bool { return l.hold(&l.files, size) }
 
 // holdInner sets how much of the host's heap the inner modules take, under the same rules as Claim.
-func (l *linearMemory) holdInner(size uint64) bool {
+func (l *linearMemory) holdInner(size uint64) bool { return l.hold(&l.inner, size) }
+
+func (l *linearMemory) hold(part *uint64, size uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.claim(l.external - l.inner + size) {
+	if !l.claim(l.external - *part + size) {
 		return false
 	}
-	l.inner = size
+	*part = size
 	return true
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine/internal/budget"
 	"github.com/guesthand/guesthand/host/engine/internal/stop"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 )
 
@@ -41,10 +42,7 @@ func (g *memoryGate) hasWaiters() bool { return g.waiting.Load() > 0 }
 // wakeOne lets the run that has waited longest try again. It is called when another run has given up its instance.
 func (g *memoryGate) wakeOne() {
 	if g.hasWaiters() {
-		select {
-		case g.freed <- struct{}{}:
-		default: // no run is blocked at this moment
-		}
+		chans.Ring(g.freed) // no run is blocked at this moment
 	}
 }
 

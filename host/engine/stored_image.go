@@ -44,15 +44,16 @@ type storedStart struct {
 	Info         StartInfo
 }
 
-// imageStore returns where the module's image is stored, or nil. A start that sees granted folders may give another result each
-// time, and a warm image is made with more of the start than a snapshot has.
+// imageStore returns where the module's image is stored, or nil if a stored image would be wrong or useless.
 func (m *Module) imageStore() runtag.Images {
-	_, hasSamples := m.program.sections[samples.Section]
-	hasOwnOrigin := m.cfg.Origin != nil && !m.cfg.Durable // each load has a new one
-	if tag := runtag.Of(&m.cfg); !tag.Earlier && !m.kind.Background && m.folders == nil && !hasSamples && !hasOwnOrigin {
-		return tag.Images
+	tag := runtag.Of(&m.cfg)
+	_, warms := m.program.sections[samples.Section]                            // a warm image needs more of the start than a snapshot has
+	startVaries := m.folders != nil || (m.cfg.Origin != nil && !m.cfg.Durable) // by the folders' files, or by each load's new origin
+	// A job has only one image, which an earlier version must not replace. A worker instance has none.
+	if warms || startVaries || tag.Earlier || m.kind.Background {
+		return nil
 	}
-	return nil
+	return tag.Images
 }
 
 // aboutStart returns a hash of everything that a start can see. It takes the whole Config, so that a new setting counts too. The

@@ -194,9 +194,7 @@ func (s *Store) addWaiter(ctx context.Context, key []byte, m *Message, until tim
 	if !w.add(m) {
 		return nil
 	}
-	if until.After(w.Until) {
-		w.Until = until
-	}
+	w.Until = clock.Later(w.Until, until)
 	text, err := json.Marshal(w)
 	if err != nil {
 		return err

@@ -257,7 +257,8 @@ func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape
 	}
 }
 
-// dropUsualOrigins spares a second start of a module to a message that has returned to the key with which it began.
+// dropUsualOrigins clears each origin that equals the one from the current key, as it does when an operator has changed the key and
+// changed it back. The message can then use the loaded module, instead of starting a second copy.
 func (s *Store) dropUsualOrigins(steps []engine.Step) {
 	for _, step := range steps {
 		if run := step.Run; run != nil && run.Origin != nil && bytes.Equal(run.Origin, parts.Seed(s.keys[0], run.Digest)) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 )
 
 // A budget allows so much processor time in each period. Periods begin at multiples of their length in Unix time. A run is
@@ -74,10 +75,7 @@ func (l *Limiter) account(name string, budget Limit) *account {
 	if a == nil {
 		a = &account{name: name, limit: budget}
 		l.accounts[name] = a
-		select {
-		case l.charged <- struct{}{}:
-		default:
-		}
+		chans.Ring(l.charged)
 	}
 	return a
 }

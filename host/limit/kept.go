@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
@@ -96,12 +97,7 @@ func (k *kept) note(value []byte, ttl time.Duration) {
 	}
 }
 
-func (k *kept) want() {
-	select {
-	case k.changed <- struct{}{}:
-	default:
-	}
-}
+func (k *kept) want() { chans.Ring(k.changed) }
 
 // dueOf returns the time in the entry of a rate, and 0 for other entries.
 func dueOf(value []byte) int64 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -281,10 +282,7 @@ func (l *Limiter) group(p place) *group {
 	if g == nil {
 		g = &group{name: p.group, runs: map[*Claim]bool{}}
 		l.groups[p.group] = g
-		select {
-		case l.active <- struct{}{}:
-		default:
-		}
+		chans.Ring(l.active)
 	}
 	g.limit = p.limit
 	return g
@@ -383,12 +381,7 @@ func (l *Limiter) arm(g *group) {
 	})
 }
 
-func (g *group) wakeAt(i int) {
-	select {
-	case g.line[i].wake <- struct{}{}:
-	default:
-	}
-}
+func (g *group) wakeAt(i int) { chans.Ring(g.line[i].wake) }
 
 // ahead returns how many older messages wait.
 func (g *group) ahead(c *Claim) int {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
@@ -340,10 +341,7 @@ func (d *Directory) serveLocked(j *job, p *Plugin) {
 	if !p.Idle() {
 		j.failedWakes = 0
 		p.version.used.Store(clock.Ticks(time.Now().Add(firstUse)))
-		select {
-		case d.grown <- struct{}{}:
-		default:
-		}
+		chans.Ring(d.grown)
 	}
 	d.publish(j.name)
 }

@@ -27,6 +27,7 @@
 package plugindir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,7 @@ type Options struct {
 	hostTag
 }
 
-type hostTag = runtag.Tag[runtag.Directory]
+type hostTag = runtag.Tag[runtag.Host]
 
 func (o Options) withDefaults() Options {
 	if o.Still <= 0 {
@@ -103,9 +104,7 @@ func (o Options) withDefaults() Options {
 	if o.Poll <= 0 {
 		o.Poll = time.Second
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.OnServe == nil {
 		o.OnServe = func(string, string, []byte, []byte, any) {}
 	}

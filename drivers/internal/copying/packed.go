@@ -1,6 +1,7 @@
 package copying
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -52,9 +53,7 @@ func NewDeath(d *drivers.Death, o drivers.QueueOptions) Death {
 	if r.Time.IsZero() {
 		r.Time = time.Now()
 	}
-	if r.Worker == "" {
-		r.Worker = o.Worker
-	}
+	r.Worker = cmp.Or(r.Worker, o.Worker)
 	return r
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/chans"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
@@ -291,12 +292,7 @@ func (p *Pump[M]) finished(n int, got []Arrival[M], err error) {
 	p.signal()
 }
 
-func (p *Pump[M]) signal() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
+func (p *Pump[M]) signal() { chans.Ring(p.wake) }
 
 // sleep waits until the pump is woken, ctx ends, or the given time comes. The zero time never comes.
 func (p *Pump[M]) sleep(ctx context.Context, then time.Time) {

@@ -2,9 +2,12 @@
 package queues
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,9 +38,7 @@ func (s *Set[Q]) Open(ctx context.Context, o drivers.QueueOptions, worker string
 	if o.Lease <= 0 {
 		o.Lease = defaultLease
 	}
-	if o.Worker == "" {
-		o.Worker = worker
-	}
+	o.Worker = cmp.Or(o.Worker, worker)
 	if s.Closed() {
 		return q, fmt.Errorf("queue %s: %w", o.Name, drivers.ErrClosed)
 	}
@@ -69,15 +70,19 @@ func (s *Set[Q]) Do(f func()) bool {
 // Closed reports whether the driver was closed.
 func (s *Set[Q]) Closed() bool { return !s.Do(func() {}) }
 
+// Usable returns the error of ctx, or drivers.ErrClosed if the driver was closed.
+func (s *Set[Q]) Usable(ctx context.Context) error {
+	if ctx.Err() == nil && s.Closed() {
+		return drivers.ErrClosed
+	}
+	return ctx.Err()
+}
+
 // All returns the queues that are open now.
 func (s *Set[Q]) All() []Q {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	qs := make([]Q, 0, len(s.open))
-	for q := range s.open {
-		qs = append(qs, q)
-	}
-	return qs
+	return slices.Collect(maps.Keys(s.open))
 }
 
 // Len returns the number of queues that are open now.

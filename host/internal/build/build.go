@@ -6,6 +6,8 @@
 //  4. Report: the pipeline returns the jobs, the obstacles and the configuration that the steps have found.
 //
 // The builders are in the packages javascript, python and golang below this one. This package knows none of them by name.
+// A failed start is judged by the engine's typed cause and the interpreter's diagnosis, not by the text of its error. A builder keeps
+// packages away from other files. A guess at source text may change a handler's speed, never its meaning.
 package build
 
 import (

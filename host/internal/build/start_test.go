@@ -25,7 +25,7 @@ type overLimit struct{ cause startfail.Cause }
 
 func (e overLimit) Error() string { return "limit" }
 func (e overLimit) Unwrap() []error {
-	return []error{startfail.New(e.cause, "limit"), exception("limit")}
+	return []error{failed(e.cause, "limit"), exception("limit")}
 }
 
 type trialCase struct {
@@ -101,7 +101,7 @@ func TestTrial(t *testing.T) {
 	)
 	memory := overLimit{startfail.Memory}
 	timeout := overLimit{startfail.Timeout}
-	refused := startfail.New(startfail.InitialMemory, "refused")
+	refused := failed(startfail.InitialMemory, "refused")
 	lacksA := exception("first", "A")
 	other := exception("other")
 	application := Module{IsApplication: true}
@@ -210,4 +210,12 @@ func TestStoppedDryRunIsSilent(t *testing.T) {
 	_, _, err := startAndReport(stopped, tr, report.Report{})
 	equal(t, "startAndReport()", err, "the module cannot be built: cgo")
 	equal(t, "the log", &log, "")
+}
+
+// failed returns an error with a cause.
+func failed(cause startfail.Cause, text string) error {
+	return struct {
+		startfail.Tag
+		error
+	}{startfail.TagOf(cause), errors.New(text)}
 }

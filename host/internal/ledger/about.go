@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // aboutTables came without a new version, because older hosts can ignore them. The only row of about has an About as JSON.
@@ -86,19 +88,12 @@ func (a *About) Note(g Gap) {
 }
 
 func (g *Gap) cover(other Gap) {
-	g.From, g.Until = earlier(g.From, other.From), later(g.Until, other.Until)
+	g.From, g.Until = earlier(g.From, other.From), clock.Later(g.Until, other.Until)
 }
 
 // earlier takes the zero time for an unknown one.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
-		return b
-	}
-	return a
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
 		return b
 	}
 	return a
@@ -116,7 +111,7 @@ func (a *About) add(b batch) {
 			}
 		}
 	}
-	a.First, a.Last, a.Open = earlier(a.First, all.From).UTC(), later(a.Last, all.Until).UTC(), true
+	a.First, a.Last, a.Open = earlier(a.First, all.From).UTC(), clock.Later(a.Last, all.Until).UTC(), true
 	if !cut.From.IsZero() {
 		a.Note(cut)
 	}
@@ -142,9 +137,9 @@ func resume(ctx context.Context, tx *sql.Tx) error {
 			a.Note(Gap{Killed, a.Last, a.Last.Add(retryWait)})
 		}
 		if newest := fromUnixNano(last.Int64); newest.After(a.Last) {
-			a.Note(Gap{Unmarked, later(a.Last, fromUnixNano(first.Int64)), newest})
+			a.Note(Gap{Unmarked, clock.Later(a.Last, fromUnixNano(first.Int64)), newest})
 		}
-		a.First, a.Last, a.Open = earlier(a.First, fromUnixNano(first.Int64)), later(a.Last, fromUnixNano(last.Int64)), false
+		a.First, a.Last, a.Open = earlier(a.First, fromUnixNano(first.Int64)), clock.Later(a.Last, fromUnixNano(last.Int64)), false
 	})
 	if err != nil {
 		return err

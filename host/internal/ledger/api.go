@@ -52,8 +52,8 @@ type Row struct {
 	Awaits     string // the name of the signal for which the message waits after this run
 	// CPU is the processor time of the run, with the start of an instance for it. It is 0 if it is unknown.
 	CPU time.Duration
-	// Tree is the mark of the tree that the message belongs to. It is "" for the run of an older host, and may be so for a message
-	// that is a tree of its own and has needed only this run.
+	// Tree identifies the tree of follow-up messages that the message belongs to. It is "" if an older host has run the message. It
+	// may also be "" for a message that has no parent, has sent nothing, and has succeeded in its first run.
 	Tree string
 	// Alias is Celery's id of a task that another task has sent.
 	Alias string

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/largest"
 )
 
@@ -217,7 +218,7 @@ func (w *sweep) drop(ctx context.Context, s *store, tx *sql.Tx, parts []heldPart
 	}
 	return dropped, changeAbout(ctx, tx, func(a *About) {
 		for _, v := range dropped {
-			a.Deleted = later(a.Deleted, fromUnixNano(v.finished))
+			a.Deleted = clock.Later(a.Deleted, fromUnixNano(v.finished))
 		}
 		a.Full = true
 	})

@@ -10,6 +10,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 )
 
 // The history counts what ended in each minute of the last day and in each hour of the last month. It stays when the
@@ -202,7 +204,7 @@ func (l *Ledger) Loaded(v Version) {
 		l.loaded = append(l.loaded, v)
 	}
 	l.historyWanted.Store(true) // before its first dead letter is shown
-	signal(l.wake)
+	chans.Ring(l.wake)
 }
 
 // Replayed records when a cause began, because its dead letters are replayed and will have new times.
@@ -216,7 +218,7 @@ func (l *Ledger) Replayed(o Origin) {
 		l.origins = append(l.origins, o)
 	}
 	l.historyWanted.Store(true) // before the first of them dies again
-	signal(l.wake)
+	chans.Ring(l.wake)
 }
 
 // writeHistory adds the latest minutes to the file, if it is time or if they are wanted.

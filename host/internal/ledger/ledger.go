@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 )
 
 // Options configures a Ledger. Path is required.
@@ -121,9 +123,7 @@ func OpenForHost(ctx context.Context, o Options, forHost HostOptions) (*Ledger, 
 		closing:    make(chan struct{}),
 		done:       make(chan struct{}),
 	}
-	if l.log == nil {
-		l.log = slog.Default()
-	}
+	l.log = cmp.Or(l.log, slog.Default())
 	s, err := openStore(ctx, path, o.ReadOnly)
 	if corrupt(err) && !o.ReadOnly {
 		if err = l.setAside(err); err == nil {
@@ -175,10 +175,10 @@ func (l *Ledger) Record(r Row) {
 	n, bytes := l.waiting.rows(), l.waiting.bytes()
 	l.mu.Unlock()
 	if n == 1 {
-		signal(l.wake)
+		chans.Ring(l.wake)
 	}
 	if whole := min(batchBytes, l.room(false)/8); n == batchRows || (bytes >= whole && bytes-size < whole) {
-		signal(l.full)
+		chans.Ring(l.full)
 	}
 }
 
@@ -214,7 +214,7 @@ func (l *Ledger) awaitRoom(size int, success bool) bool {
 		}
 		written := l.written
 		l.mu.Unlock()
-		signal(l.full)
+		chans.Ring(l.full)
 		select {
 		case <-written:
 			l.mu.Lock()
@@ -249,13 +249,6 @@ func (b *batch) put(r Row, size int, success bool) bool {
 	b.others = append(b.others, r)
 	b.othersBytes += size
 	return true
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Dropped returns how many rows were lost since Open: plain successes, and all others.

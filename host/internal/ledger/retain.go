@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
@@ -153,7 +154,7 @@ func (s *store) drop(ctx context.Context, before, bytes int64) ([]victim, error)
 		return nil, err
 	}
 	err = changeAbout(ctx, tx, func(a *About) {
-		a.Deleted = later(a.Deleted, fromUnixNano(victims[len(victims)-1].finished))
+		a.Deleted = clock.Later(a.Deleted, fromUnixNano(victims[len(victims)-1].finished))
 		a.Full = before == math.MaxInt64
 	})
 	if err == nil {

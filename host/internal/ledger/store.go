@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -469,11 +471,7 @@ func (s *store) addBlock(ctx context.Context, tx *sql.Tx, n int64, rows []Row, s
 	if err != nil {
 		return err
 	}
-	list := make([]name, 0, len(p.names))
-	for n := range p.names {
-		list = append(list, n)
-	}
-	names, err := json.Marshal(list)
+	names, err := json.Marshal(slices.AppendSeq([]name{}, maps.Keys(p.names)))
 	if err != nil {
 		return err
 	}

@@ -83,8 +83,8 @@ type built struct {
 	Errors []report.Mistake `json:"errors,omitempty"`
 }
 
-// buildModule runs the build pipeline, and prints the report. The module starts with the settings that a host would give the
-// file module. If forHost is true, a host starts the module next. It then judges the settings, and a start that has failed here.
+// buildModule runs the build pipeline, and prints the report. The argument module is the output file, whose name selects the handler's
+// settings for the trial start. forHost means that the module goes to a host next, so that host decides whether it starts.
 func buildModule(g *cli.Globals, c *cobra.Command, request build.Request, module string, forHost bool) ([]byte, built, error) {
 	ctx := c.Context()
 	language, err := build.Choose(languages, request)

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/spf13/cobra"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
@@ -59,6 +61,18 @@ func (g *Globals) Connect(ctx context.Context) (s host.Service, done func(), err
 			"the whole configuration; to use a host elsewhere, name it with "+HostExample, err)
 	}
 	return local(ctx, c)
+}
+
+// Connected returns a cobra.Command.RunE that calls run with the service of Connect.
+func (g *Globals) Connected(run func(*cobra.Command, []string, host.Service) error) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		s, done, err := g.Connect(c.Context())
+		if err != nil {
+			return err
+		}
+		defer done()
+		return run(c, args, s)
+	}
 }
 
 // RunningHost is Connect for a command that needs a running host.

@@ -21,12 +21,7 @@ func NewHosts(g *cli.Globals) *cobra.Command {
 		Long: "Show all hosts that share a broker with this one. The last column names hosts that do not answer or are\n" +
 			"not ready. It also says what is different on most other hosts: the version, the settings of a queue,\n" +
 			"schedule or handler, a handler's module, or the clock.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			s, done, err := g.Connect(c.Context())
-			if err != nil {
-				return err
-			}
-			defer done()
+		RunE: g.Connected(func(c *cobra.Command, _ []string, s host.Service) error {
 			all, err := s.Hosts(c.Context())
 			if err != nil {
 				return err
@@ -38,7 +33,7 @@ func NewHosts(g *cli.Globals) *cobra.Command {
 			}
 			noteSilent(all.Silent)
 			return err
-		},
+		}),
 	}
 }
 

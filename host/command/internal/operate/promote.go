@@ -19,12 +19,7 @@ func NewPromote(g *cli.Globals) *cobra.Command {
 		Use: "promote QUEUE ID...", Short: "Start delayed messages and retries now", Args: cobra.MinimumNArgs(2),
 		Long: "Start delayed messages now, whether their sender, their handler or a retry delayed them. They keep\n" +
 			"their ids, counts and state. This works on memory, embedded, nats, redis and postgres brokers.",
-		RunE: func(c *cobra.Command, args []string) error {
-			s, done, err := g.Connect(c.Context())
-			if err != nil {
-				return err
-			}
-			defer done()
+		RunE: g.Connected(func(c *cobra.Command, args []string, s host.Service) error {
 			var errs []error
 			n := 0
 			for _, id := range args[1:] {
@@ -39,7 +34,7 @@ func NewPromote(g *cli.Globals) *cobra.Command {
 			}
 			fmt.Fprintf(os.Stderr, "promoted %d of %d\n", n, len(args)-1)
 			return errors.Join(errs...)
-		},
+		}),
 	}
 	addTargetFlags(cmd, &target)
 	return cmd

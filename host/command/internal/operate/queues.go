@@ -16,12 +16,7 @@ import (
 func NewQueues(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "queues", Short: "Show the number of messages in each queue", Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			s, done, err := g.Connect(c.Context())
-			if err != nil {
-				return err
-			}
-			defer done()
+		RunE: g.Connected(func(c *cobra.Command, _ []string, s host.Service) error {
 			queues, err := s.Queues(c.Context())
 			if err != nil {
 				return err
@@ -40,7 +35,7 @@ func NewQueues(g *cli.Globals) *cobra.Command {
 				return cli.Fail(cli.ExitUnreachable, "", nil)
 			}
 			return nil
-		},
+		}),
 	}
 }
 

@@ -216,9 +216,7 @@ func Follow(ctx context.Context, g *cli.Globals, out io.Writer, s host.Service, 
 			if latest := time.Now().Add(-2 * followTick); later.After(latest) {
 				later = latest
 			}
-			if later.After(f.Since) {
-				f.Since = later
-			}
+			f.Since = clock.Later(f.Since, later)
 		}
 		seen, f.Limit = now, FollowPage
 		if !clock.Sleep(ctx, followTick) {

@@ -19,12 +19,7 @@ func NewSchedules(g *cli.Globals) *cobra.Command {
 	var customer, job string
 	c := &cobra.Command{
 		Use: "schedules", Short: "List, make and pause schedules", Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			s, done, err := g.Connect(c.Context())
-			if err != nil {
-				return err
-			}
-			defer done()
+		RunE: g.Connected(func(c *cobra.Command, _ []string, s host.Service) error {
 			all, err := s.Schedules(c.Context())
 			if err != nil {
 				return err
@@ -42,7 +37,7 @@ func NewSchedules(g *cli.Globals) *cobra.Command {
 				}
 			}
 			return err
-		},
+		}),
 	}
 	c.Flags().StringVar(&customer, "customer", "", "only the schedules of this `customer`")
 	c.Flags().StringVar(&job, "job", "", "only the schedules of this `job`")
@@ -53,12 +48,7 @@ func NewSchedules(g *cli.Globals) *cobra.Command {
 	c.AddCommand(&cobra.Command{
 		Use: "run NAME", Short: "Send the message of a schedule now", Args: cobra.ExactArgs(1),
 		Long: "Send the message of a schedule now. The schedule's own times stay as they are.",
-		RunE: func(c *cobra.Command, args []string) error {
-			s, done, err := g.Connect(c.Context())
-			if err != nil {
-				return err
-			}
-			defer done()
+		RunE: g.Connected(func(c *cobra.Command, args []string, s host.Service) error {
 			id, err := s.RunSchedule(c.Context(), args[0])
 			if err != nil {
 				return err
@@ -68,7 +58,7 @@ func NewSchedules(g *cli.Globals) *cobra.Command {
 			}
 			_, err = fmt.Fprintln(c.OutOrStdout(), id)
 			return err
-		},
+		}),
 	})
 	return c
 }

@@ -27,12 +27,7 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 			"most of their time starting, dead letters by their cause, and pauses without an end. A note names changed\n" +
 			"settings and secrets that still need a reload or a restart.\n" +
 			"The exit status is 0 if there are no problems or only slow starts, and otherwise 1. Notes do not count.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			s, done, err := g.Connect(c.Context())
-			if err != nil {
-				return err
-			}
-			defer done()
+		RunE: g.Connected(func(c *cobra.Command, _ []string, s host.Service) error {
 			problems, err := s.Problems(c.Context())
 			if err != nil {
 				return err
@@ -47,7 +42,7 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 				return cli.ErrNotFine
 			}
 			return err
-		},
+		}),
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/features/pending"
 	routes "github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -185,10 +186,7 @@ func onSignals(ctx context.Context, stop context.CancelFunc, signals <-chan os.S
 	for s := range signals {
 		switch {
 		case s == syscall.SIGHUP:
-			select {
-			case reload <- struct{}{}:
-			default: // a reload is already requested
-			}
+			chans.Ring(reload) // a reload is already requested
 		case ctx.Err() == nil:
 			first = time.Now()
 			log.Info("stopping; another signal ends the process at once", "signal", s.String())

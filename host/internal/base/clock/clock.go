@@ -1,8 +1,9 @@
-// Package clock has the cheap readings of time that the path of a message uses, and a sleep that ends with its context.
+// Package clock has the cheap readings of time that the path of a message uses, and waits that end with their context.
 package clock
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -25,5 +26,29 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// Later returns the later of two times.
+func Later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// Every yields the ticks of a time.Ticker until ctx ends.
+func Every(ctx context.Context, d time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		for tick := time.Tick(d); ; {
+			select {
+			case now := <-tick:
+				if !yield(now) {
+					return
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
 	}
 }

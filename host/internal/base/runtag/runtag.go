@@ -9,15 +9,10 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// Host has what a test sets in a host.Options, to run several hosts in one synctest bubble.
+// Host has what a test sets in a host.Options and so in a plugindir.Options, to run several hosts in one synctest bubble.
 type Host struct {
 	// Name replaces host.WorkerName.
 	Name string
-	Directory
-}
-
-// Directory is the host's part of a plugindir.Options.
-type Directory struct {
 	// Polled turns file events off, because their reader would stop the clock of a bubble.
 	Polled bool
 }

@@ -47,13 +47,3 @@ func CauseOf(err error) Cause {
 	}
 	return Other
 }
-
-// New returns an error with the given cause and text.
-func New(cause Cause, text string) error { return &failure{TagOf(cause), text} }
-
-type failure struct {
-	Tag
-	text string
-}
-
-func (f *failure) Error() string { return f.text }

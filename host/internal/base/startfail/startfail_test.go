@@ -15,14 +15,19 @@ func TestCauseOf(t *testing.T) {
 	}{
 		{nil, startfail.Other},
 		{errors.New("MemoryError: API_TIMEOUT (start_timeout)"), startfail.Other},
-		{startfail.New(startfail.Memory, "no room"), startfail.Memory},
-		{fmt.Errorf("job.py: %w", startfail.New(startfail.Timeout, "late")), startfail.Timeout},
+		{failed(startfail.Memory, "no room"), startfail.Memory},
+		{fmt.Errorf("job.py: %w", failed(startfail.Timeout, "late")), startfail.Timeout},
 	} {
 		if got := startfail.CauseOf(tc.err); got != tc.want {
 			t.Errorf("CauseOf(%v) = %d, want %d", tc.err, got, tc.want)
 		}
 	}
-	if got := startfail.New(startfail.Memory, "no room").Error(); got != "no room" {
-		t.Errorf("Error() = %q, want %q", got, "no room")
-	}
+}
+
+// failed returns an error with a cause.
+func failed(cause startfail.Cause, text string) error {
+	return struct {
+		startfail.Tag
+		error
+	}{startfail.TagOf(cause), errors.New(text)}
 }

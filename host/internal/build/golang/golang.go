@@ -1,6 +1,6 @@
 // Package golang builds a module from an existing Go program: a worker of River or asynq, a function for AWS Lambda, or a
 // handler that uses the SDK. It changes none of the project's files on disk, but gives the go command an overlay with the
-// changes.
+// changes: patches for os, River, asynq and packages that do not compile for WebAssembly, and the small package queueing.
 package golang
 
 import (

@@ -25,10 +25,10 @@ func TestMeasure(t *testing.T) {
 	}{
 		{nil, nil, 1, " false"},
 		{errors.New("MemoryError: out of memory (memory) (start_timeout)"), nil, 1, " false"},
-		{startfail.New(startfail.InitialMemory, ""), nil, 1, " false"},
-		{startfail.New(startfail.Memory, ""), nil, 64 << 20, "1024 MiB, 50s true"},
-		{startfail.New(startfail.Timeout, ""), nil, 512 << 20, "2048 MiB, 50s true"},
-		{startfail.New(startfail.Memory, ""), errors.New("again"), 1, "1024 MiB, 50s false"},
+		{failed(startfail.InitialMemory, ""), nil, 1, " false"},
+		{failed(startfail.Memory, ""), nil, 64 << 20, "1024 MiB, 50s true"},
+		{failed(startfail.Timeout, ""), nil, 512 << 20, "2048 MiB, 50s true"},
+		{failed(startfail.Memory, ""), errors.New("again"), 1, "1024 MiB, 50s false"},
 	} {
 		var raised string
 		info := Measure(engine.Config{Memory: tc.memory, StartTimeout: 10 * time.Second}, tc.failure,
@@ -71,4 +71,12 @@ func TestStart(t *testing.T) {
 	if _, err := Start(t.Context(), e, []byte("no module"), engine.Config{}); err == nil {
 		t.Error("Start() of other bytes succeeds, want an error")
 	}
+}
+
+// failed returns an error with a cause.
+func failed(cause startfail.Cause, text string) error {
+	return struct {
+		startfail.Tag
+		error
+	}{startfail.TagOf(cause), errors.New(text)}
 }

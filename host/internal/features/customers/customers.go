@@ -100,11 +100,3 @@ func (c *Customers) answer(ctx context.Context, q question) (any, error) {
 	err := c.list.refresh(ctx)
 	return []progress{c.local.progress(c.site.Name)}, err
 }
-
-// signal leaves a token in a channel with room for one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

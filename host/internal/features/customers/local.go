@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -134,7 +135,7 @@ func (l *local) learn(erased []mark) {
 		}
 	}
 	l.hasRead = true
-	signal(l.wake)
+	chans.Ring(l.wake)
 }
 
 func (l *local) problems(map[string]error) []problems.Problem {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -22,7 +23,7 @@ func (c *Customers) jobEnded(job string, at time.Time) {
 	c.site.Host.Worker().ForgetJob(job)
 	if !at.IsZero() {
 		c.ended.at.Store(job, at)
-		signal(c.ended.wake)
+		chans.Ring(c.ended.wake)
 	}
 }
 
@@ -41,7 +42,7 @@ func (c *Customers) endPauses(ctx context.Context) {
 			} else if ctx.Err() == nil {
 				c.site.Log.Warn("could not end the pause of a removed handler, trying again", logkey.Job, job, logkey.Error, err)
 				clock.Sleep(ctx, readEvery)
-				signal(c.ended.wake)
+				chans.Ring(c.ended.wake)
 			}
 		}
 	}

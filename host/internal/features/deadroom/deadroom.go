@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -87,7 +88,7 @@ func (rs *rooms) settled(a *stage.Attempt) {
 		return
 	}
 	if r := rs.of(a); r != nil {
-		signal(r.died)
+		chans.Ring(r.died)
 	}
 }
 

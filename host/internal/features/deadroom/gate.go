@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 )
 
 // amount is some dead letters.
@@ -26,13 +28,6 @@ func newGate() *gate {
 	return &gate{died: make(chan struct{}, 1), needed: make(chan struct{}, 1), renewed: make(chan struct{})}
 }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // admit reports whether a letter may go to the broker. It waits for that until a time.
 func (g *gate) admit(size int64, until time.Time) bool {
 	for {
@@ -46,7 +41,7 @@ func (g *gate) admit(size int64, until time.Time) bool {
 		if open {
 			return true
 		}
-		signal(g.needed)
+		chans.Ring(g.needed)
 		select {
 		case <-renewed:
 		case <-time.After(time.Until(until)):

@@ -40,12 +40,8 @@ type state struct {
 
 // within reports whether the room has at most a share of each limit, plus a share of the spare room.
 func (s state) within(limit, spare float64) bool {
-	for _, l := range []level{s.letters, s.bytes, s.owned} {
-		if float64(l.used) > limit*float64(l.limit)+spare*float64(l.spare) {
-			return false
-		}
-	}
-	return true
+	over := func(l level) bool { return float64(l.used) > limit*float64(l.limit)+spare*float64(l.spare) }
+	return !over(s.letters) && !over(s.bytes) && !over(s.owned)
 }
 
 // roomy reports whether the room is certainly less than half full, so that no list of its letters is needed.

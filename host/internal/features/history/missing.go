@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -134,13 +135,13 @@ func (s *survey) add(e *entry, lives bool) {
 		if now := time.Now(); until.After(now) && !e.Stopped {
 			until = now
 		}
-		s.note(e.Host, ledger.Gap{Kind: gone, From: latest(from, handed), Until: until})
+		s.note(e.Host, ledger.Gap{Kind: gone, From: clock.Later(from, handed), Until: until})
 	}
 	if !from.IsZero() && from.Before(s.oldest) {
 		s.note("", ledger.Gap{Kind: expired, Until: s.oldest})
 	}
 	if lives && e.Deleted.After(handed) {
-		deleted := ledger.Gap{Kind: expired, From: latest(from, handed), Until: e.Deleted}
+		deleted := ledger.Gap{Kind: expired, From: clock.Later(from, handed), Until: e.Deleted}
 		if s.inStore != nil {
 			deleted.Kind = ledger.Unexported
 		} else if e.Full {
@@ -165,7 +166,7 @@ func (s *survey) note(host string, g ledger.Gap) {
 	if g.From.Before(f.from) {
 		f.from = g.From
 	}
-	f.hosts, f.until = append(f.hosts, host), latest(f.until, g.Until)
+	f.hosts, f.until = append(f.hosts, host), clock.Later(f.until, g.Until)
 }
 
 func (s *survey) concerns(g ledger.Gap) bool {

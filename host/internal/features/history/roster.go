@@ -208,7 +208,7 @@ func shortened(all []entry) []entry {
 			if sum.First.IsZero() || from.Before(sum.First) {
 				sum.First = from
 			}
-			sum.Last = latest(sum.Last, until)
+			sum.Last = clock.Later(sum.Last, until)
 		}
 	}
 	return append([]entry{sum}, all[n:]...)

@@ -143,7 +143,7 @@ func (s *sender) noteLoss(ctx context.Context, l *ledger.Ledger) error {
 	if err != nil {
 		return err
 	}
-	gap := ledger.Gap{Kind: ledger.Unexported, From: latest(about.First, known[about.ID].Handed), Until: about.Deleted}
+	gap := ledger.Gap{Kind: ledger.Unexported, From: clock.Later(about.First, known[about.ID].Handed), Until: about.Deleted}
 	if gap.Until.Before(gap.From) { // a block was damaged, or an older host has deleted the runs
 		gap.Until = about.Last
 	}
@@ -206,11 +206,4 @@ func (s *sender) problems(map[string]error) []problems.Problem {
 		return nil
 	}
 	return []problems.Problem{problems.New(problemKind, "", "", text, since)}
-}
-
-func latest(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

@@ -91,11 +91,7 @@ func (q *Quota) exchange(ctx context.Context, c *count, edit func(*entry) bool) 
 			return nil
 		}
 		e.Bytes.trim()
-		text, err := json.Marshal(e)
-		if err != nil {
-			return err
-		}
-		return cas.Swap(ctx, c.bucket, []byte(c.queue), old, text, 0)
+		return cas.SwapJSON(ctx, c.bucket, []byte(c.queue), old, e, 0)
 	})
 	q.mu.Lock()
 	defer q.mu.Unlock()

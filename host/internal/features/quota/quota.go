@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
@@ -113,10 +114,7 @@ func (q *Quota) add(queue, customer string, n, bound int64) {
 	unsent := q.counts[queue].unsent
 	unsent.add(customer, n)
 	if max(unsent[customer], -unsent[customer]) >= bound/urgentShare {
-		select {
-		case q.urgent <- struct{}{}:
-		default:
-		}
+		chans.Ring(q.urgent)
 	}
 }
 

@@ -1,6 +1,7 @@
 package schedules
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -48,21 +49,21 @@ func (s *store) noteRemoval(name string, at int64) {
 	}
 }
 
+// writeBack stores this host's copy of a schedule, unless the store has that revision or a later one.
 func (s *store) writeBack(ctx context.Context, own entry) error {
 	ctx, cancel := context.WithTimeout(ctx, storeBudget)
 	defer cancel()
 	return cas.Retry(cas.Jitter(ctx), func() error {
-		there, err := readEntry(ctx, s.bucket, own.parsed.Name)
+		stored, err := readEntry(ctx, s.bucket, own.parsed.Name)
 		switch {
 		case errors.Is(err, errUnreadable): // a newer host may have written it
 			return nil
-		case err != nil || there != nil && there.Revision >= own.Revision:
+		case err != nil:
 			return err
-		case there == nil:
-			own.text = nil
-		default:
-			own.text = there.text
+		case stored != nil && stored.Revision >= own.Revision:
+			return nil
 		}
+		own.text = cmp.Or(stored, &entry{}).text // write replaces the value only if it still has this text
 		return own.write(ctx, s.bucket)
 	})
 }

@@ -28,11 +28,7 @@ func (s *store) announce(ctx context.Context, c change) (at int64, err error) {
 		if c.At = time.Now().UnixMicro(); len(list) > 0 {
 			c.At = max(c.At, list[len(list)-1].At+1)
 		}
-		text, err := json.Marshal(changeList{append(list[max(0, len(list)+1-maxChanges):], c)})
-		if err != nil {
-			return err
-		}
-		return cas.Swap(ctx, s.bucket, []byte(changesKey), old, text, 0)
+		return cas.SwapJSON(ctx, s.bucket, []byte(changesKey), old, changeList{append(list[max(0, len(list)+1-maxChanges):], c)}, 0)
 	})
 	if err == nil {
 		s.own = append(s.own, c)

@@ -100,11 +100,7 @@ func (b *book) write(ctx context.Context, traces []Trace) error {
 		p = page{Number: p.Number + 1}
 	}
 	p.Traces = append(p.Traces, traces...)
-	text, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
-	return cas.Swap(ctx, b.bucket, []byte(b.queue), old, text, keep)
+	return cas.SwapJSON(ctx, b.bucket, []byte(b.queue), old, p, keep)
 }
 
 func (b *book) keyOf(number int) string { return b.queue + "/" + strconv.Itoa(number%maxPages) }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // This file counts and folds the messages of a tree.
@@ -206,9 +208,7 @@ func (b *branch) take(m *message) *branch {
 	if m.Began.Before(own.Began) {
 		own.Began = m.Began
 	}
-	if m.Ended.After(own.Ended) {
-		own.Ended = m.Ended
-	}
+	own.Ended = clock.Later(own.Ended, m.Ended)
 	if m.ID != "" && len(own.Messages) < maxInGroup {
 		own.Messages = append(own.Messages, m.Message)
 	}

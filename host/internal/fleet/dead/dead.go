@@ -134,3 +134,15 @@ func (at Site) newGroups(queue string) *causes.Groups {
 	q := c.Queues[queue]
 	return &causes.Groups{Customer: func(l drivers.DeadLetter) string { return at.Owners.Letter(c, &q, l) }}
 }
+
+// SpareLetters is how many letters more than dead.max a broker takes. They absorb a burst until the hosts have made room.
+const SpareLetters = 8192
+
+// BrokerBound returns the most dead letters that the broker of a queue is to keep, or 0 for any number.
+func BrokerBound(c *config.Config, q config.Queue) int {
+	// Hosts cannot make room on a broker without buckets, because it cannot list its dead letters. The memory broker has its own bound.
+	if kind := c.Brokers[q.Broker].Kind; len(c.Plans) == 0 || q.DeadMax == 0 || !kind.Values || kind.Volatile {
+		return q.DeadMax
+	}
+	return q.DeadMax + SpareLetters
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -102,15 +103,8 @@ func (l *ReplayLog) After(read map[string]int) ReplayNews {
 
 // WatchReplays reads the logs of the other hosts while batches wait for results, until ctx ends.
 func (bs *Batches) WatchReplays(ctx context.Context, at Site) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	read := map[string]int{}
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for range clock.Every(ctx, time.Second) {
 		if !bs.awaited() {
 			continue
 		}

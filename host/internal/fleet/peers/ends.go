@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -81,14 +82,7 @@ func (e *Ends) ids() map[string][]string {
 
 // Watch regularly asks the other hosts whether the awaited messages have ended, until ctx ends.
 func (e *Ends) Watch(ctx context.Context, l Lookup) {
-	tick := time.NewTicker(2 * endTick)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for range clock.Every(ctx, 2*endTick) {
 		var asking sync.WaitGroup // ask about all queues concurrently, so that a silent host delays them only once
 		for queue, ids := range e.ids() {
 			asking.Go(func() { e.ask(ctx, l, queue, ids) })

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
@@ -56,10 +57,7 @@ func (f *Follower) Changed(s State) {
 		}
 	}
 	f.seen = seen
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	chans.Ring(f.wake)
 }
 
 // Run applies the changes of the shared state until ctx ends.

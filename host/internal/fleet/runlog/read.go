@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
@@ -47,9 +48,7 @@ func (runs Runs) Read(ctx context.Context, q Query) (Page, error) {
 		page: Page{Items: []Line{}, Now: began.UTC()}}
 	f := ledger.Filter{Queue: q.Queue, Job: q.Job, ID: q.ID, Customer: q.Customer, Since: q.Since,
 		Logged: true, Level: lowest.String(), Running: true, Limit: min(r.wanted+1, pageRuns), MaxResult: 1}
-	if q.Active.After(f.Since) {
-		f.Since = q.Active
-	}
+	f.Since = clock.Later(f.Since, q.Active)
 	// A run that has ended after Until can have earlier lines. Most runs are short, so the periods just after it come first.
 	ends := []time.Time{{}}
 	if !q.Until.IsZero() {
@@ -59,9 +58,7 @@ func (runs Runs) Read(ctx context.Context, q Query) (Page, error) {
 		if err := r.read(ctx, runs, f); err != nil {
 			return Page{}, err
 		}
-		if f.Before.After(f.Since) {
-			f.Since = f.Before
-		}
+		f.Since = clock.Later(f.Since, f.Before)
 	}
 	return r.page, nil
 }

@@ -35,7 +35,7 @@ func (h *Host) indexDead(ctx context.Context, queues []operations.QueueStatus, e
 // ForgetCauses drops what this host has read of dead letters that may be a customer's.
 func (h *Host) ForgetCauses(customer string) {
 	h.Batches.ForgetTexts(func(job string) bool { // the letters of the operator's own jobs can be any customer's
-		owner := h.Shipping.Owners.Of(job)
+		owner := h.shipping.Owners.Of(job)
 		return !owner.Exists() || owner.Customer == customer || owner.Earlier == customer
 	})
 	for _, index := range h.dead {

@@ -14,7 +14,7 @@ import (
 
 // planOf returns the plan of a job's handler, or "".
 func (h *Host) planOf(job string) string {
-	p, _ := h.Shipping.Plugins.Acquire(job)
+	p, _ := h.shipping.Plugins.Acquire(job)
 	if p == nil {
 		return ""
 	}
@@ -30,7 +30,7 @@ func (h *Host) countVersion(job string, ok bool) {
 	}
 	// Customers can have any number of first versions refused, whose plan is not known.
 	mayBeCustomers := !h.Worker.HasHandler(job) && len(h.Config().Plans) > 0
-	if h.planOf(job) == "" && !h.Metrics.Names(job) && (mayBeCustomers || h.Shipping.Plugins.Len() > metrics.MaxJobs) {
+	if h.planOf(job) == "" && !h.Metrics.Names(job) && (mayBeCustomers || h.shipping.Plugins.Len() > metrics.MaxJobs) {
 		job = metrics.Other
 	}
 	if ok {
@@ -79,7 +79,7 @@ func (s scraped) QueueStates(ctx context.Context) []metrics.QueueState {
 
 // HandlerStates implements metrics.Source.
 func (s scraped) HandlerStates() []metrics.HandlerState {
-	all := s.Shipping.Plugins.Status()
+	all := s.shipping.Plugins.Status()
 	states := make([]metrics.HandlerState, len(all))
 	for i, p := range all {
 		states[i] = metrics.HandlerState{Job: p.Job, State: strings.ToLower(p.State.String()), Dialect: string(p.Dialect),

@@ -155,10 +155,10 @@ func (h *Host) Overview(ctx context.Context) Overview {
 		o.Queues = append(o.Queues, QueueOverview{QueueStatus: s, Running: m.Running(), Ended: peers.Ended(own),
 			Rate: all.Rates[s.Queue], Jobs: own.Jobs})
 	}
-	for _, s := range h.Shipping.Plugins.Status() {
+	for _, s := range h.shipping.Plugins.Status() {
 		f, _ := h.Worker.LastFailure(s.Job)
 		handler := HandlerOverview{Status: s, LastError: f.Text, LastErrorAt: f.At.UTC()}
-		if c := h.Shipping.Canary(s.Job); c != nil {
+		if c := h.shipping.Canary(s.Job); c != nil {
 			handler.CanaryPercent = c.Percent
 		}
 		o.Handlers = append(o.Handlers, handler)

@@ -3,12 +3,17 @@ package status
 import (
 	"context"
 	"fmt"
+	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/disk"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -37,7 +42,7 @@ func WithoutHost(ctx context.Context, o *operations.Operations) ([]problems.Prob
 
 // Problems lists the problems of all hosts, the most urgent first.
 func (h *Host) Problems(ctx context.Context) ([]problems.Problem, error) {
-	h.Shipping.Audit(ctx)
+	h.shipping.Audit(ctx)
 	others := peers.Take(ctx, h.Peers, h.Report())
 	h.states.expire()
 	queues, away := h.brokerStates(ctx)
@@ -85,7 +90,7 @@ func queueProblems(queues []operations.QueueStatus, away map[string]error) (all 
 
 // ownProblems lists what only this host can know. away has the errors of the brokers that did not answer.
 func (h *Host) ownProblems(away map[string]error) []problems.Problem {
-	all := slices.Concat(ofHandlers(h.Worker, h.refusedAt), h.stuckProblems(away), ofDatabases(h.Resources),
+	all := slices.Concat(ofHandlers(h.Worker, h.refusedAt), h.StuckProblems(away), ofDatabases(h.Resources),
 		h.Features().Problems(away), h.Stores.Problems(), h.Journals.Watch.Problems(), h.diskProblems())
 	for broker, err := range away {
 		all = append(all, problems.New(problems.BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
@@ -123,4 +128,41 @@ func ofDatabases(databases resources.Set) (all []problems.Problem) {
 		}
 	}
 	return all
+}
+
+// FullDisk returns an error if the disk of the data directory, the ledger or an embedded broker is full.
+func FullDisk(c *config.Config) error {
+	dirs := []string{c.Data}
+	if c.Ledger.Driver != "none" {
+		dirs = append(dirs, filepath.Dir(c.Ledger.Path))
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Brokers)) {
+		if dir := c.Brokers[name].Dir(); dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	for _, dir := range dirs {
+		if err := disk.Full(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// diskProblems reports a full disk, and a ledger that cannot write, for example because of a quota.
+func (h *Host) diskProblems() []problems.Problem {
+	const loss = "runs wait in memory, and are dropped when too many wait or the host stops"
+	var text string
+	c, trouble := h.Config(), ledger.TroubleOf(h.Ledger)
+	switch full := FullDisk(c); {
+	case full != nil && trouble.Err != nil:
+		text = fmt.Sprintf("%v. The ledger cannot write: %s", full, loss)
+	case full != nil:
+		text = full.Error()
+	case trouble.Err != nil:
+		text = fmt.Sprintf("the ledger cannot write to %s: %v; check its disk, quota and permissions. Until then, %s", c.Ledger.Path, trouble.Err, loss)
+	default:
+		return nil
+	}
+	return []problems.Problem{problems.New(problems.Disk, "", "", text, trouble.Since)}
 }

@@ -16,8 +16,8 @@ import (
 
 // Report is what this host tells others about itself.
 func (h *Host) Report() peers.Report {
-	r := peers.Report{Sections: h.sections.all(h.Config(), h.Shipping.Plugins), HostStatus: h.Status()}
-	r.Changing = peers.Changing(h.Shipping.Plugins.Status()) // read after the digests, so that it covers each change in them
+	r := peers.Report{Sections: h.sections.all(h.Config(), h.shipping.Plugins), HostStatus: h.Status()}
+	r.Changing = peers.Changing(h.shipping.Plugins.Status()) // read after the digests, so that it covers each change in them
 	r.Now = time.Now()
 	return r
 }
@@ -51,7 +51,7 @@ func (h *Host) Status() peers.HostStatus {
 		r.Queues = append(r.Queues, peers.HostQueue{Queue: name, Running: m.Running(), Jobs: m.Totals()})
 		r.Running += m.Running()
 	}
-	for _, s := range h.Shipping.Plugins.Status() {
+	for _, s := range h.shipping.Plugins.Status() {
 		if s.State == plugindir.Ready {
 			r.Handlers[s.Job] = s.Digest
 		}
@@ -74,7 +74,7 @@ func (h *Host) Unready(away map[string]error) []string {
 			anyJob = true
 			continue
 		}
-		p, state := h.Shipping.Plugins.Acquire(q.Handler)
+		p, state := h.shipping.Plugins.Acquire(q.Handler)
 		if p == nil {
 			why = append(why, fmt.Sprintf("queue %s: its handler %s is %s", name, q.Handler, state))
 			continue
@@ -82,7 +82,7 @@ func (h *Host) Unready(away map[string]error) []string {
 		p.Release()
 	}
 	ready := func(s plugindir.Status) bool { return s.State == plugindir.Ready }
-	if anyJob && !slices.ContainsFunc(h.Shipping.Plugins.Status(), ready) {
+	if anyJob && !slices.ContainsFunc(h.shipping.Plugins.Status(), ready) {
 		why = append(why, fmt.Sprintf("no handler serves: %s has no module that loads", h.Config().Plugins))
 	}
 	slices.Sort(why)

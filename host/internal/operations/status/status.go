@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/store/health"
@@ -25,16 +26,14 @@ import (
 // Host watches a running host. Its methods may be called concurrently.
 type Host struct {
 	*operations.Operations
-	Version string
-	Started time.Time
-	Metrics *metrics.Metrics
-	Limits  map[string]*limit.Limiter // by broker
-	// The host sets these two when it has opened them.
-	Shipping  *shipping.Shipper
-	Resources resources.Set
-	// Stopping is true once the host drains.
-	Stopping atomic.Bool
+	Version   string
+	Started   time.Time
+	Metrics   *metrics.Metrics
+	Limits    map[string]*limit.Limiter // by broker
+	Resources resources.Set             // nil until the host has opened them
+	Stopping  atomic.Bool               // true once the host drains
 
+	shipping *shipping.Shipper
 	states   stateCache
 	sections sectionCache
 	dead     map[string]*dead.Index // by queue
@@ -54,8 +53,13 @@ func New(o *operations.Operations, version string) *Host {
 	h.Metrics.WatchDatabases(h.databaseStates)
 	h.Metrics.ExpectEvents(events.Dead, events.Rejected, events.Stalled, events.Reloaded, events.LeaseLost, events.Cancelled)
 	h.expectRuns(metrics.Unknown)
-	h.Metrics.Watch(scraped{h})
 	return h
+}
+
+// AddFeatures must be called when the features are open.
+func (h *Host) AddFeatures() {
+	h.shipping = feature.Of[shipping.Shipper](h.Features())
+	h.Metrics.Watch(scraped{h})
 }
 
 // AddQueue must be called for each queue before the host runs.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -23,15 +24,8 @@ const lookEvery = 5 * time.Second
 func (h *Host) WatchProgress(ctx context.Context) {
 	var counting sync.WaitGroup
 	defer counting.Wait()
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
 	var logged map[string]problems.Problem
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for range clock.Every(ctx, lookEvery) {
 		for queue := range h.intakes {
 			if h.intake(queue).WantsCounts() {
 				counting.Go(func() { h.countIdle(ctx, queue) })
@@ -65,7 +59,7 @@ func (h *Host) counted(queues []operations.QueueStatus) {
 // logStuck logs how the problems differ from the ones before, and returns them by id.
 func (h *Host) logStuck(before map[string]problems.Problem) map[string]problems.Problem {
 	now := map[string]problems.Problem{}
-	for _, p := range h.stuckProblems(nil) {
+	for _, p := range h.StuckProblems(nil) {
 		now[p.ID] = p
 		if _, old := before[p.ID]; !old {
 			h.Logger().Warn("stuck", logkey.Queue, p.Queue, logkey.Job, p.Job, logkey.Reason, p.Text)
@@ -87,8 +81,8 @@ func (h *Host) intake(queue string) *health.Intake {
 	return in
 }
 
-// stuckProblems lists what does not get on at this host. It leaves out brokers that are away, which are a problem already.
-func (h *Host) stuckProblems(away map[string]error) (all []problems.Problem) {
+// StuckProblems lists what does not get on at this host. It leaves out brokers that are away, which are a problem already.
+func (h *Host) StuckProblems(away map[string]error) (all []problems.Problem) {
 	add := func(queue, prefix string, stops []health.Stop) {
 		for _, s := range stops {
 			p := problems.New(problems.Stuck, queue, s.Job, prefix+s.What, s.Since.UTC()) // the same problem, whatever the latest cause is

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -271,12 +272,7 @@ func (f *fair) dispatch() {
 }
 
 // wakeFetch needs no lock.
-func (f *fair) wakeFetch() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
-}
+func (f *fair) wakeFetch() { chans.Ring(f.wake) }
 
 // setAsideLargest moves the messages of the largest customers to their subqueues, until the host holds so few messages
 // that the queue may receive again.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/limit"
 )
@@ -68,9 +69,7 @@ func (m *Message) Status() Status {
 	if s := m.fairEntry.Load(); s != nil {
 		if first := s.c.status.Load(); first != nil && first.Why != Turn {
 			status.Why = first.Why
-			if first.Since.After(status.Since) {
-				status.Since = first.Since
-			}
+			status.Since = clock.Later(status.Since, first.Since)
 		}
 	}
 	return status

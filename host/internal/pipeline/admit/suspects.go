@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
@@ -106,8 +107,5 @@ func (s *suspects) remove(m *Message) {
 	}
 	m.counted = false
 	s.waiting.Add(-1)
-	select {
-	case s.fewer <- struct{}{}:
-	default:
-	}
+	chans.Ring(s.fewer)
 }

@@ -1,6 +1,7 @@
 package kept
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -125,9 +126,7 @@ func (b *shared) size(ctx context.Context) (size drivers.BucketSize, err error) 
 	if errors.Is(err, drivers.ErrUnsupported) || errors.Is(err, drivers.ErrNotFound) {
 		err = nil
 	}
-	if size.MaxBytes == 0 {
-		size.MaxBytes = b.max
-	}
+	size.MaxBytes = cmp.Or(size.MaxBytes, b.max)
 	return size, err
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/largest"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -74,7 +75,7 @@ func (b *shared) giveWay(ctx context.Context, bytes int64) (freed bool, err erro
 		seen: map[listed]bool{}}
 	defer func() {
 		b.listLater(s.stay)
-		signal(b.written)
+		chans.Ring(b.written)
 	}()
 	for s.wanted > 0 && page < b.next {
 		if page, err = b.sortPages(ctx, &s, page); err != nil {

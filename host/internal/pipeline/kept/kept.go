@@ -22,6 +22,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -135,7 +136,7 @@ func (s *Store) write(entries []entry) error {
 	s.warn("the store does not take the results of messages; until it does, only this host has them", storeErr)
 	s.noteOutage(storeErr)
 	s.away.Store(true)
-	signal(s.wentAway)
+	chans.Ring(s.wentAway)
 	return nil
 }
 
@@ -166,14 +167,6 @@ func (s *Store) noteOutage(err error) {
 
 func (s *Store) warn(text string, err error) {
 	s.warnings.Do(func() { s.o.Logger.Warn(text, logkey.Error, err) })
-}
-
-// signal leaves a token in a channel with room for one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Run does a host's work in the background, until ctx ends.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -123,7 +124,7 @@ func (b *shared) put(entries []entry, writeTime time.Duration) (err error) {
 	if many { // a command has no goroutine that lists them
 		return b.flush()
 	}
-	signal(b.written)
+	chans.Ring(b.written)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -39,7 +40,7 @@ func (s *Store) Watch(r Ref) (pause func(ctx context.Context), stop func()) {
 	w.mu.Lock()
 	w.waiting[k] = append(w.waiting[k], woken)
 	w.mu.Unlock()
-	signal(w.arrived)
+	chans.Ring(w.arrived)
 	pause = func(ctx context.Context) {
 		longest := pollEvery
 		if w.watched.Load() {
@@ -83,7 +84,7 @@ func (w *waiters) release(k key) {
 
 func (w *waiters) wakeLocked(k key) {
 	for _, woken := range w.waiting[k] {
-		signal(woken)
+		chans.Ring(woken)
 	}
 }
 

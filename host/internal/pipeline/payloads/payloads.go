@@ -85,8 +85,8 @@ type masked struct {
 	message *ledger.Message
 }
 
-// maskEarly masks a customer's message in its own slot, also if it ends without a run. One goroutine describes the attempts of all
-// customers, and must not wait for a long search.
+// maskEarly masks the message of a plan's handler in the goroutine that runs the message, also if it ends without a run. Masking can
+// be slow, and later it would hold up the one goroutine that writes the rows of all customers.
 func (k *keeper) maskEarly(a *stage.Attempt) *stage.End {
 	if a.Queue.Host.Config().Ledger.Payloads == 0 {
 		return nil

@@ -187,9 +187,7 @@ func (s *settler) retry() {
 // latest returns the latest time at which a settlement of the batch is given up.
 func latest(batch []settlement) (t time.Time) {
 	for _, one := range batch {
-		if one.until.After(t) {
-			t = one.until
-		}
+		t = clock.Later(t, one.until)
 	}
 	return t
 }

@@ -1,6 +1,9 @@
 // Package capability is the contract between the engine and what handlers can do outside their memory. Each capability is
 // a package below this one that describes itself in a Kind. Records, durable runs, compare, test, metrics, spans, inspect
 // and the page work on that description.
+//
+// Guests reach a new capability through call_start, so no interpreter changes. List its calls in abi/ABI.md, and give the suite in
+// builtin a way to make it hold memory (hoards). If a durable run cannot resume it, say why in NotDurable.
 package capability
 
 import (

@@ -6,6 +6,7 @@ package cas
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"math/rand/v2"
 	"time"
@@ -54,6 +55,15 @@ func Swap(ctx context.Context, b Bucket, key, old, value []byte, ttl time.Durati
 		return ErrConflict
 	}
 	return err
+}
+
+// SwapJSON is Swap for the JSON of a value.
+func SwapJSON(ctx context.Context, b Bucket, key, old []byte, value any, ttl time.Duration) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return Swap(ctx, b, key, old, text, ttl)
 }
 
 // Backoff waits before the next attempt. conflicts is the number of attempts that have failed so far, from 1.

@@ -17,7 +17,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// A bucket cannot list its keys, so an index names the cohorts. It is split into shards, which keeps its values small. Released
+// An index names the cohorts, so hosts need not list the bucket. It is split into shards, which keeps its values small. Released
 // hosts know only the few main shards. When these are full, cohorts spill into many others, which hosts read only then.
 const (
 	mainShards  = 8

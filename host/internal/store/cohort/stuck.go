@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -40,15 +41,8 @@ func (w *sweeper) patience(ctx context.Context, h *head) (time.Duration, error) 
 
 // tellHeld delays the end of each cancelled cohort while this host holds members of it. It runs until ctx ends.
 func (s *Store) tellHeld(ctx context.Context) {
-	tick := time.NewTicker(busyTick)
-	defer tick.Stop()
 	var before map[string]bool
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for range clock.Every(ctx, busyTick) {
 		held := s.o.Held()
 		for id := range held {
 			if !before[id] { // most members end sooner

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -43,16 +44,9 @@ func (s *Store) Run(ctx context.Context) {
 	defer telling.Wait()
 	telling.Go(func() { s.tellHeld(ctx) })
 	w := &sweeper{o: &s.o, store: s, losses: map[life]loss{}, surveys: map[string]survey{}}
-	tick := time.NewTicker(busyTick)
-	defer tick.Stop()
 	var last time.Time
 	failed := false
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for range clock.Every(ctx, busyTick) {
 		if !s.active.Swap(false) && time.Since(last) < idleTick {
 			continue
 		}

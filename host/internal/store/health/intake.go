@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 const (
@@ -124,7 +125,7 @@ func (in *Intake) AppendStop(all []Stop) []Stop {
 	if stop.Cause == "" {
 		stop.Cause = "the broker hands out none, and names no reason"
 	}
-	blamed := later(c.first, in.starved)
+	blamed := clock.Later(c.first, in.starved)
 	// Where counts are cheap, a second one shows that the message has not only just come.
 	confirmed := !in.exact || in.counted.Sub(in.waits) >= countEvery
 	switch {
@@ -135,11 +136,4 @@ func (in *Intake) AppendStop(all []Stop) []Stop {
 		return all
 	}
 	return append(all, stop)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

@@ -113,11 +113,7 @@ func (c *Counters) drawShared(ctx context.Context, b bound, least int, run strin
 		if !changed {
 			return nil
 		}
-		text, err := json.Marshal(shared)
-		if err != nil {
-			return err
-		}
-		return cas.Swap(ctx, c.store, key, old, text, keep)
+		return cas.SwapJSON(ctx, c.store, key, old, shared, keep)
 	})
 	return shared, room, err
 }

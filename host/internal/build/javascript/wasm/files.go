@@ -2,6 +2,7 @@ package wasm
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -111,9 +112,7 @@ func (f *Finder) addFile(name, written, by string) error {
 // relative to, so locate tries the likely folders and then searches for the base name.
 func (f *Finder) locate(written, source string) []string {
 	root := f.PackageOf(source)
-	if root == "" {
-		root = f.Project
-	}
+	root = cmp.Or(root, f.Project)
 	places := []string{filepath.Dir(source), root, f.Project, filepath.Dir(f.Dir)}
 	for dir := source; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		places = append(places, filepath.Join(filepath.Dir(dir), "node_modules"))

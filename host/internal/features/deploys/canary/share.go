@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 )
@@ -165,8 +166,5 @@ func (p *place) leave() {
 		u.running--
 		p.s.used[n.name] = u
 	}
-	select {
-	case p.s.freed <- struct{}{}:
-	default:
-	}
+	chans.Ring(p.s.freed)
 }

@@ -4,7 +4,7 @@
 // accepts only newer ones. If the store has an older record, a forged one or none, the host writes its own record back.
 // It leaves a later record alone if that names another key, and withholds the job's messages.
 //
-// A bucket cannot be listed, so the records are spread over 256 values, the shards. Hosts poll only one more value, the
+// The records are spread over 256 values, the shards, so a host reads them all in few requests. Hosts poll only one more value, the
 // bell, which says which shards have changed. The bell needs no seal, because it only makes hosts read.
 package catalog
 

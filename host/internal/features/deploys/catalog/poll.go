@@ -82,11 +82,7 @@ func (c *Catalog) ring(ctx context.Context, s shard) error {
 			return err
 		}
 		b[s] = rand.Text()[:8]
-		text, err := json.Marshal(b)
-		if err != nil {
-			return err
-		}
-		return cas.Swap(ctx, c.o.Bucket, []byte(bellKey), old, text, 0)
+		return cas.SwapJSON(ctx, c.o.Bucket, []byte(bellKey), old, b, 0)
 	})
 }
 

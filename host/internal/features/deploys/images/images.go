@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/logkey"
 	"github.com/guesthand/guesthand/host/perms"
@@ -249,15 +250,8 @@ func (s *Store) Used() int64 {
 
 // Run sweeps until ctx ends. exists reports whether a job has a handler, or is about to get one.
 func (s *Store) Run(ctx context.Context, exists func(job string) bool) {
-	tick := time.NewTicker(sweepEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			s.sweep(now, exists)
-		}
+	for now := range clock.Every(ctx, sweepEvery) {
+		s.sweep(now, exists)
 	}
 }
 

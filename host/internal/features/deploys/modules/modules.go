@@ -128,11 +128,7 @@ func (s *Store) edit(ctx context.Context, edit func([]looseEnd) []looseEnd) erro
 		if err != nil {
 			return err
 		}
-		text, err := json.Marshal(edit(all))
-		if err != nil {
-			return err
-		}
-		return cas.Swap(ctx, s.Board, []byte(looseKey), old, text, 0)
+		return cas.SwapJSON(ctx, s.Board, []byte(looseKey), old, edit(all), 0)
 	})
 }
 

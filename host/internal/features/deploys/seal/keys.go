@@ -30,7 +30,7 @@ func (ks Keys) Open(name string, s Sealed, v any) error {
 	return ErrForeign
 }
 
-// Unmarshal is Key.Unmarshal for a value of any of the keys.
+// Unmarshal is Open for what Key.Marshal has returned.
 func (ks Keys) Unmarshal(name string, text []byte, v any) error {
 	var s Sealed
 	if json.Unmarshal(text, &s) != nil {

@@ -66,11 +66,7 @@ func (k Key) Marshal(name string, v any) ([]byte, error) {
 
 // Unmarshal reads what Marshal has returned. The errors are those of Open.
 func (k Key) Unmarshal(name string, text []byte, v any) error {
-	var s Sealed
-	if json.Unmarshal(text, &s) != nil {
-		return ErrForeign
-	}
-	return k.Open(name, s, v)
+	return Keys{k}.Unmarshal(name, text, v)
 }
 
 func (k Key) mac(name string, value []byte) string {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/canary"
@@ -108,14 +109,7 @@ func (f *following) mark(job string) {
 	f.marking.Lock()
 	f.marked[job] = true
 	f.marking.Unlock()
-	signal(f.wake)
-}
-
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
+	chans.Ring(f.wake)
 }
 
 // follow assigns the versions of all marked jobs. It does not wait for their loads.

@@ -38,11 +38,7 @@ func reseal(ctx context.Context, b cas.ReadBucket, keys seal.Keys, key string) e
 	if !changed {
 		return nil
 	}
-	text, err := json.Marshal(sealed)
-	if err != nil {
-		return err
-	}
-	return cas.Swap(ctx, b, []byte(key), old, text, 0)
+	return cas.SwapJSON(ctx, b, []byte(key), old, sealed, 0)
 }
 
 // Withheld reports whether the messages of a job must wait, because this host cannot authenticate the job's newest record.

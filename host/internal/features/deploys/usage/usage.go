@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 )
 
@@ -48,9 +49,7 @@ func (m Modules) Add(digest string, u Usage) {
 	for i, n := range u.Lengths {
 		sum.Lengths[i] += n
 	}
-	if u.Wakes.After(sum.Wakes) {
-		sum.Wakes = u.Wakes
-	}
+	sum.Wakes = clock.Later(sum.Wakes, u.Wakes)
 	m[digest] = sum
 }
 

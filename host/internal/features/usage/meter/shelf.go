@@ -103,7 +103,7 @@ func BucketOptions() drivers.BucketOptions {
 // maxRecords is how many records a day can have in a Store. Each start of a host that runs anything makes one.
 const maxRecords = 20_000
 
-// Store is the Shelf at a broker that hosts share. A bucket cannot list its keys, so each day has a list of its records.
+// Store is the Shelf at a broker that hosts share. Each day has a list of its records, so a report reads only its own days.
 type Store struct {
 	Broker string
 	Bucket cas.ReadBucket

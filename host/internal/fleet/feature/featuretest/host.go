@@ -54,7 +54,7 @@ func (s *Site) Start(name string, texts ...string) *Host {
 	}
 	h := &Host{Log: &stagetest.Log{}, site: s, name: name}
 	o := host.Options{Config: c, Logger: h.Log.Logger(), Version: "test"}
-	*runtag.Of(&o) = runtag.Host{Name: name, Directory: runtag.Directory{Polled: true}}
+	*runtag.Of(&o) = runtag.Host{Name: name, Polled: true}
 	h.Host = stagetest.Must(host.New(t.Context(), o))(t)
 	h.api = admin.NewServer(h.Host, c.Admin, o.Logger)
 	listener := newPipes()

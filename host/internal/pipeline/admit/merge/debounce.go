@@ -9,9 +9,9 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// A broker gives out numbers again after a restore. So a message is not taken for older than one with a higher number if it was
-// sent much later. It takes a minute, because a message from a transaction has the time at which that transaction began. A second
-// is enough if a host had already seen the other message by then.
+// After a restore, a broker reuses its message numbers. So a message with a lower number still counts as newer if it was sent this
+// much later. The margin is a minute, because a message from a transaction has the time at which that transaction began. It is a
+// second if a host had already seen the other message when this one was sent.
 const (
 	renumbered     = time.Minute
 	renumberedSeen = time.Second

@@ -173,11 +173,7 @@ func decode(key, value []byte, entry any) error {
 }
 
 func (s *Store) write(ctx context.Context, key, old []byte, entry any, keep time.Duration) error {
-	value, err := json.Marshal(entry)
-	if err != nil {
-		return err
-	}
-	return cas.Swap(ctx, s.bucket, key, old, value, keep)
+	return cas.SwapJSON(ctx, s.bucket, key, old, entry, keep)
 }
 
 // until returns the answer for a message that may run from due on. now must be the time of the decision: with a later

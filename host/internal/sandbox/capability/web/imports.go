@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -191,9 +192,7 @@ func ExtismRequest(r capability.Run, head, body []byte) (*capability.Answer, err
 		return nil, fmt.Errorf("%w: %w", capability.ErrMalformed, err)
 	}
 	c := capability.Call{Name: strings.ToUpper(in.Method), Target: in.URL, Header: http.Header{}, Body: body}
-	if c.Name == "" {
-		c.Name = http.MethodGet
-	}
+	c.Name = cmp.Or(c.Name, http.MethodGet)
 	for name, value := range in.Headers {
 		c.Header.Set(name, value)
 	}
