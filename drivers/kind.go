@@ -103,7 +103,7 @@ type OpenOptions struct {
 
 // Source follows the credentials of a broker while the broker is open.
 type Source interface {
-	// Current returns the broker's settings, with the present values of those that are a Setting.Login. It reads files, and
+	// Current returns the broker's settings, with the present values of each Setting.Login. It reads files, and
 	// returns the last values while one cannot be read. It may be called concurrently. The caller must not change the result.
 	Current() Settings
 }

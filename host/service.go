@@ -89,7 +89,7 @@ type (
 	QueueStatus = operations.QueueStatus
 	// Target selects among the messages of a queue that have the same id.
 	Target = worker.Target
-	// Signalled says what a signal has done: the ids of the messages that Waited, those that were NotWoken, and Why.
+	// Signalled says what a signal has done: the ids of the messages that Waited, the ids of the NotWoken ones, and Why.
 	Signalled = operations.Signalled
 )
 

@@ -15,7 +15,7 @@ import (
 
 // The fields of these types are those of /v1/overview in docs/reference/api.md.
 type (
-	// Overview is what the page shows first. What it says about other hosts is a few seconds old.
+	// Overview is what the page shows first. Its figures of other hosts are a few seconds old.
 	Overview = status.Overview
 	// QueueOverview is a queue with what the hosts run of it.
 	QueueOverview = status.QueueOverview

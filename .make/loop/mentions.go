@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// A test must name a file to read it. So a search of the test's strings finds what it reads, and nobody has to keep a list.
+// A test must name a file to read it. So a search of the test's strings finds what it reads, without a list to keep.
 // The search also finds names in mere messages. That only makes a package run more often.
 
 // mentions are the names of prose and of test files in some texts.

@@ -26,7 +26,7 @@ func (p *passes) reuseFor(part *part, env []string) *reuse {
 	return &reuse{passes: p, part: part, env: env, due: map[string]pass{}}
 }
 
-// divide returns the packages that have to run, and the folders of those that have a pass.
+// divide returns the packages that have to run, and the folders of the packages that have a pass.
 func (u *reuse) divide(r *runner, chosen []chosenPackage) (due []chosenPackage, reused []string) {
 	if u == nil {
 		return chosen, nil

@@ -97,7 +97,7 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 }
 
 // checkMovable refuses a stream whose readers would get messages a second time. Move publishes all stored messages again, and
-// consumers start anew on the target. Only users create such streams.
+// consumers start from scratch on the target. Only users create such streams.
 func (d *Driver) checkMovable(ctx context.Context, s *jetstream.StreamInfo) error {
 	const remedy = "move it with nats stream backup and restore, which keep its consumers, and then delete it here"
 	c := s.Config

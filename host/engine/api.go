@@ -15,7 +15,7 @@
 // An interpreter starts once without a name, settings and secrets, and that memory is the base of all scripts (base.go). A module with
 // samples gets a second, warm image, which messages use while the database confirms what it has kept. A worker instance has no
 // image, but one Call for its whole life, and a goroutine between messages. line.go decides how many such instances there are, and
-// holdings.go replaces a shared instance that nears a limit. random.go makes the random numbers of a start anew for each message.
+// holdings.go replaces a shared instance that nears a limit. random.go replaces the random numbers of a start for each message.
 package engine
 
 import (

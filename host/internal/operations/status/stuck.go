@@ -15,7 +15,7 @@ import (
 )
 
 // A broker may answer while nothing gets done. This file collects what package health says about that. It does not
-// change Alive or Unready: a restart does not mend a broker, and a host without traffic could not even be asked.
+// change Alive or Unready: a restart does not fix a broker, and a host without traffic could not even be asked.
 
 // lookEvery is how often the host looks whether its queues get on.
 const lookEvery = 5 * time.Second

@@ -55,7 +55,7 @@ func TestCommandsReadWhatTheHostHasOnItsDisk(t *testing.T) {
 
 	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
 	if removed := stagetest.Must(shipping.Deployed(t.Context(), &c))(t)["job"]; removed == nil || removed.Read != nil {
-		t.Errorf("a removed job has %+v, want an empty assignment, which keeps its file from serving", removed)
+		t.Errorf("a removed job has %+v, want an empty assignment, so that its file does not serve", removed)
 	}
 	c.Store.Handlers = false
 	stagetest.Equal(t, "the jobs without the store", len(stagetest.Must(shipping.Deployed(t.Context(), &c))(t)), 0)
