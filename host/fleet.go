@@ -42,7 +42,7 @@ func (h *Host) readShared(ctx context.Context) {
 
 // answer answers another host.
 func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
-	var q ask.Question
+	q := ask.Question{Text: text}
 	if err := json.Unmarshal(text, &q); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 	case q.Runs != nil, q.Waiting != nil, q.Last != nil:
 		return h.ops.Lookup().Answer(ctx, q)
 	}
-	if answer, err := h.Features().Answer(ctx, text); answer != nil || err != nil {
+	if answer, err := h.Features().Answer(ctx, &q); answer != nil || err != nil {
 		return answer, err
 	}
 	return nil, fmt.Errorf("this version does not know the question %s", text)

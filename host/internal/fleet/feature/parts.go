@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -116,10 +117,10 @@ func Answers[Q any](answer func(context.Context, Q) (any, error)) func(context.C
 }
 
 // Answer returns the first answer of a Part.Answer, or nil.
-func (parts Parts) Answer(ctx context.Context, q json.RawMessage) (any, error) {
+func (parts Parts) Answer(ctx context.Context, q *ask.Question) (any, error) {
 	for _, p := range parts {
 		if p.Answer != nil {
-			if answer, err := p.Answer(ctx, q); answer != nil || err != nil {
+			if answer, err := p.Answer(ctx, q.Text); answer != nil || err != nil {
 				return answer, err
 			}
 		}

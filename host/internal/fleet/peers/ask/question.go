@@ -1,6 +1,7 @@
 package ask
 
 import (
+	"encoding/json"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -31,8 +32,8 @@ type Question struct {
 	Replayed map[string]int `json:"replayed,omitzero"`
 	// Origins tells the other hosts when causes of dead letters began, so that they record that in their ledgers.
 	Origins []ledger.Origin `json:"origins,omitempty"`
-	// Now is the time of the asking host.
-	Now time.Time `json:"now"`
+	Now     time.Time       `json:"now"` // the time of the asking host
+	Text    json.RawMessage `json:"-"`   // the question as it has arrived, for the features
 }
 
 // questionTime is how long a question may be on its way.
