@@ -24,6 +24,10 @@ const packageTimeout = "45m"
 // endToEndAtOnce is the number of end-to-end packages that run at a time. Each runs many hosts at once.
 const endToEndAtOnce = 2
 
+// lessCollecting lets Go's compiler and linker collect garbage less often, which saves them a fifth of their time. Test binaries
+// do not inherit it, because a host that finds GOGC leaves its collector alone.
+const lessCollecting = "GOGC=400"
+
 // groups divides packages into groups that run one after another. A group has one module. And the drivers' tests have short
 // leases, so they do not run beside the many processes of the end-to-end tests.
 func groups(p *part, chosen []chosenPackage) (all [][]chosenPackage) {
@@ -64,7 +68,12 @@ func (r *runner) runGroup(ctx context.Context, report *summary.Report, p *part, 
 	}
 	// Go's cache of results does not know the guests and servers that tests build and start, hence -count=1.
 	args := []string{"-C", group[0].module, "-count=1", "-p", strconv.Itoa(atOnce), "-exec", `"` + strings.Join(start, `" "`) + `"`}
-	return r.goTest(ctx, report, env, slices.Concat(args, p.Flags, importPaths(group))...)
+	return r.goTest(ctx, report, forBuilding(env), slices.Concat(args, p.Flags, importPaths(group))...)
+}
+
+// forBuilding returns env with lessCollecting, unless env has a GOGC of its own.
+func forBuilding(env []string) []string {
+	return append([]string{lessCollecting}, env...) // the last value of a variable counts
 }
 
 func importPaths(group []chosenPackage) (paths []string) {
@@ -119,7 +128,7 @@ func (r *runner) link(ctx context.Context, env []string, group []chosenPackage) 
 	}
 	c := command(ctx, "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", filepath.Join(r.work, "bin")+"/")
 	c.Args = append(c.Args, importPaths(missing)...)
-	c.Env = env
+	c.Env = forBuilding(env)
 	err := c.Run()
 	r.cpu.Add(int64(cpuTime(c.ProcessState)))
 	return err

@@ -39,6 +39,9 @@ tests = { a = ["TestShared/more"] }
 import ("os"; "testing")
 
 func ran(t *testing.T) {
+	if os.Getenv("GOGC") != "" {
+		t.Error("the test has the GOGC of the compiler")
+	}
 	f, _ := os.OpenFile(os.Getenv("LOG"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	f.WriteString(t.Name() + "\n")
 }
@@ -73,6 +76,7 @@ func newProject(t *testing.T, more ...map[string]string) project {
 	t.Chdir(t.TempDir())
 	t.Setenv("LOG", filepath.Join(p.outside, "log"))
 	t.Setenv("BROKEN", filepath.Join(p.outside, "broken"))
+	t.Setenv("GOGC", "")
 	t.Setenv("CI", "true")
 	t.Setenv("MAKEFLAGS", "")
 	for _, files := range append([]map[string]string{projectFiles}, more...) {

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/guesthand/guesthand/.make/summary"
@@ -70,6 +71,7 @@ func runPlanned(file string, args []string) (status int, err error) {
 	}
 	c := exec.Command(args[0], append(s.flags(), args[1:]...)...)
 	c.Stdout, c.Stderr = os.Stdout, os.Stderr
+	c.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool { return variable == lessCollecting })
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT) // go test asks a binary that hangs for its stacks
 	if err := c.Start(); err != nil {
