@@ -45,14 +45,22 @@ func (r *runner) ci(ctx context.Context) bool {
 	}()
 	// Many tests wait for their brokers, so the checks run meanwhile on the processors that are idle.
 	checked := make(chan checkResult, 1)
+	ahead, stopAhead := context.WithCancel(ctx)
+	defer stopAhead()
 	if needs[checks] == nil {
 		checked <- checkResult{}
 	} else {
-		go func() { checked <- check(ctx, passes, <-needs[checks]) }()
+		go func() {
+			checked <- check(ctx, passes, <-needs[checks])
+			compileAhead(ahead, all)
+		}()
 	}
 
 	for _, p := range slices.DeleteFunc(slices.Clone(all), func(p *part) bool { return p == checks }) {
 		need := <-needs[p]
+		if p.usesDetector() {
+			stopAhead()
+		}
 		switch {
 		case ctx.Err() != nil:
 		case need.err != nil:
