@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 )
@@ -60,8 +62,11 @@ func TestHandlersWithPackages(t *testing.T) {
 		}
 		return f
 	}
+	// This test takes longest, so it uses two processors. With more at once, a host could take too long to compile Python.
+	var running errgroup.Group
+	running.SetLimit(2)
 	for source, variable := range packageUsers {
-		t.Run(source, func(t *testing.T) {
+		compare := func(t *testing.T) {
 			packages := os.Getenv(variable)
 			if packages == "" {
 				t.Skipf("%s is not set: the packages need Node with npm, and Python with pip", variable)
@@ -70,8 +75,10 @@ func TestHandlersWithPackages(t *testing.T) {
 			want := seen(t, released, built)
 			expectBehaviour(t, "built by the release", want, seen(t, current, built))
 			expectBehaviour(t, "built again", want, seen(t, current, current.buildWithPackages(t, source, packages)))
-		})
+		}
+		running.Go(func() error { t.Run(source, compare); return nil })
 	}
+	check(t, running.Wait())
 }
 
 func (v *version) buildWithPackages(t *testing.T, source, packages string) []byte {
