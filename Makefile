@@ -220,9 +220,9 @@ soak-celery: ## send 11,000 tasks with Celery through Redis, kill the host 10 ti
 soak-random: ## make 100,000 ids with each known package on two hosts, and look for a repeat
 	@found=$$(.make/libraries random); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDs' -v $(E2E)/random
 
-soak-workers: ## run 10,000 messages, a deploy and a stop through worker instances in each language
-	@found=$$(.make/brokers && .make/libraries worker); eval "$$found"; GUESTHAND_SOAK=1 \
-		go test -count=1 -timeout 0 -run '^TestWorkerApplications$$' -v $(E2E)/instances
+soak-workers: ## run 10,000 messages, a deploy and a stop through worker instances in each language; kill jobs that enqueue others
+	@found=$$(.make/brokers && .make/libraries bullmq celery sql worker); eval "$$found"; GUESTHAND_SOAK=1 \
+		go test -count=1 -timeout 0 -run '^Test(WorkerApplications|.*Survive|RiverAndAsynq)$$' -v $(E2E)/instances $(E2E)/enqueue
 
 soak-clients: ## send 10,000 single messages with each client, while answers are lost and a host is killed
 	@found=$$(.make/brokers && .make/libraries sending moving); eval "$$found"; GUESTHAND_SOAK=1 \

@@ -86,6 +86,9 @@ func TestMembersThatAReleasedHostHasAdded(t *testing.T) {
 			headers: drivers.Header{abi.HeaderParent: {"p"}, tree.Header: {tree.Name("second")}}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && !tt.durable && !tt.sentLater {
+				t.Skip("-short: each case starts an interpreter twice, so one with each result is enough")
+			}
 			ctx, r := t.Context(), treeRig(t, fmt.Sprintln("durable =", tt.durable)+"[store]\nkey = 'file:store.key'\n")
 			if err := os.WriteFile(filepath.Join(r.dir, "store.key"), []byte("sixteen or more random characters"), 0o600); err != nil {
 				t.Fatal(err)

@@ -53,6 +53,9 @@ func resultOf(t *testing.T, m *engine.Module, in engine.Input) string {
 }
 
 func TestGoDrawsAtStart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
 	t.Parallel()
 	e := cachingEngine(t, engine.Options{})
 	for _, c := range []drawCase{
@@ -89,6 +92,9 @@ other.start(); start(); os.register_at_fork(after_in_child=start)
 def handle(m): assert threading.active_count() == 3 and other.is_alive()`
 
 func TestPythonDrawsAtStart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
 	t.Parallel()
 	e := cachingEngine(t, engine.Options{})
 	const key = "key = os.urandom(8); pid = os.getpid()\n"
@@ -116,6 +122,9 @@ func TestPythonDrawsAtStart(t *testing.T) {
 
 // Released hosts start an instance for each message of such a module, as a module does that was only loaded.
 func TestStoredRunsKeepTheirRandomNumbers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
 	t.Parallel()
 	e := cachingEngine(t, engine.Options{})
 	for _, name := range []string{"time", "copies"} {

@@ -331,6 +331,9 @@ func TestSuccessesAreDroppedFirst(t *testing.T) {
 }
 
 func TestOthersAreBoundedToo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only repeats one call until a store is large")
+	}
 	var log logBuffer
 	path := filepath.Join(t.TempDir(), "ledger.db")
 	l := open(t, func(o *ledger.Options) { o.Path, o.Logger = path, log.logger() })

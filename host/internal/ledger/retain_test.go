@@ -14,6 +14,9 @@ import (
 
 // Small batches become plain rows, and large ones blocks. In any mix of them, a full ledger keeps exactly its newest runs.
 func TestFullLedgerDeletesByAge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only repeats one call until a store is large")
+	}
 	type batches struct {
 		count, runs int
 		row         func(string) ledger.Row

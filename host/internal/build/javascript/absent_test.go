@@ -75,6 +75,9 @@ func (d differences) texts() (list, table string) {
 
 // After a change of the platform, run stdlib/build.sh, this test with -update, and stdlib/build.sh again.
 func TestNamesOfNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
 	update := flag.Lookup("update").Value.String() == "true"
 	found := differencesFromNode(t)
 	for owner, kinds := range found {

@@ -197,6 +197,9 @@ func TestResultsOutlastTheHostUntilTheyExpire(t *testing.T) {
 
 // The oldest results make room, also those of a host that has stopped.
 func TestFullStoreDropsTheOldest(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only repeats one call until a store is large")
+	}
 	for _, size := range []int{10, 20_000, 300_000} {
 		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			inBothPlaces(t, func(t *testing.T, shared *store) {

@@ -230,6 +230,9 @@ func TestManyOpenCohortsCostTheSameEach(t *testing.T) {
 }
 
 func TestSpilledCohortsAreListedAndExpire(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only repeats one call until a store is large")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const n = 400
 		w := newWorld(t)

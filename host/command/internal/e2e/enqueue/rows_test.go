@@ -18,12 +18,19 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// The job commits this many rows. Its worker is killed after each killEvery rows, 10 times, and its run hangs at the row hangAt.
+// The job commits this many rows, and its run hangs at the row hangAt.
 const (
-	rows      = 200
-	killEvery = 19
-	hangAt    = 100
+	rows   = 200
+	hangAt = 100
 )
+
+// killEvery returns after how many rows the worker is killed. That makes 3 kills, and 10 in a soak.
+func killEvery() int {
+	if sitetest.Soak() {
+		return 19
+	}
+	return 63
+}
 
 // application is a program whose job "rows" commits rows, enqueues a job for each, and then tells a server.
 type application struct {
@@ -47,7 +54,7 @@ func newWorld(t *testing.T, library string) *world {
 	w.db.Exec("CREATE TABLE items (n int PRIMARY KEY); CREATE TABLE followups (n int, id text, PRIMARY KEY (n, id))")
 	w.server = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		n, err := strconv.Atoi(r.URL.Path[1:])
-		if err == nil && (n%killEvery == 0 || n == hangAt) {
+		if err == nil && (n%killEvery() == 0 || n == hangAt) {
 			w.enqueued <- n
 			<-r.Context().Done()
 		}
@@ -93,7 +100,7 @@ func underOwnWorker(t *testing.T, app application) string {
 		return s.Launch(c)
 	}
 	worker := start()
-	for range rows/killEvery + 1 {
+	for range rows/killEvery() + 1 {
 		w.await("SELECT count(DISTINCT n) FROM followups", w.awaitCut(worker))
 		worker.Kill()
 		worker = start()
@@ -156,7 +163,7 @@ func underHost(t *testing.T, app application) string {
 		return host
 	}
 	host := start()
-	for range rows/killEvery + 1 {
+	for range rows/killEvery() + 1 {
 		if w.awaitCut(host) != hangAt { // otherwise the host ends the run at its timeout, and retries it
 			host.Kill()
 			host = start()
@@ -172,13 +179,13 @@ func compare(t *testing.T, app application) {
 	const once = "200 rows have 1"
 	own := underOwnWorker(t, app)
 	if got := underHost(t, app); got != own || own != once {
-		t.Errorf("follow-up jobs after 10 kills and a timeout: under the host %s; under %s %s; want %s", got, app.library, own, once)
+		t.Errorf("follow-up jobs after kills and a timeout: under the host %s; under %s %s; want %s", got, app.library, own, once)
 	}
 }
 
 func newProject(t *testing.T, file string) *sitetest.Site {
 	if testing.Short() {
-		t.Skip("it starts two workers 11 times each")
+		t.Skip("it starts two workers several times each")
 	}
 	s := sitetest.New(t, "")
 	if file != "" {
