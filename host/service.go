@@ -89,7 +89,7 @@ type (
 	QueueStatus = operations.QueueStatus
 	// Target selects among the messages of a queue that have the same id.
 	Target = worker.Target
-	// Signalled says what a signal has done: the ids of the messages that Waited, the ids of the NotWoken ones, and Why.
+	// Signalled lists the messages that Waited for a signal. NotWoken has the ones that the signal could not wake, and Why the reason.
 	Signalled = operations.Signalled
 )
 

@@ -234,7 +234,7 @@ func (s *store) wakeAll() {
 
 func (s *store) rouse(q *queue) {
 	delete(s.waiters, q)
-	chans.Ring(q.wake) // it was woken already
+	chans.Ring(q.wake)
 }
 
 // msgHeap is a heap of messages, which know their index in it.

@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
-// tlsConfig returns the configuration for one connection to a URL, or nil without TLS. The files take the place of the files that the
+// tlsConfig returns the configuration for one connection to a URL, or nil without TLS. The files take the place of those that the
 // URL names. Without a configuration, the library would trust the system's authorities from the start of the process.
 func tlsConfig(url string, files connect.TLSFiles) (*tls.Config, error) {
 	u, err := amqp.ParseURI(url)

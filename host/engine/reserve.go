@@ -42,7 +42,7 @@ func (g *memoryGate) hasWaiters() bool { return g.waiting.Load() > 0 }
 // wakeOne lets the run that has waited longest try again. It is called when another run has given up its instance.
 func (g *memoryGate) wakeOne() {
 	if g.hasWaiters() {
-		chans.Ring(g.freed) // no run is blocked at this moment
+		chans.Ring(g.freed) // it has no room, so this only wakes a run that is blocked now
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // Reloaded returns the configuration of a host that runs with old, after it has reloaded c. It also returns the changed keys: those
-// that are in force then, and the keys that need a restart.
+// that are in force then, and those that need a restart.
 func Reloaded(old, c *Config) (now *Config, applied, restart []string) {
 	applied, changed := Diff(old, c)
 	now = withLive(old, c)

@@ -53,7 +53,7 @@ type Row struct {
 	// CPU is the processor time of the run, with the start of an instance for it. It is 0 if it is unknown.
 	CPU time.Duration
 	// Tree identifies the tree of follow-up messages that the message belongs to. It is "" if an older host has run the message. It
-	// may also be "" for a message that has no parent, has sent nothing, and has succeeded in its first run.
+	// may also be "" for a message that is a tree of its own, and has succeeded in its first run.
 	Tree string
 	// Alias is Celery's id of a task that another task has sent.
 	Alias string

@@ -186,7 +186,7 @@ func onSignals(ctx context.Context, stop context.CancelFunc, signals <-chan os.S
 	for s := range signals {
 		switch {
 		case s == syscall.SIGHUP:
-			chans.Ring(reload) // a reload is already requested
+			chans.Ring(reload)
 		case ctx.Err() == nil:
 			first = time.Now()
 			log.Info("stopping; another signal ends the process at once", "signal", s.String())

@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// Host has what a test sets in a host.Options and so in a plugindir.Options, to run several hosts in one synctest bubble.
+// Host is for tests that run several hosts in one synctest bubble. The host passes it on from its Options to plugindir.Options.
 type Host struct {
 	// Name replaces host.WorkerName.
 	Name string

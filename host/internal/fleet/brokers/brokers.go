@@ -67,7 +67,7 @@ func New(c *config.Config, o drivers.OpenOptions, q drivers.QueueOptions) *Broke
 // Follow makes new connections use the logins of a reloaded configuration.
 func (b *Brokers) Follow(c *config.Config) { b.logins.Store(c) }
 
-// Health returns what is Known of a broker's troubles.
+// Health returns what is known of a broker's troubles.
 func (b *Brokers) Health(broker string) *Health { return &b.brokers[broker].Health }
 
 // Queue returns a queue by its configured name, and opens it first if necessary.

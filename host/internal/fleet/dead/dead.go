@@ -140,7 +140,7 @@ const SpareLetters = 8192
 
 // BrokerBound returns the most dead letters that the broker of a queue is to keep, or 0 for any number.
 func BrokerBound(c *config.Config, q config.Queue) int {
-	// Hosts cannot make room on a broker without buckets, because it cannot list its dead letters. The memory broker has its own bound.
+	// A broker without buckets cannot list its dead letters, so hosts cannot make room there. The memory broker has its own bound.
 	if kind := c.Brokers[q.Broker].Kind; len(c.Plans) == 0 || q.DeadMax == 0 || !kind.Values || kind.Volatile {
 		return q.DeadMax
 	}
