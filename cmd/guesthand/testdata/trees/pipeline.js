@@ -24,8 +24,6 @@ const jobs = {
   },
   hang: () => new Promise((done) => setTimeout(done, 240_000)),
   poll: () => guesthand.send({ queue, job: "poll", payload: {}, delay: 100 }),
-  change: () => guesthand.send({ queue, job: "index", payload: {} }),
-  index() {},
   // Stands in for a Celery task that sends another.
   task: ({ id, delay }) => guesthand.send({ queue: "celery", job: "tasks.receipt", payload: [[], {}, {}], delay, headers: { id, task: "tasks.receipt" } }),
   "tasks.receipt"() {},

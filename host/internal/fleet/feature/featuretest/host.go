@@ -1,10 +1,8 @@
 package featuretest
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -78,7 +76,7 @@ func (s *Site) Start(name string, texts ...string) *Host {
 	return h
 }
 
-// Configure reloads the host, with texts in place of those that Start has got.
+// Configure reloads the host, with texts in place of the texts of Start.
 func (h *Host) Configure(texts ...string) {
 	h.t.Helper()
 	stagetest.OK(h.t, "reloading", errors.Join(h.TryConfigure(texts...)...))
@@ -148,12 +146,7 @@ func (h *Host) lines(metrics http.Handler, prefix string) []string {
 // DeployFor deploys a module as a customer's handler in a plan, and waits until this host serves it.
 func (h *Host) DeployFor(plan, customer, job string, module []byte) {
 	h.t.Helper()
-	var body bytes.Buffer
-	form := multipart.NewWriter(&body)
-	_, err := stagetest.Must(form.CreateFormFile("module", job+".wasm"))(h.t).Write(module)
-	stagetest.OK(h.t, "writing the form", errors.Join(err, form.Close()))
-	h.Call("POST /v1/handlers/"+job+"/versions?plan="+plan+"&customer="+customer, body.Bytes(), "Content-Type",
-		form.FormDataContentType()).OK()
+	h.Form("POST /v1/handlers/"+job+"/versions?plan="+plan+"&customer="+customer, "module", string(module)).OK()
 	h.site.Until("the handler "+job+" is loaded", func() bool {
 		_, loaded := h.PayloadLimit("q", job)
 		return loaded
