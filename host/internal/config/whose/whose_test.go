@@ -16,7 +16,7 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 func TestCustomerOfALetter(t *testing.T) {
 	taken := time.Unix(1000, 0)
-	owners := whose.Owners(func(job string) Owner {
+	owners := whose.Owners(func(job string) whose.Owner {
 		return map[string]Owner{"sync": {Customer: "owner", Since: taken}}[job]
 	})
 	c := &config.Config{Customer: "json:/customer"}

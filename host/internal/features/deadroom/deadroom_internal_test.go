@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -43,10 +44,10 @@ func TestWhenALookIsDue(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		await := func() []any { return []any{g.await(ctx), time.Since(began)} }
-		signal(g.needed)
+		chans.Ring(g.needed)
 		stagetest.Equal(t, "await() while a letter waits", await(), []any{true, time.Duration(0)})
-		signal(g.died)
-		time.AfterFunc(time.Second/2, func() { signal(g.died) })
+		chans.Ring(g.died)
+		time.AfterFunc(time.Second/2, func() { chans.Ring(g.died) })
 		stagetest.Equal(t, "await() after a death", await(), []any{true, time.Second})
 		stagetest.Equal(t, "await() after the second death", await(), []any{true, 2 * time.Second})
 		stagetest.Equal(t, "await() without a death", await(), []any{false, time.Minute})
