@@ -118,7 +118,7 @@ func WorkerName() string {
 // delay the start.
 func New(ctx context.Context, o Options) (*Host, error) {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
-	h := &Host{log: o.Logger, id: rand.Text(), name: cmp.Or(runtag.Of(&o).Name, WorkerName()),
+	h := &Host{log: o.Logger, id: rand.Text(), name: cmp.Or(runtag.Of(&o.testTag).Name, WorkerName()),
 		followers: map[string]*peers.Follower{}, replayed: dead.NewReplayLog()}
 	h.current.Store(o.Config)
 	h.memory = sysmem.Limit(o.Config.Memory)
@@ -226,7 +226,7 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 			Compiler: o.Compiler, Memory: c.Memory},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.status.Metrics.HTTPCall,
 			Origin: h.ops.Journals.Origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.status.Version}}
-	*runtag.Of(&running.Plugins) = *runtag.Of(&o)
+	*runtag.Of(&running.Plugins) = *runtag.Of(&o.testTag)
 	return running
 }
 

@@ -18,7 +18,7 @@ const settle = 50 * time.Millisecond
 // Run watches the directory until ctx ends. Then it waits for running loads and returns nil.
 func (d *Directory) Run(ctx context.Context) error {
 	w := &watch{}
-	if !d.o.AssignedOnly && !runtag.Of(&d.o).Polled {
+	if !d.o.AssignedOnly && !runtag.Of(&d.o.hostTag).Polled {
 		w = newWatch(d.o.Dir)
 	}
 	defer w.close()

@@ -3,6 +3,7 @@ package queues_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,5 +44,17 @@ func TestOpenWhileClosing(t *testing.T) {
 	}
 	if err := s.Close(t.Context()); err != nil || q.closed != 1 || s.Do(func() { t.Error("ran") }) {
 		t.Errorf("%v, closed %d times", err, q.closed)
+	}
+}
+
+func TestUsable(t *testing.T) {
+	var s queues.Set[*queue]
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	got := []error{s.Usable(t.Context()), s.Usable(ended)}
+	s.Shut()
+	got = append(got, s.Usable(t.Context()), s.Usable(ended))
+	if want := []error{nil, context.Canceled, drivers.ErrClosed, context.Canceled}; !slices.Equal(got, want) {
+		t.Errorf("Usable() = %v, want %v", got, want)
 	}
 }

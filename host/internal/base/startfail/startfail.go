@@ -34,16 +34,14 @@ func TagOf(cause Cause) Tag { return Tag{cause} }
 
 func (t Tag) startCause() Cause { return t.cause }
 
-type tagged interface {
-	error
-	startCause() Cause
-}
+type caused interface{ startCause() Cause }
 
 // CauseOf returns the cause of the first error in err's chain that embeds a Tag. It returns Other if there is no such
 // error, or if err is nil.
 func CauseOf(err error) Cause {
-	if t, ok := errors.AsType[tagged](err); ok {
-		return t.startCause()
+	var c caused
+	if errors.As(err, &c) {
+		return c.startCause()
 	}
 	return Other
 }

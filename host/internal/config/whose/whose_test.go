@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 func TestCustomerOfALetter(t *testing.T) {
 	taken := time.Unix(1000, 0)
 	owners := whose.Owners(func(job string) whose.Owner {
-		return map[string]Owner{"sync": {Customer: "owner", Since: taken}}[job]
+		return map[string]whose.Owner{"sync": {Customer: "owner", Since: taken}}[job]
 	})
 	c := &config.Config{Customer: "json:/customer"}
 	q := &config.Queue{Fair: "header:Turn", Jobs: map[string]string{"alias": "sync"}}

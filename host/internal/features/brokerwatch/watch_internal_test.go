@@ -265,7 +265,7 @@ func TestSizeOfTheDeadLetters(t *testing.T) {
 		stagetest.Equal(t, "the first size", size(), drivers.BucketSize{Keys: 6, MaxKeys: 8})
 		time.Sleep(15*time.Second - 1)
 		stagetest.Equal(t, "the letters while the count is fresh", size().Keys, 6)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		stagetest.Equal(t, "the letters after that", size().Keys, 8)
 		l.died.Add(1)
 		stagetest.Equal(t, "the letters after a death", size().Keys, 9)

@@ -48,7 +48,7 @@ func TestComparisonIsReused(t *testing.T) {
 			want.Workers = []string{"a"}
 			stagetest.Equal(t, "the notes", notes(), []problems.Problem{want})
 			stagetest.Equal(t, "the loads within the rest", loads, 1)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			notes()
 			stagetest.Equal(t, "the loads after the rest", loads, 2)
 			running = stagetest.Must(parse("drain = 1\n" + base))(t)

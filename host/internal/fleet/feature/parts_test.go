@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
@@ -38,4 +39,26 @@ func TestAnEntryHasTheFieldsOfAllParts(t *testing.T) {
 	type format struct{ Format int }
 	text := stagetest.Must(json.Marshal(feature.Parts{{}, {Entry: format{2}}}.Entry(own{"a"})))(t)
 	stagetest.Equal(t, "the entry", string(text), `{"Format":2,"Worker":"a"}`)
+}
+
+func TestEachFeatureAnswersItsOwnQuestions(t *testing.T) {
+	type double struct{ Double int }
+	type echo struct{ Echo string }
+	parts := feature.Parts{{}, {Answer: feature.Answers(func(_ context.Context, q double) (any, error) {
+		if q.Double == 0 {
+			return nil, nil
+		}
+		return 2 * q.Double, nil
+	})}, {Answer: feature.Answers(func(_ context.Context, q echo) (any, error) {
+		if q.Echo == "" {
+			return nil, nil
+		}
+		return q.Echo, nil
+	})}}
+	for text, want := range map[string]any{`{"Double":2}`: 4, `{"Echo":"hello","now":"2026-01-01T00:00:00Z"}`: "hello", `{"Other":1}`: nil} {
+		stagetest.Equal(t, "the answer to "+text, stagetest.Must(parts.Answer(t.Context(), &ask.Question{Text: []byte(text)}))(t), want)
+	}
+	if _, err := parts.Answer(t.Context(), &ask.Question{Text: []byte(`{"Double":"two"}`)}); err == nil {
+		t.Error("a question with a wrong type has got no error")
+	}
 }

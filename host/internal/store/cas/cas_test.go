@@ -84,3 +84,14 @@ func TestRetry(t *testing.T) {
 		}
 	}
 }
+
+func TestSwapJSON(t *testing.T) {
+	b := &bucket{}
+	err := cas.SwapJSON(t.Context(), b, []byte("k"), []byte("old"), []int{1}, time.Second)
+	if want := []string{`replace k "old" "[1]" 1s`}; err != nil || !slices.Equal(b.requests, want) {
+		t.Errorf("SwapJSON() = %v after %q, want %q", err, b.requests, want)
+	}
+	if err := cas.SwapJSON(t.Context(), b, []byte("k"), nil, func() {}, 0); err == nil || len(b.requests) != 1 {
+		t.Errorf("SwapJSON() of a function = %v after %q, want an error and no request", err, b.requests)
+	}
+}
