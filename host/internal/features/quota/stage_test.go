@@ -127,7 +127,7 @@ func TestKeysComeBackWithinADay(t *testing.T) {
 			return q.flush(t.Context(), a)
 		}
 		passes := func(keys int) bool { return flush("basic", keys) == nil }
-		stagetest.Equal(t, "too many keys are refused for good", stage.Permanent(flush("basic", 201)), true)
+		stagetest.Equal(t, "too many keys are refused permanently", stage.Permanent(flush("basic", 201)), true)
 		stagetest.Equal(t, "all keys, and one more", []bool{passes(200), passes(1)}, []bool{true, false})
 		stagetest.OK(t, "the operator's keys", flush("", 1))
 		time.Sleep(12*time.Hour + time.Minute)

@@ -120,10 +120,22 @@ func (p *pipes) client() *http.Client {
 		own, served := net.Pipe()
 		select {
 		case p.conns <- served:
-			return own, nil
+			return patient{own}, nil
 		case <-p.closed:
 			return nil, net.ErrClosed
 		}
 	}
 	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+}
+
+// patient is the client's end of a pipe. A server may refuse a request and close its end before it has read the body. A socket's
+// buffer takes the rest then, so that the client gets the answer instead of an error.
+type patient struct{ net.Conn }
+
+func (c patient) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if errors.Is(err, io.ErrClosedPipe) {
+		return len(p), nil
+	}
+	return n, err
 }

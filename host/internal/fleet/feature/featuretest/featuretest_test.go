@@ -62,3 +62,12 @@ func TestRestartKeepsTheDataDirectory(t *testing.T) {
 		stagetest.Equal(t, "the runs after a restart", len(stagetest.Must(s.Start("a").Runs(t.Context(), ledger.Filter{}))(t)), 1)
 	})
 }
+
+func TestARefusalArrivesAlthoughTheBodyWasNotRead(t *testing.T) {
+	featuretest.Run(t, "", func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		for range 200 {
+			a.Form("POST /v1/handlers/new/versions?unknown=1", "module", strings.Repeat("x", 64<<10)).Refused(http.StatusBadRequest, "unknown")
+		}
+	})
+}
