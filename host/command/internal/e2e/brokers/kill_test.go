@@ -39,8 +39,9 @@ func TestKilledHostLosesNothing(t *testing.T) {
 			t.Errorf("%d dead letters, the first: %+v", len(d), d[0])
 		}
 		stalls := s.Runs("--outcome", "stalled", "-n", "1000")
-		if len(stalls) == 0 || len(stalls) > 40+settling {
-			t.Errorf("%d stalls, want at most one for each of the 40 killed runs", len(stalls))
+		// Runs of 150 ms are short enough for the host to receive one more message for each slot, and those count a stall too.
+		if len(stalls) == 0 || len(stalls) > 2*40+settling {
+			t.Errorf("%d stalls, want at most one for each message that the host had for its 40 slots, or was settling", len(stalls))
 		}
 		for _, stall := range stalls {
 			rows := s.Runs("--id", stall.ID)
