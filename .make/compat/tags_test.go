@@ -26,6 +26,13 @@ var retiredStructs = map[string]string{
 	"host.fleetEntry":           "each feature adds its own fields to a host's entry; TestWhatAHostAnnounces has them all",
 }
 
+// dividedStructs lists structs of the release whose names several structs of the tree have together.
+var dividedStructs = map[string][]string{
+	// Each feature asks with its own struct. Released hosts read "now" only in the questions of package ask.
+	"host/internal/peers/ask.Question": {"host/internal/fleet/peers/ask.Question", "host/internal/features/customers.question",
+		"host/internal/features/trees.question", "host/internal/features/usage.question"},
+}
+
 // No run fills every field that is left out while it is empty. So this test compares the sources: each struct with
 // JSON tags of the release still has all its names, in the same place or in any other.
 func TestJSONNames(t *testing.T) {
@@ -33,6 +40,12 @@ func TestJSONNames(t *testing.T) {
 	old, young := jsonStructs(t, os.DirFS(released.tree)), jsonStructs(t, os.DirFS(current.tree))
 	if len(old) == 0 {
 		t.Fatal("found no struct with JSON tags in the release")
+	}
+	for name, heirs := range dividedStructs {
+		young[name] = facts{}
+		for _, heir := range heirs {
+			maps.Copy(young[name], young[heir])
+		}
 	}
 	for _, problem := range lostNames(old, young) {
 		t.Error(problem)
