@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// patience bounds every wait. It is long because only a failing test uses it up.
-const patience = 2 * time.Minute
+// patience bounds every wait. Only a failing test uses it up, but on a busy machine Python takes minutes to compile.
+const patience = 10 * time.Minute
 
 // slowMachine is the part of a configuration that gives handlers enough time on a busy machine.
 const slowMachine = `
