@@ -1,0 +1,15 @@
+package featuretest
+
+import (
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+)
+
+// Backup copies the messages, dead letters and buckets of the broker "b". Each call of restore puts that copy back under the running
+// hosts. They notice a restore only if one of them has raised the pulse since the backup, which takes up to five seconds.
+func (s *Site) Backup() (restore func()) {
+	s.T.Helper()
+	b := stagetest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: fleet.Bucket, Existing: true}))(s.T)
+	return b.(interface{ BackupBroker() func() }).BackupBroker()
+}
