@@ -3,11 +3,8 @@ package host
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"sync"
 
-	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
@@ -22,22 +19,11 @@ type (
 )
 
 // sharedChanged is called for each new state.
-func (h *Host) sharedChanged(broker string, s peers.State) error {
+func (h *Host) sharedChanged(broker string, s peers.State) {
 	h.followers[broker].Changed(s)
-	return h.ops.SharePauses(broker, s.Pauses)
-}
-
-// readShared reads what holds for all hosts, before the first message arrives.
-func (h *Host) readShared(ctx context.Context) {
-	var reading sync.WaitGroup
-	for broker, f := range h.ops.Peers.Fleets {
-		reading.Go(func() {
-			if err := f.Sync(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, drivers.ErrUnsupported) {
-				h.log.Warn("cannot read yet which queues are paused and which messages were cancelled", logkey.Broker, broker, logkey.Error, err)
-			}
-		})
+	if err := h.ops.SharePauses(broker, s.Pauses); err != nil {
+		h.log.Error("cannot apply the pauses", logkey.Error, err)
 	}
-	reading.Wait()
 }
 
 // answer answers another host.
@@ -63,6 +49,8 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 	case q.Origins != nil:
 		h.ops.DeadSite().KeepOrigins(q.Origins)
 		return []any{}, nil
+	case q.ReadLists:
+		return []any{}, h.ops.Lists.Refresh(ctx)
 	case q.Report:
 		return h.status.Report(), nil
 	case q.Runs != nil, q.Waiting != nil, q.Last != nil:

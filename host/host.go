@@ -125,13 +125,12 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.held = admit.NewMemory(int64(sysmem.Part(h.memory, messagesPart)))
 	all := brokers.New(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait},
 		drivers.QueueOptions{FetchBytes: max(leastFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
-	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{}, Stores: &fill.Board{},
-		MarkGauges: map[string]*fill.Gauge{}}}
+	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{}, Stores: &fill.Board{}}}
 	h.status = status.New(h.ops, o.Version)
 	h.ops.JoinFleets(fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
 		Entry: func() any { return h.Features().Entry(peers.EntryOf(h.status.Status())) }, Answer: h.answer}, h.sharedChanged)
-	for broker, f := range h.ops.Peers.Fleets {
-		h.followers[broker] = peers.NewFollower(broker, f)
+	for broker := range h.ops.Peers.Fleets {
+		h.followers[broker] = peers.NewFollower(broker)
 		h.gaugeMarks(broker)
 	}
 	h.buckets.Brokers = all
@@ -351,8 +350,9 @@ func (h *Host) Run(ctx context.Context) error {
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
 	var watchErr error
 	watching.Go(func() { watchErr = h.Features().Run(watchCtx) })
-	h.readShared(ctx)
-	follows := peers.Host{Worker: h.ops.Worker, Peers: h.ops.Peers, Runs: h.Runs, Resume: h.ops.ResumeHere}
+	_ = h.ops.Lists.Refresh(ctx) // before the first message; a list that fails has its last copy, and Run reports that
+	watching.Go(func() { h.ops.Lists.Run(watchCtx) })
+	follows := peers.Host{Worker: h.ops.Worker, Peers: h.ops.Peers, Boards: h.ops.Boards, Runs: h.Runs, Resume: h.ops.ResumeHere}
 	for broker, f := range h.ops.Peers.Fleets {
 		watching.Go(func() { f.Run(watchCtx) })
 		watching.Go(func() { h.followers[broker].Run(watchCtx, follows) })

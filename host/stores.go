@@ -46,7 +46,7 @@ func (h *Host) gaugeMarks(broker string) {
 	if h.keepsValues(broker) {
 		s := marksStore
 		s.Place, s.Measure = broker, h.followers[broker].Marks().Size
-		h.ops.MarkGauges[broker] = h.ops.Stores.Add(s)
+		h.ops.Boards[broker].Gauge = h.ops.Stores.Add(s)
 	}
 }
 

@@ -128,10 +128,7 @@ func (o *Operations) mark(ctx context.Context, queue string, m worker.Mark, t pe
 	if t.Strict {
 		m.At = time.Now() // a host may have received the message since the cancellation began
 	}
-	err := peers.Change(ctx, o.Peers.Of(queue), func(s *peers.State) error { return s.Cancel(queue, m, t) })
-	if errors.Is(err, drivers.ErrQuota) {
-		o.MarkGauges[o.Config().BucketBroker(queue)].Refused(1)
-	}
+	err := o.Boards[o.Config().BucketBroker(queue)].Change(ctx, func(s *peers.State) error { return s.Cancel(queue, m, t) })
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return "", fmt.Errorf("message %s is not in this host's hands, and the broker of queue %s cannot find it: "+
 			"name a broker in [store], so that it can be cancelled at its next delivery: %w", m.ID, queue, drivers.ErrUnsupported)

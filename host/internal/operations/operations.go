@@ -6,8 +6,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
-	"fmt"
 	"log/slog"
 	"sync"
 
@@ -28,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -39,14 +38,14 @@ type Operations struct {
 	Ledger   *ledger.Ledger
 	Pauses   func() (*worker.Pauses, error)
 	Peers    ask.Peers
+	Lists    sharedlist.Set
+	Boards   map[string]*sharedlist.List[peers.State] // by broker
 	Batches  dead.Batches
 
 	// These are nil if no host runs.
 	Worker *worker.Worker
 	Ends   *peers.Ends
 	Stores *fill.Board
-	// MarkGauges count the cancellations that found no room, by broker.
-	MarkGauges map[string]*fill.Gauge
 
 	features feature.Site
 	results  *results.Results
@@ -60,11 +59,7 @@ type Operations struct {
 func ForCommand(c *config.Config, b *brokers.Brokers, l *ledger.Ledger) *Operations {
 	o := &Operations{Config: func() *config.Config { return c }, Brokers: b, Ledger: l, Journals: brokers.NewJournals(b, c, b.Options.Logger, nil),
 		Pauses: lazy.UntilSuccess(func() (*worker.Pauses, error) { return worker.OpenPauses(PausesFile(c)) })}
-	o.JoinFleets(fleet.Options{ID: rand.Text(), Name: b.Options.Worker, Logger: b.Options.Logger},
-		func(broker string, s peers.State) error {
-			o.sharedStates.Store(broker, s)
-			return o.SharePauses(broker, s.Pauses)
-		})
+	o.JoinFleets(fleet.Options{ID: rand.Text(), Name: b.Options.Worker, Logger: b.Options.Logger}, nil)
 	if err := o.OpenFeatures(context.Background(), nil); err != nil {
 		panic(err) // a feature must not fail for a command, so tests find it
 	}
@@ -80,6 +75,7 @@ func (o *Operations) OpenFeatures(ctx context.Context, running *feature.Host) er
 	}
 	o.owners = func(job string) whose.Owner { return known().Of(job) }
 	o.features = feature.Site{Name: b.Options.Worker, Config: o.Config, Log: o.Logger(), Peers: o.Peers, Known: b.Known, Queue: b.Queue,
+		Lists:  &o.Lists,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.Bucket(broker, o) },
 		Send:   o.SendMetered, Publish: o.publish, Lookup: o.Lookup, Owners: o.owners, Stores: o.Stores, Host: running}
 	err := features.All.Open(ctx, &o.features)
@@ -115,29 +111,4 @@ func (o *Operations) Close() {
 	if err := o.Features().Close(context.Background()); err != nil {
 		o.Logger().Warn("could not close everything", logkey.Error, err)
 	}
-}
-
-// JoinFleets sets Peers, with a fleet for each broker at which queues keep values. f is the same for all, without buckets.
-// changed gets the shared state of each.
-func (o *Operations) JoinFleets(f fleet.Options, changed func(broker string, s peers.State) error) {
-	c, b, all := o.Config(), o.Brokers, map[string]*fleet.Fleet{}
-	for name := range c.Queues {
-		broker := c.BucketBroker(name)
-		if all[broker] != nil {
-			continue
-		}
-		f.Bucket, f.Existing = b.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket}), nil
-		if c.Brokers[broker].Alone() {
-			f.Existing = b.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: true})
-		}
-		f.Changed = func(state json.RawMessage) error {
-			s, err := peers.Decode(state)
-			if err != nil {
-				return fmt.Errorf("broker %s: %w", broker, err)
-			}
-			return changed(broker, s)
-		}
-		all[broker] = fleet.New(f)
-	}
-	o.Peers = ask.Peers{Config: o.Config, Fleets: all}
 }

@@ -84,7 +84,7 @@ func (o *Operations) ResumeHere(queue, job string, before time.Time) error {
 
 // shareFor changes what holds for all hosts of a queue.
 func (o *Operations) shareFor(ctx context.Context, queue string, edit func(*peers.State) error) error {
-	err := peers.Change(ctx, o.Peers.Of(queue), edit)
+	err := o.Boards[o.Config().BucketBroker(queue)].Change(ctx, edit)
 	if errors.Is(err, drivers.ErrUnsupported) {
 		return fmt.Errorf("the broker of queue %s cannot tell other hosts: name a broker in [store]: %w", queue, err)
 	}
@@ -97,7 +97,7 @@ func (o *Operations) SharePauses(broker string, all []worker.Pause) error {
 	if err != nil {
 		return err
 	}
-	pauses.Share(broker, slices.DeleteFunc(all, func(p worker.Pause) bool { return !o.Peers.Applies(broker, p.Queue) }))
+	pauses.Share(broker, slices.DeleteFunc(slices.Clone(all), func(p worker.Pause) bool { return !o.Peers.Applies(broker, p.Queue) }))
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -30,7 +29,7 @@ const (
 
 type watch struct {
 	site      *feature.Site
-	pulses    map[string]*pulse    // by broker
+	pulses    map[string]*beater   // by broker
 	evictions map[string]*eviction // by broker
 	dead      map[string]*letters  // by queue
 }
@@ -45,7 +44,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 
 func newWatch(s *feature.Site) *watch {
 	c := s.Config()
-	w := &watch{site: s, pulses: map[string]*pulse{}, evictions: map[string]*eviction{}, dead: map[string]*letters{}}
+	w := &watch{site: s, pulses: map[string]*beater{}, evictions: map[string]*eviction{}, dead: map[string]*letters{}}
 	for name, q := range c.Queues {
 		w.dead[name] = newLetters(s, name)
 		store := c.BucketBroker(name)
@@ -59,11 +58,10 @@ func newWatch(s *feature.Site) *watch {
 	return w
 }
 
-// addPulse watches a broker for restores, if it can keep values. The host's own broker is restored only while the host is stopped.
+// addPulse watches a broker for restores, if it has a pulse.
 func (w *watch) addPulse(broker string, optional bool) {
-	if b := w.site.Config().Brokers[broker]; !b.NeedsStore() && !b.Alone() {
-		w.pulses[broker] = &pulse{bucket: w.site.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket}), optional: optional,
-			log: w.site.Log.With(logkey.Broker, broker)}
+	if p := w.site.Lists.Pulse(broker); p != nil {
+		w.pulses[broker] = &beater{Pulse: p, optional: optional, log: w.site.Log.With(logkey.Broker, broker)}
 	}
 }
 
@@ -102,7 +100,7 @@ func (w *watch) run(ctx context.Context) error {
 
 func (w *watch) problems(map[string]error) (all []problems.Problem) {
 	for broker, p := range w.pulses {
-		if g := p.recentGap(); g != nil {
+		if g := p.Gap(); g.Recent() {
 			all = append(all, problems.New(problems.Restored, "", "", fmt.Sprintf("broker %s %s", broker, g), g.Noticed))
 		}
 	}

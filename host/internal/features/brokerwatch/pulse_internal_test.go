@@ -13,63 +13,16 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/internal/store/cas"
+	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
-
-func TestHostsNoticeThatTheirBrokerHasGoneBack(t *testing.T) {
-	for _, fault := range []string{"restored", "emptied", "emptied, and a new host is first"} {
-		synctest.Test(t, func(t *testing.T) {
-			d := stagetest.Must(memdriver.Kind.Open(t.Context(), drivers.Settings{}, drivers.OpenOptions{}))(t)
-			defer d.Close(t.Context())
-			bucket := stagetest.Must(d.(drivers.KeyValue).OpenBucket(t.Context(), drivers.BucketOptions{Name: "hosts"}))(t)
-			newHost := func() *pulse { return &pulse{bucket: bucket.(cas.ReadBucket), log: slog.New(slog.DiscardHandler)} }
-			hosts := []*pulse{newHost(), newHost()}
-			pass := func(rounds int) {
-				for range rounds {
-					time.Sleep(lookEvery)
-					for _, h := range hosts {
-						stagetest.OK(t, "beat()", h.beat(t.Context()))
-					}
-				}
-			}
-			report := func(want *gap) {
-				t.Helper()
-				for _, h := range hosts {
-					stagetest.Equal(t, fault+": the gap", h.recentGap(), want)
-				}
-			}
-			pass(3)
-			backup, want := stagetest.Must(bucket.Get(t.Context(), []byte(pulseKey)))(t), gap{From: time.Now().UTC()}
-			pass(3)
-			report(nil)
-
-			if fault == "restored" {
-				stagetest.OK(t, "Put()", bucket.Put(t.Context(), []byte(pulseKey), backup, 0))
-			} else {
-				stagetest.OK(t, "Delete()", bucket.Delete(t.Context(), []byte(pulseKey)))
-				want.From = time.Time{}
-			}
-			if fault == "emptied, and a new host is first" {
-				hosts = append([]*pulse{newHost()}, hosts...)
-			}
-			want.Noticed = time.Now().Add(lookEvery).UTC()
-			pass(2)
-			hosts = append(hosts, newHost())
-			pass(1)
-			report(&want)
-			pass(int(gapLasts / lookEvery))
-			report(nil)
-		})
-	}
-}
 
 func TestWhichBrokersHaveAPulse(t *testing.T) {
 	const text = `
@@ -79,7 +32,9 @@ store = { broker = "store" }`
 	kinds := []*drivers.Kind{{Name: "values", Values: true}, {Name: "plain"}}
 	c := stagetest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, kinds))(t)
 	w := newWatch(&feature.Site{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler),
-		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return nil }})
+		Lists: &sharedlist.Set{Pulse: func(broker string) *pulse.Pulse {
+			return map[bool]*pulse.Pulse{true: pulse.New(nil, nil)}[broker != "plain"]
+		}}})
 	stagetest.Equal(t, "the brokers", slices.Sorted(maps.Keys(w.pulses)), []string{"own", "store"})
 	stagetest.Equal(t, "whether they are optional", []bool{w.pulses["own"].optional, w.pulses["store"].optional}, []bool{true, false})
 }
@@ -91,7 +46,7 @@ func TestABrokerThatRefusesIsRarelyAsked(t *testing.T) {
 		var refusal, away error
 		requests := 0
 		bucket.Hook(func(string, string) error { requests++; return refusal })
-		p := &pulse{bucket: &bucket, optional: true, log: slog.New(slog.NewTextHandler(&log, nil))}
+		p := &beater{Pulse: pulse.New(&bucket, nil), optional: true, log: slog.New(slog.NewTextHandler(&log, nil))}
 		pass := func(d time.Duration) int {
 			requests = 0
 			for range d / lookEvery {

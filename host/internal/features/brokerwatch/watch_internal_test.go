@@ -18,9 +18,10 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
+	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
 var errDown = errors.New("the broker is down")
@@ -72,17 +73,9 @@ func newSite(t *testing.T, b *broker, text string) (*feature.Site, *stagetest.Lo
 	c := stagetest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, []*drivers.Kind{{Name: "values", Values: true}}))(t)
 	log := &stagetest.Log{}
 	return &feature.Site{Config: func() *config.Config { return c }, Log: log.Logger(), Stores: &fill.Board{},
-		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return bucket{ReadBucket: &b.Bucket} },
-		Queue:  func(context.Context, string) (drivers.Queue, error) { return queue{b: b}, nil },
-		Host:   &feature.Host{Broker: func(context.Context, string) (drivers.Driver, error) { return b, nil }}}, log
-}
-
-type bucket struct {
-	cas.ReadBucket
-	drivers.Clearer
-	drivers.KeyLister
-	drivers.Expirer
-	drivers.Sizer
+		Lists: &sharedlist.Set{Pulse: func(string) *pulse.Pulse { return pulse.New(&b.Bucket, log.Logger()) }},
+		Queue: func(context.Context, string) (drivers.Queue, error) { return queue{b: b}, nil },
+		Host:  &feature.Host{Broker: func(context.Context, string) (drivers.Driver, error) { return b, nil }}}, log
 }
 
 func start(t *testing.T, s *feature.Site) feature.Part {
@@ -139,20 +132,6 @@ func TestRestoreIsReportedOnce(t *testing.T) {
 	})
 }
 
-func TestPulseThatCannotBeReadIsLeftAlone(t *testing.T) {
-	for text, want := range map[string]string{`{"format":2}`: "the pulse", "{": "the pulse: unexpected end", "{}": errDown.Error()} {
-		var b shippingtest.Bucket
-		b.Restore(map[string][]byte{pulseKey: []byte(text)})
-		b.Hook(func(call, _ string) error {
-			return map[bool]error{true: errDown}[text == "{}" && strings.EqualFold(call, "get")]
-		})
-		if err := (&pulse{bucket: &b}).beat(t.Context()); err == nil || !strings.Contains(err.Error(), want) ||
-			string(b.Snapshot()[pulseKey]) != text {
-			t.Errorf("beat() on %s = %v, and leaves %s; want %q", text, err, b.Snapshot()[pulseKey], want)
-		}
-	}
-}
-
 func TestOnlyAnOptionalPulseRests(t *testing.T) {
 	for _, tc := range []struct {
 		optional, worked bool
@@ -162,9 +141,9 @@ func TestOnlyAnOptionalPulseRests(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var b shippingtest.Bucket
 			log, requests := &stagetest.Log{}, 0
-			p := &pulse{bucket: &b, optional: tc.optional, log: log.Logger()}
+			p := &beater{Pulse: pulse.New(&b, nil), optional: tc.optional, log: log.Logger()}
 			if tc.worked {
-				stagetest.OK(t, "beat()", p.beat(t.Context()))
+				stagetest.OK(t, "Beat()", p.Beat(t.Context()))
 			}
 			b.Hook(func(string, string) error { requests++; return errDown })
 			failures := 0

@@ -68,7 +68,9 @@ func (c *Customers) run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { c.followErasures(ctx) })
 	running.Go(func() { c.endPauses(ctx) })
-	c.list.follow(ctx)
+	if c.list.stored == nil {
+		c.local.learn(nil)
+	}
 	running.Wait()
 	return nil
 }

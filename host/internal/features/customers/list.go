@@ -1,41 +1,29 @@
 package customers
 
 import (
-	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/store/cas"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
-// The list is one value in the bucket of the hosts. A second value changes after each change of the list, so that hosts need not
-// read all of it to find out.
-const (
-	listKey    = "customers"
-	versionKey = "customers.version"
-	listFormat = 1
-	// maxList is the size of the list in bytes, which is enough for 4,000 customers. A full list forgets its oldest erasures, but
-	// none that is younger than leastLife.
-	maxList   = 504 << 10
-	leastLife = 30 * 24 * time.Hour
-	// A host that has missed the question reads the list within readEvery.
-	readEvery = 5 * time.Second
-	storeTime = 5 * time.Second
-)
+// listKind is the list of paused and erased customers. It has room for 4,000.
+var listKind = sharedlist.Kind[list]{Name: "paused and erased customers", Key: "customers", Merge: func(l *list, own list, until time.Time) {
+	l.Paused = sharedlist.Entries(l.Paused, own.Paused, until, mark.time)
+	l.Erased = sharedlist.Entries(l.Erased, own.Erased, until, mark.time)
+}}
+
+// A full list forgets its oldest erasures, but none that is younger than leastLife.
+const leastLife = 30 * 24 * time.Hour
 
 // limit is that of the token which has paused or erased a customer. Only the messages within it are meant.
 type limit struct {
@@ -80,9 +68,9 @@ type list struct {
 	Erased []mark `json:"erased,omitempty"`
 }
 
-// encode returns the value of the list. A narrow token may fill only half of it.
-func (l list) encode(by limit) ([]byte, error) {
-	room := maxList
+// fit makes room for a list that has grown. A narrow token may fill only half of it.
+func (l *list) fit(by limit) error {
+	room := sharedlist.MaxBytes
 	if by.narrow() {
 		room /= 2
 	}
@@ -90,9 +78,9 @@ func (l list) encode(by limit) ([]byte, error) {
 		text, err := json.Marshal(l)
 		switch {
 		case err != nil || len(text) <= room:
-			return text, err
-		case room < maxList || len(l.Erased) == 0 || time.Since(l.Erased[0].time()) < leastLife:
-			return nil, fmt.Errorf("too many customers are paused, or were erased within 30 days; resume some, or try again later: %w",
+			return err
+		case room < sharedlist.MaxBytes || len(l.Erased) == 0 || time.Since(l.Erased[0].time()) < leastLife:
+			return fmt.Errorf("too many customers are paused, or were erased within 30 days; resume some, or try again later: %w",
 				drivers.ErrQuota)
 		}
 		for over := len(text) - room; over > 0 && len(l.Erased) > 0 && time.Since(l.Erased[0].time()) >= leastLife; l.Erased = l.Erased[1:] {
@@ -117,112 +105,48 @@ func byCustomer(marks []mark) map[string][]mark {
 
 // sharedList is a host's copy of the list.
 type sharedList struct {
-	site             *feature.Site
-	broker           string // "" if no broker can keep the list for all queues
-	bucket, existing cas.ReadBucket
-	changed          func(*known) // is called after the first reading, and after each change
-
-	now atomic.Pointer[known]
-	// tried is closed, and ready is true, when the first reading has ended in any way.
-	tried chan struct{}
-	ready atomic.Bool
-
-	mu      sync.Mutex
-	version []byte // nil if the list must be read
+	site   *feature.Site
+	broker string                 // "" if no broker can keep the list for all queues
+	stored *sharedlist.List[list] // nil in that case
+	now    atomic.Pointer[known]
 }
 
-func newSharedList(s *feature.Site, changed func(*known)) *sharedList {
-	l := &sharedList{site: s, changed: changed, tried: make(chan struct{})}
+// newSharedList calls changed after the first reading, and after each change.
+func newSharedList(s *feature.Site, changed func(now *known, fromDisk bool)) *sharedList {
+	l := &sharedList{site: s, broker: s.CommonBroker()}
 	l.now.Store(&known{})
-	if l.broker = s.CommonBroker(); l.broker != "" {
-		l.bucket = s.Bucket(l.broker, drivers.BucketOptions{Name: fleet.Bucket})
-		l.existing = s.Bucket(l.broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: true})
+	if l.broker == "" {
+		return l
 	}
+	l.stored = sharedlist.Open(s.Lists, sharedlist.Options[list]{Kind: listKind, Broker: l.broker, Changed: func(read list, fromDisk bool) {
+		l.now.Store(&known{read, byCustomer(read.Paused), byCustomer(read.Erased)})
+		changed(l.now.Load(), fromDisk)
+	}})
+	l.stored.Gauge = s.Stores.Add(fill.Store{Name: "customers", Place: l.broker, Measure: l.stored.Size})
 	return l
 }
 
-func (l *sharedList) follow(ctx context.Context) {
-	failed := false
-	for again := true; again; again = clock.Sleep(ctx, readEvery) {
-		err := l.refresh(ctx)
-		if !l.ready.Swap(true) {
-			close(l.tried)
-		}
-		if err != nil && !failed && ctx.Err() == nil {
-			l.site.Log.Warn("cannot read which customers are paused or erased, trying again", logkey.Error, err)
-		}
-		failed = err != nil
-	}
-}
-
 // refresh reads the list if it has changed.
-func (l *sharedList) refresh(ctx context.Context) (err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, storeTime)
-	defer cancel()
-	var version []byte
-	var read list
-	if l.version != nil && (l.broker == "" || l.site.Config().Brokers[l.broker].Alone()) {
+func (l *sharedList) refresh(ctx context.Context) error {
+	if l.stored == nil {
 		return nil
 	}
-	if l.broker != "" {
-		version, err = cas.Read(ctx, l.existing, []byte(versionKey))
-	}
-	if err != nil || (l.version != nil && bytes.Equal(version, l.version)) {
-		return err
-	}
-	if version != nil {
-		if read, _, err = readList(ctx, l.existing); err != nil {
-			return err
-		}
-	}
-	l.version = append([]byte{}, version...)
-	l.now.Store(&known{read, byCustomer(read.Paused), byCustomer(read.Erased)})
-	l.changed(l.now.Load())
-	return nil
-}
-
-func readList(ctx context.Context, b drivers.Bucket) (l list, text []byte, err error) {
-	if text, err = cas.Read(ctx, b, []byte(listKey)); text == nil {
-		return l, nil, err
-	}
-	if err = stored.Check("the list of paused and erased customers", text, listFormat); err == nil {
-		err = json.Unmarshal(text, &l)
-	}
-	return l, text, err
+	return l.stored.Refresh(ctx)
 }
 
 // change edits the list in the store, and applies it here. edit may be called several times.
 func (l *sharedList) change(ctx context.Context, by limit, edit func(*list)) error {
-	writing, cancel := context.WithTimeout(ctx, storeTime)
-	defer cancel()
-	err := cas.Retry(cas.Jitter(writing), func() error {
-		next, old, err := readList(writing, l.bucket)
-		if err != nil {
-			return err
-		}
+	err := l.stored.Change(ctx, func(next *list) error {
 		marks := len(next.Paused) + len(next.Erased)
-		edit(&next)
-		if len(next.Paused)+len(next.Erased) <= marks { // a resume or a repeated erasure always has room
-			by = limit{}
+		if edit(next); len(next.Paused)+len(next.Erased) <= marks { // a resume or a repeated erasure always has room
+			return nil
 		}
-		text, err := next.encode(by)
-		if err != nil {
-			return err
-		}
-		return cas.Swap(writing, l.bucket, []byte(listKey), old, text, 0)
+		return next.fit(by)
 	})
-	if err == nil {
-		err = l.bucket.Put(writing, []byte(versionKey), []byte(rand.Text()), 0)
-	}
 	if err != nil {
 		return fmt.Errorf("change the list of paused and erased customers: %w", err)
 	}
-	l.mu.Lock()
-	l.version = nil
-	l.mu.Unlock()
-	return l.refresh(ctx)
+	return nil
 }
 
 // checkHosts refuses a change that not all hosts would follow.

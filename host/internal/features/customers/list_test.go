@@ -1,6 +1,7 @@
 package customers
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -33,26 +36,29 @@ func TestWhoMayEndAPause(t *testing.T) {
 }
 
 func TestFullListForgetsOnlyOldErasures(t *testing.T) {
-	filled := func(age time.Duration, n int) (l list) {
+	filled := func(age time.Duration, n int) *list {
+		l := &list{}
 		for i := range n {
 			l.Erased = append(l.Erased, mark{fmt.Sprintf("customer-%031d", i), time.Now().Add(-age).UnixMilli(), backend})
 		}
 		return l
 	}
-	if _, err := filled(0, 4000).encode(backend); err != nil {
+	if err := filled(0, 4000).fit(backend); err != nil {
 		t.Errorf("4,000 erasures do not fit: %v", err)
 	}
 	for _, by := range []limit{own, team} {
-		if _, err := filled(2*leastLife, 4000).encode(by); !errors.Is(err, drivers.ErrQuota) {
+		if err := filled(2*leastLife, 4000).fit(by); !errors.Is(err, drivers.ErrQuota) {
 			t.Errorf("a token with the limit %+v fills more than half of the list: error %v, want ErrQuota", by, err)
 		}
 	}
-	if _, err := filled(leastLife/2, 5000).encode(limit{}); !errors.Is(err, drivers.ErrQuota) {
+	if err := filled(leastLife/2, 5000).fit(limit{}); !errors.Is(err, drivers.ErrQuota) {
 		t.Errorf("a list with too many young erasures gives the error %v, want ErrQuota", err)
 	}
-	text, err := filled(2*leastLife, 5000).encode(limit{})
+	full := filled(2*leastLife, 5000)
+	err := full.fit(limit{})
+	text := stagetest.Must(json.Marshal(full))(t)
 	hasFirst, hasLast := strings.Contains(string(text), fmt.Sprintf("%031d", 0)), strings.Contains(string(text), "04999")
-	if err != nil || len(text) > maxList || hasFirst || !hasLast {
+	if err != nil || len(text) > sharedlist.MaxBytes || hasFirst || !hasLast {
 		t.Errorf("a list with too many old erasures has %d bytes, the first: %v, the last: %v, error %v; want only the latest ones",
 			len(text), hasFirst, hasLast, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -170,7 +171,7 @@ func (c *Customers) followErasures(ctx context.Context) {
 				c.site.Log.Error("could not erase a customer on this host, trying again", logkey.Error, err)
 			}
 			l.since = cmp.Or(l.since, time.Now())
-			again = time.After(readEvery)
+			again = time.After(sharedlist.ReadEvery)
 		} else if len(pending) > 0 {
 			l.done, l.pending, l.since = pending[len(pending)-1].At, l.pending[len(pending):], time.Time{}
 		}

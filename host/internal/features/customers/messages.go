@@ -37,14 +37,16 @@ func (c *Customers) Erased(q *stage.Queue, d *drivers.Delivery) bool {
 }
 
 // listChanged stops the erased messages that this host holds.
-func (c *Customers) listChanged(now *known) {
+func (c *Customers) listChanged(now *known, fromDisk bool) {
 	if len(now.Erased) > 0 {
 		w := c.site.Host.Worker()
 		for name, q := range w.StageQueues() {
 			w.CancelIf(name, func(d *drivers.Delivery) bool { return c.Erased(q, d) })
 		}
 	}
-	c.local.learn(now.Erased)
+	if !fromDisk { // the store may have later erasures, so the host hands nothing over yet
+		c.local.learn(now.Erased)
+	}
 }
 
 // stage ends erased messages as cancelled ones, whatever their runs have done. So they leave no follow-up message, no retry and no
@@ -69,14 +71,7 @@ func (c *Customers) stage() stage.Stage {
 		}}
 }
 
-func (c *Customers) arrive(ctx context.Context, a *stage.Attempt) *stage.Answer {
-	if !c.list.ready.Load() {
-		select {
-		case <-c.list.tried:
-		case <-ctx.Done():
-			return stage.PutBack(0)
-		}
-	}
+func (c *Customers) arrive(_ context.Context, a *stage.Attempt) *stage.Answer {
 	if c.Erased(a.Queue, a.Delivery) {
 		return stage.EndAs(stage.Cancelled(""))
 	}

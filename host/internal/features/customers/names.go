@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -41,7 +42,7 @@ func (c *Customers) endPauses(ctx context.Context) {
 				c.ended.at.CompareAndDelete(job, at)
 			} else if ctx.Err() == nil {
 				c.site.Log.Warn("could not end the pause of a removed handler, trying again", logkey.Job, job, logkey.Error, err)
-				clock.Sleep(ctx, readEvery)
+				clock.Sleep(ctx, sharedlist.ReadEvery)
 				chans.Ring(c.ended.wake)
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 const pauseAcme, resumeAcme = "POST /v1/customers/acme/pause", "POST /v1/customers/acme/resume"
@@ -111,9 +112,11 @@ func TestSilentHostLearnsOfAPauseFromTheStore(t *testing.T) {
 			[]string{api.HiddenReasons})
 		s.Pass(20 * time.Second)
 		stagetest.Equal(t, "paused on the silent host", isPaused(b, "acme"), false)
-		const warning = "cannot read which customers are paused or erased"
+		const warning = "cannot read the paused and erased customers"
 		stagetest.Equal(t, "the warnings of a and b", []int{strings.Count(a.Log.String(), warning), strings.Count(b.Log.String(), warning)},
 			[]int{0, 1})
+		unread := a.ProblemsOf(problems.Unread)
+		stagetest.Equal(t, "the hosts that use their last copy", []any{len(unread), unread[0].Workers}, []any{1, []string{"b"}})
 		s.Fail(nil)
 		s.Pass(5 * time.Second)
 		stagetest.Equal(t, "paused after five seconds", isPaused(b, "acme"), true)

@@ -120,9 +120,11 @@ func (s shop) depth() int {
 	return stagetest.Must(q.Counts(s.T.Context()))(s.T).Depth
 }
 
+// storedList returns the list without its revisions.
 func (s shop) storedList() string {
 	s.T.Helper()
-	return string(stagetest.Must(s.Bucket(fleet.Bucket).Get(s.T.Context(), []byte("customers")))(s.T))
+	text := stagetest.Must(s.Bucket(fleet.Bucket).Get(s.T.Context(), []byte("customers")))(s.T)
+	return regexp.MustCompile(`,?"revisions":\[.*?]`).ReplaceAllString(string(text), "")
 }
 
 // storeList does what another host does when it changes the list.

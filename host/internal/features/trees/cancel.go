@@ -37,7 +37,7 @@ func (t *Trees) CancelTree(ctx context.Context, q Query) (Cancelled, error) {
 	case f.mark == "":
 		return Cancelled{}, notYet(fmt.Sprintf("message %.300q gets the mark of a tree only with its next delivery, so cancel the message itself", q.ID))
 	}
-	if err := t.cancelled.add(ctx, f.mark, q.Caller); err != nil {
+	if err := t.add(ctx, f.mark, q.Caller); err != nil {
 		return Cancelled{}, err
 	}
 	others, err := ask.Gather[any](ctx, t.site.Peers, question{ReadCancelledTrees: true})

@@ -1,6 +1,7 @@
 package trees_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/trees"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
 const listKey = "cancelled-trees"
@@ -49,7 +51,7 @@ func TestCancellationEndsATreeOnAllHosts(t *testing.T) {
 
 		cancel(a.Client, "m")
 		stagetest.Equal(t, "the list after a repeat", string(stagetest.Must(s.Bucket(fleet.Bucket).Get(t.Context(), []byte(listKey)))(t)),
-			fmt.Sprintf(`{"trees":[{"tree":%q,"at":%d}]}`, mark, got.CancelledAt.UnixMilli()))
+			fmt.Sprintf(`{"trees":[{"tree":%q,"at":%d}],"revisions":[%[2]d]}`, mark, got.CancelledAt.UnixMilli()))
 
 		// A replay must not make the dead letter vanish.
 		letters := stagetest.Must(a.Dead(t.Context(), "q"))(t)
@@ -149,7 +151,7 @@ func TestHostThatMissesTheQuestionReadsTheList(t *testing.T) {
 		failKey(s, "a", listKey)
 		stagetest.Equal(t, "the silent hosts", cancel(b.Client, "m").Silent, []string{"a"})
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the warnings", strings.Count(a.Log.String(), "cannot read which trees are cancelled"), 1)
+		stagetest.Equal(t, "the warnings", strings.Count(a.Log.String(), "cannot read the cancelled trees"), 1)
 		stagetest.Equal(t, "the state meanwhile", treeOf(a.Client, "id=m").State, trees.Running)
 		s.Fail(nil)
 		s.Pass(6 * time.Second)
@@ -198,5 +200,24 @@ func TestCancelledTreeLeavesADebouncedMessageOfAnother(t *testing.T) {
 		s.Pass(2 * time.Minute)
 		stagetest.Equal(t, "the messages", ids(append(treeOf(a.Client, "id=older").FollowUps, treeOf(a.Client, "id=newest").FollowUps...)),
 			[]string{"newest.0 cancelled", "older.0 succeeded"})
+	})
+}
+
+func TestFullListDropsATreeThatIsOver(t *testing.T) {
+	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		a.Put(sending("dead", "12", "later"), sending("over", "later"), delayed("next"))
+		s.Pass(time.Second)
+		dead, over := cancel(a.Client, "dead").Mark, cancel(a.Client, "over").Mark
+		s.Pass(time.Second)
+		b := s.Bucket(fleet.Bucket)
+		stored := func() string { return string(stagetest.Must(b.Get(t.Context(), []byte(listKey)))(t)) }
+		entries, _, _ := strings.Cut(stored(), `],"revisions"`)
+		padding := strings.Repeat("x", sharedlist.MaxBytes-len(entries)-60)
+		full := fmt.Sprintf(`%s,{"tree":%q,"at":%d}]}`, entries, padding, time.Now().UnixMilli())
+		stagetest.OK(t, "filling the list", errors.Join(b.Put(t.Context(), []byte(listKey), []byte(full), 0),
+			b.Put(t.Context(), []byte(listKey+".version"), []byte("full"), 0)))
+		cancel(a.Client, "next")
+		stagetest.Equal(t, "which trees stay", []bool{strings.Contains(stored(), dead), strings.Contains(stored(), over)}, []bool{true, false})
 	})
 }

@@ -2,8 +2,10 @@ package trees
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,86 +18,87 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/cas"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
-func newList(t *testing.T) (*cancelled, *stagetest.Bucket) {
+func newList(t *testing.T) *cancelled {
 	s := stagetest.New(t, "", "")
 	b := s.Bucket("hosts")
-	return &cancelled{site: &feature.Site{Config: s.Host.Config, Log: s.Log.Logger()}, tried: make(chan struct{}),
-		shelves: []*shelf{{bucket: b, existing: b, shared: true}}}, b
+	c := &cancelled{site: &feature.Site{Config: s.Host.Config}}
+	lists := &sharedlist.Set{Log: s.Log.Logger(), Bucket: func(string, bool) cas.ReadBucket { return b }}
+	c.lists = append(c.lists, sharedlist.Open(lists, sharedlist.Options[list]{Kind: listKind, Changed: func(list, bool) { c.apply() }}))
+	return c
 }
 
-func TestCancellationLastsThirtyDays(t *testing.T) {
+func TestCancellationOutlastsThirtyDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, b := newList(t)
-		known := func() []bool {
-			stagetest.OK(t, "refresh()", c.refresh(t.Context()))
-			return []bool{c.of("first") != nil, c.of("second") != nil, c.byMark.Load() != nil}
-		}
-		stagetest.OK(t, "add()", c.add(t.Context(), "first", api.Caller{}))
-		time.Sleep(time.Hour)
-		stagetest.OK(t, "add()", c.add(t.Context(), "second", api.Caller{}))
-		time.Sleep(30*24*time.Hour - time.Hour)
-		stagetest.Equal(t, "what is known after 30 days", known(), []bool{true, true, true})
-		time.Sleep(time.Millisecond)
-		stagetest.Equal(t, "what is known a moment later", known(), []bool{false, true, true})
-		time.Sleep(time.Hour)
-		stagetest.Equal(t, "what is known in the end", known(), []bool{false, false, false})
-
+		c, d := newList(t), &drivers.Delivery{ID: "m", Job: "job"}
+		stagetest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{Tree: tree.Root("q", d), At: time.Now().UnixMilli()}, nil))
+		time.Sleep(2 * leastLife)
 		limited := api.Caller{Places: []string{"q"}, Scope: whose.Scope{Plans: []string{"basic"}, Customer: "acme"}}
-		stagetest.OK(t, "add()", c.add(t.Context(), "third", limited))
-		stagetest.Equal(t, "the stored list", string(stagetest.Must(b.Get(t.Context(), []byte("cancelled-trees")))(t)),
-			`{"trees":[{"tree":"third","at":949280400001,"places":["q"],"plans":["basic"],"customer":"acme"}]}`)
-		stagetest.Equal(t, "a command decides for a plan", c.covers(limitOf(limited), "q", &drivers.Delivery{Job: "job"}), false)
-	})
-}
+		stagetest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{"later", 7, limitOf(limited)}, nil))
+		stagetest.Equal(t, "the stored entry", string(stagetest.Must(json.Marshal(list{c.lists[0].Now().Trees[1:]}))(t)),
+			`{"trees":[{"tree":"later","at":7,"places":["q"],"plans":["basic"],"customer":"acme"}]}`)
+		stagetest.Equal(t, "a command decides for a plan", c.covers(limitOf(limited), "q", d), false)
 
-func TestListIsReadOnlyAfterAChange(t *testing.T) {
-	c, b := newList(t)
-	put := func(key, value string) { stagetest.OK(t, "Put()", b.Put(t.Context(), []byte(key), []byte(value), 0)) }
-	put(listKey, `{"format":2}`)
-	stagetest.OK(t, "refresh() without a version", c.refresh(t.Context()))
-	put(versionKey, "1")
-	if err := c.refresh(t.Context()); err == nil || !strings.Contains(err.Error(), "the list of cancelled trees") {
-		t.Errorf("refresh() = %v, want the error for a newer format", err)
-	}
-	put(listKey, `{}`)
-	stagetest.OK(t, "refresh()", c.refresh(t.Context()))
-	put(listKey, `{`)
-	stagetest.OK(t, "refresh() with the same version", c.refresh(t.Context()))
-	put(versionKey, "2")
-	stagetest.Equal(t, "refresh() of a damaged list fails", c.refresh(t.Context()) != nil, true)
-
-	c.shelves[0].shared = false
-	b.Fail(errors.New("the store is down"))
-	stagetest.OK(t, "refresh() at a broker that no other host uses", c.refresh(t.Context()))
-}
-
-func TestMessagesWaitForTheFirstReading(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, _ := newList(t)
-		d := &drivers.Delivery{ID: "m", Job: "job"}
 		a := &stage.Attempt{Delivery: d, Queue: &stage.Queue{Name: "q"}}
-		stagetest.OK(t, "add()", c.shelves[0].add(t.Context(), cancellation{Tree: tree.Root("q", d), At: time.Now().UnixMilli()}))
-		brief, stop := context.WithTimeout(t.Context(), time.Second)
-		defer stop()
-		stagetest.PutsBack(t, "arrive() while the host stops", c.arrive(brief, a), 0, 0)
-
-		go func() {
-			time.Sleep(time.Second)
-			if err := c.run(t.Context()); err != nil {
-				t.Error(err)
-			}
-		}()
 		stagetest.Equal(t, "arrive()", c.arrive(t.Context(), a), stage.EndUnlessDone(stage.Cancelled("")))
 		stagetest.Equal(t, "TreeCancelled()", []bool{a.TreeCancelled(tree.Root("q", d)), a.TreeCancelled("other")}, []bool{true, false})
 	})
 }
 
+func TestOnlyAFullListDropsTrees(t *testing.T) {
+	const fit = 10_119 // entries without a limit
+	own, other := limit{Places: []string{"q"}}, limit{Places: []string{"other"}}
+	for name, tc := range map[string]struct {
+		n       int
+		of      limit
+		age     time.Duration
+		over    string // the end of the marks of the trees that have ended
+		next    limit
+		dropped []int
+		want    error
+	}{
+		"room":                    {n: 9000, age: 2 * leastLife},
+		"full":                    {n: fit, over: "none", want: drivers.ErrQuota},
+		"full, with ended trees":  {n: fit, age: 2 * leastLife, over: "007", dropped: []int{7, 1007, 2007, 3007, 4007, 5007, 6007, 7007}},
+		"full, with old trees":    {n: fit, age: 2 * leastLife, over: "none", dropped: []int{0}},
+		"beside the operator's":   {n: 6000, next: own},
+		"half full of limits":     {n: 4000, of: other, over: "none", next: own, want: drivers.ErrQuota},
+		"a greedy token":          {n: maxOfLimit, of: own, over: "none", next: own, want: drivers.ErrQuota},
+		"a token with ended ones": {n: maxOfLimit, of: own, over: "007", next: own, dropped: []int{7}},
+		"beside that token":       {n: maxOfLimit, of: own, next: other},
+	} {
+		c, entry := newList(t), func(i int) cancellation {
+			return cancellation{fmt.Sprintf("%020d", i), time.Now().Add(-tc.age).UnixMilli(), tc.of}
+		}
+		stagetest.OK(t, "Change()", c.lists[0].Change(t.Context(), func(l *list) error {
+			for i := range tc.n {
+				l.Trees = append(l.Trees, entry(i))
+			}
+			return nil
+		}))
+		stagetest.OK(t, name+": repeating a cancellation", addTo(t.Context(), c.lists[0], entry(1), nil))
+		next := entry(-1)
+		next.limit = tc.next
+		err := addTo(t.Context(), c.lists[0], next, func(_ context.Context, mark string) bool { return strings.HasSuffix(mark, tc.over) })
+		var dropped []int
+		for i := range tc.n {
+			if c.of(entry(i).Tree) == nil {
+				dropped = append(dropped, i)
+			}
+		}
+		if !errors.Is(err, tc.want) || !slices.Equal(dropped, tc.dropped) || (c.of(next.Tree) != nil) != (err == nil) {
+			t.Errorf("%s: addTo() = %v, and drops %v; want %v and %v", name, err, dropped, tc.want, tc.dropped)
+		}
+	}
+}
+
 func TestOnlyALaterReplayStaysDead(t *testing.T) {
 	mark, at := tree.Name("tree"), time.Unix(1000, 5e8)
-	c, _ := newList(t)
+	c := newList(t)
 	c.byMark.Store(&map[string][]cancellation{mark: {{mark, at.UnixMilli(), limit{Places: []string{"other"}}},
 		{Tree: mark, At: at.UnixMilli()}}})
 	for _, tc := range []struct {

@@ -1,13 +1,11 @@
 package trees
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
@@ -76,33 +74,5 @@ func TestFoldsChainsAndCircles(t *testing.T) {
 	tree, lines := all.tree()
 	if lines != "fetch succeeded 2500;>store succeeded 2500;forged succeeded 2;" || len(tree.Groups[0].Messages) != maxInGroup {
 		t.Errorf("the tree is %s", lines)
-	}
-}
-
-func TestListOfCancelledTreesIsBounded(t *testing.T) {
-	of := func(n int, l limit) (all []cancellation) {
-		for i := range n {
-			all = append(all, cancellation{fmt.Sprintf("%020d", i), time.Now().UnixMilli(), l})
-		}
-		return all
-	}
-	own := limit{Places: []string{"q"}}
-	for name, c := range map[string]struct {
-		list []cancellation
-		next limit
-		want error
-	}{
-		"room":              {of(9000, limit{}), limit{}, nil},
-		"full":              {of(11_000, limit{}), limit{}, drivers.ErrQuota},
-		"half full":         {of(6000, limit{}), own, drivers.ErrQuota},
-		"a greedy token":    {of(maxOfLimit, own), own, drivers.ErrQuota},
-		"beside that token": {of(maxOfLimit, own), limit{Places: []string{"other"}}, nil},
-	} {
-		if _, err := with(c.list, cancellation{Tree: "new", limit: c.next}); !errors.Is(err, c.want) {
-			t.Errorf("%s: the error is %v, want %v", name, err, c.want)
-		}
-	}
-	if text, err := with(of(11_000, limit{}), of(1, limit{})[0]); text != nil || err != nil {
-		t.Errorf("a repeated cancellation writes %d bytes: %v", len(text), err)
 	}
 }

@@ -64,7 +64,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	t := &Trees{site: s, history: feature.Of[history.History](s.Parts), cohorts: feature.Of[cohorts.Cohorts](s.Parts), cancelled: newCancelled(s)}
 	// It comes after the cohorts, because a member that was counted before must end in the same way again.
 	return feature.Part{Value: t, Stages: []stage.Stage{{Place: stage.BeforeCommit, Arrive: t.cancelled.arrive}}, Entry: entry{Trees: true},
-		Answer: feature.Answers(t.answer), Run: t.cancelled.run}, nil
+		Answer: feature.Answers(t.answer)}, nil
 }
 
 // question asks the hosts for the runs and the held messages of a Tree, or to read which trees are cancelled and to stop their messages.

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/limit"
 	"github.com/guesthand/guesthand/host/metrics"
 	"github.com/guesthand/guesthand/host/plugindir"
@@ -29,6 +30,8 @@ type Site struct {
 	Peers ask.Peers
 	// Bucket returns a bucket at a broker, which is opened when it is first used.
 	Bucket func(broker string, o drivers.BucketOptions) Bucket
+	// Lists has the lists of which each host has a copy. The host reads and follows those that a feature opens.
+	Lists *sharedlist.Set
 	// Known returns an error if the configuration has no such queue. Queue returns one, and opens it first if necessary.
 	Known func(queue string) error
 	Queue func(ctx context.Context, name string) (drivers.Queue, error)

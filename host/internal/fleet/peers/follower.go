@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -18,7 +18,6 @@ import (
 // pauses.
 type Follower struct {
 	broker string
-	fleet  *fleet.Fleet
 	marks  Marks
 	wake   chan struct{} // signals that the state has changed
 
@@ -31,14 +30,15 @@ type Follower struct {
 type Host struct {
 	Worker *worker.Worker
 	Peers  ask.Peers
+	Boards map[string]*sharedlist.List[State] // by broker
 	Runs   func(context.Context, ledger.Filter) ([]ledger.Row, error)
 	// Resume ends the pauses that apply only to this host, if they began before the given time.
 	Resume func(queue, job string, before time.Time) error
 }
 
 // NewFollower returns the follower of the hosts at a broker.
-func NewFollower(broker string, f *fleet.Fleet) *Follower {
-	return &Follower{broker: broker, fleet: f, marks: Marks{done: map[mark]bool{}}, wake: make(chan struct{}, 1)}
+func NewFollower(broker string) *Follower {
+	return &Follower{broker: broker, marks: Marks{done: map[mark]bool{}}, wake: make(chan struct{}, 1)}
 }
 
 // Marks returns the messages that were cancelled at the broker.
@@ -93,5 +93,5 @@ func (f *Follower) apply(ctx context.Context, h Host) error {
 			errs = append(errs, h.Resume(r.Queue, r.Job, r.At))
 		}
 	}
-	return errors.Join(append(errs, f.removeDone(ctx))...)
+	return errors.Join(append(errs, f.removeDone(ctx, h.Boards[f.broker]))...)
 }

@@ -8,11 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/metrics"
 )
 
@@ -104,18 +108,26 @@ func TestFollower(t *testing.T) {
 	follow := func(s *site, resume func(queue, job string, before time.Time) error) (f *Follower, change func(func(*State)) []string) {
 		s.addWorker()
 		s.others(nil)
-		f = NewFollower("b", s.Peers.Of("q"))
+		f = NewFollower("b")
+		lists, place := &sharedlist.Set{Log: s.Worker.Logger}, NewPlace(fleet.Options{Bucket: &shippingtest.Bucket{}})
+		board := sharedlist.Open(lists, sharedlist.Options[State]{Kind: Board, Broker: "b", Changed: func(s State, _ bool) { f.Changed(s) },
+			Place: place})
+		before := State{}
+		before.Resume("q", "before the start")
+		is(s.t, "Add()", Board.Add(s.t.Context(), place, before), nil)
+		boards := map[string]*sharedlist.List[State]{"b": board}
 		var running sync.WaitGroup
-		running.Go(func() { f.Run(s.t.Context(), Host{Worker: s.Worker, Peers: s.Peers, Runs: s.Runs, Resume: resume}) })
+		running.Go(func() {
+			f.Run(s.t.Context(), Host{Worker: s.Worker, Peers: s.Peers, Boards: boards, Runs: s.Runs, Resume: resume})
+		})
 		s.t.Cleanup(running.Wait)
 		return f, func(edit func(*State)) (ids []string) {
 			var state State
-			is(s.t, "Change()", Change(context.Background(), s.Peers.Of("q"), func(shared *State) error {
+			is(s.t, "Change()", board.Change(context.Background(), func(shared *State) error {
 				edit(shared)
 				state = *shared
 				return nil
 			}), nil)
-			f.Changed(state)
 			synctest.Wait()
 			for _, m := range state.Cancelled {
 				ids = append(ids, m.ID)
@@ -129,11 +141,9 @@ func TestFollower(t *testing.T) {
 			resumed = append(resumed, queue+"/"+job)
 			return nil
 		})
-		change(func(s *State) { s.Resume("q", "before the start") })
 		change(func(s *State) { s.Resume("q", "job") })
 		change(func(s *State) { s.Resume("unknown", "") })
 		equal(t, "the resumptions", resumed, []string{"q/job"})
-		is(t, "Change() with a failing edit", Change(t.Context(), s.Peers.Of("q"), func(*State) error { return errBroker }), errBroker)
 	})
 	scenario(t, "removes the marks of messages that have ended", func(t *testing.T, s *site) {
 		f, change := follow(s, nil)
@@ -161,13 +171,36 @@ func TestFollower(t *testing.T) {
 	})
 }
 
-func TestMarksExpire(t *testing.T) {
+func TestOnlyAFullListDropsOldMarks(t *testing.T) {
 	var s State
 	old := worker.Mark{Target: worker.Target{ID: "old"}, At: time.Now().Add(-markLife - time.Second)}
 	is(t, "Cancel()", s.Cancel("q", old, Terms{}), nil)
+	add := func(i int) error {
+		return s.Cancel("q", worker.Mark{Target: worker.Target{ID: fmt.Sprint(i)}, At: time.Now()}, Terms{})
+	}
+	for i := range maxMarks - 1 {
+		is(t, "Cancel()", add(i), nil)
+	}
 	var marks Marks
 	marks.set(s.Cancelled)
-	equal(t, "Has() of an expired mark", marks.Has("q", "old"), false)
-	is(t, "Cancel()", s.Cancel("q", worker.Mark{Target: worker.Target{ID: "new"}, At: time.Now()}, Terms{}), nil)
-	equal(t, "the number of stored marks", len(s.Cancelled), 1)
+	equal(t, "whether an old mark holds, and is strict", []bool{marks.Has("q", "old"), marks.IsStrict("q", old)}, []bool{true, true})
+	is(t, "Cancel() in a full list", add(-1), nil)
+	equal(t, "the first mark", s.Cancelled[0].ID, "0")
+	is(t, "Cancel() without an old mark", add(-2), drivers.ErrQuota)
+}
+
+func TestBoardKeepsTheMarksThatARestoreBringsBack(t *testing.T) {
+	began := time.Now().Add(-time.Hour)
+	backup := State{Pauses: []worker.Pause{{Queue: "resumed", Since: began}}}
+	is(t, "Cancel()", backup.Cancel("q", worker.Mark{Target: worker.Target{ID: "ended since"}, At: began}, Terms{}), nil)
+	own := State{Pauses: []worker.Pause{{Queue: "paused", Since: time.Now()}}}
+	is(t, "Cancel()", own.Cancel("q", worker.Mark{Target: worker.Target{ID: "later"}, At: time.Now()}, Terms{}), nil)
+	for range maxResumed {
+		backup.Resume("other", "")
+		own.Resume("resumed", "")
+	}
+	Board.Merge(&backup, own, began)
+	equal(t, "the pauses", backup.Pauses, own.Pauses)
+	equal(t, "the marks", []string{backup.Cancelled[0].ID, backup.Cancelled[1].ID}, []string{"ended since", "later"})
+	equal(t, "the number of resumptions", len(backup.Resumed), maxResumed)
 }

@@ -15,12 +15,13 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
 // If a broker cannot find a cancelled message by its id, a mark for the message is stored in the state that all hosts
 // share. The host that holds the message, or receives it next, ends the message and removes the mark.
 const (
-	// markLife is how long a mark lasts, and maxMarks how many there may be at one broker.
+	// maxMarks is how many marks there may be at one broker. One that is older than markLife gives way to a new one.
 	markLife = 30 * 24 * time.Hour
 	maxMarks = 1000
 	// Once there are maxDoubtful marks, doubtful marks (see Terms) are refused, so that room is left for the other
@@ -47,7 +48,10 @@ type mark struct {
 // strictQuery cannot be a part of a job or a ticket in a Place, because their "=" is escaped.
 const strictQuery = "strict=1"
 
-func (m mark) isStrict() bool { return m.Strict || strings.Contains(m.Place, strictQuery) }
+// isStrict is also true for an old mark, because a message without a time has then probably been sent later.
+func (m mark) isStrict() bool { return m.Strict || strings.Contains(m.Place, strictQuery) || m.isOld() }
+
+func (m mark) isOld() bool { return time.Now().After(m.Until) }
 
 // Terms say how certain it is that a cancellation will hit the intended message.
 type Terms struct {
@@ -87,11 +91,15 @@ func (s *State) Cancel(queue string, w worker.Mark, t Terms) error {
 	} else {
 		m.Strict = t.Strict
 	}
-	now := time.Now()
-	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(old mark) bool {
-		return (old.Place == m.Place && old.ID == m.ID) || now.After(old.Until)
-	})
-	if n := len(s.Cancelled); n >= maxMarks || (t.Doubtful && n >= maxDoubtful) {
+	room := maxMarks
+	if t.Doubtful {
+		room = maxDoubtful
+	}
+	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(old mark) bool { return old.Place == m.Place && old.ID == m.ID })
+	for len(s.Cancelled) >= room && s.Cancelled[0].isOld() {
+		s.Cancelled = s.Cancelled[1:]
+	}
+	if n := len(s.Cancelled); n >= room {
 		return fmt.Errorf("%d cancelled messages are still waiting for their next delivery: %w", n, drivers.ErrQuota)
 	}
 	s.Cancelled = append(s.Cancelled, m)
@@ -201,9 +209,6 @@ func (l *Marks) set(list []mark) {
 	claims := map[mark]*drivers.Delivery{}
 	ahead := map[mark]*countdown{}
 	for _, m := range list {
-		if now.After(m.Until) {
-			continue
-		}
 		m.Until = m.Until.UTC() // so that equal marks are equal keys
 		queue, w := m.read()
 		key := markedID{queue, m.ID}
@@ -227,7 +232,7 @@ func (l *Marks) set(list []mark) {
 }
 
 // removeDone removes the marks of messages that ended here.
-func (f *Follower) removeDone(ctx context.Context) error {
+func (f *Follower) removeDone(ctx context.Context, board *sharedlist.List[State]) error {
 	l := &f.marks
 	l.mu.Lock()
 	gone := maps.Clone(l.done)
@@ -235,7 +240,7 @@ func (f *Follower) removeDone(ctx context.Context) error {
 	if len(gone) == 0 {
 		return nil
 	}
-	err := Change(ctx, f.fleet, func(s *State) error {
+	err := board.Change(ctx, func(s *State) error {
 		s.Cancelled = slices.DeleteFunc(s.Cancelled, func(m mark) bool {
 			m.Until = m.Until.UTC()
 			return gone[m]

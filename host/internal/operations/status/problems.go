@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/disk"
@@ -16,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
+	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
 // WithoutHost lists the problems for a command while no host runs.
@@ -92,9 +94,7 @@ func queueProblems(queues []operations.QueueStatus, away map[string]error) (all 
 func (h *Host) ownProblems(away map[string]error) []problems.Problem {
 	all := slices.Concat(ofHandlers(h.Worker, h.refusedAt), h.StuckProblems(away), ofDatabases(h.Resources),
 		h.Features().Problems(away), h.Stores.Problems(), h.Journals.Watch.Problems(), h.diskProblems())
-	for broker, err := range away {
-		all = append(all, problems.New(problems.BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{}))
-	}
+	all = append(all, ofBrokers(away, h.Lists.Failures())...)
 	for queue := range h.Config().Queues {
 		for _, p := range h.Worker.Pauses.Of(queue) {
 			if p.Here && p.Until.IsZero() {
@@ -104,6 +104,26 @@ func (h *Host) ownProblems(away map[string]error) []problems.Problem {
 	}
 	for i := range all {
 		all[i].Workers = []string{h.Name()}
+	}
+	return all
+}
+
+// ofBrokers lists the brokers that do not answer, and those whose lists cannot be read.
+func ofBrokers(away map[string]error, unread map[string]sharedlist.Failure) (all []problems.Problem) {
+	usesCopy := func(f sharedlist.Failure) string {
+		return "the host uses its last copy of these lists: " + strings.Join(f.Lists, "; ")
+	}
+	for broker, err := range away {
+		p := problems.New(problems.BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{})
+		if f, failed := unread[broker]; failed {
+			p.Text += "; " + usesCopy(f)
+		}
+		all = append(all, p)
+	}
+	for broker, f := range unread {
+		if away[broker] == nil {
+			all = append(all, problems.New(problems.Unread, "", "", fmt.Sprintf("broker %s: %v; %s", broker, f.Err, usesCopy(f)), f.Since))
+		}
 	}
 	return all
 }

@@ -19,6 +19,8 @@ const (
 	HostAway    ProblemKind = "host"        // another host does not answer
 	BrokerAway  ProblemKind = "broker"      // a broker does not answer
 	Restored    ProblemKind = "restored"    // a broker has lost its latest data, as in a restore
+	Unread      ProblemKind = "lists"       // a host cannot read the pauses, cancellations or erasures, and uses its last copy
+	OlderHost   ProblemKind = "older-host"  // a host is too old for something that is in use
 	Evicting    ProblemKind = "eviction"    // a broker is set to delete data when it is full
 	Database    ProblemKind = "database"    // a database of handlers does not answer, is slow, or lacks what they need
 	Disk        ProblemKind = "disk"        // a host's disk is full, or its ledger cannot write
@@ -81,8 +83,9 @@ func ByUrgency(all []Problem) []Problem {
 		}
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
-	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Database, WrongKey, Stuck, Disk, Broken, Deployed, Split, Failing,
-		NoHandler, Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter, Paused, Pending}
+	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Unread, OlderHost, Database, WrongKey, Stuck, Disk, Broken, Deployed,
+		Split, Failing, NoHandler, Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter,
+		Paused, Pending}
 	rank := func(p Problem) int {
 		if i := slices.Index(order, p.Kind); i >= 0 {
 			return i

@@ -30,6 +30,8 @@ type Question struct {
 	// Replayed asks how replayed dead letters have ended. For the id of each host's log, it says how many entries the
 	// asking host has already read.
 	Replayed map[string]int `json:"replayed,omitzero"`
+	// ReadLists asks the hosts to read all shared lists before they answer.
+	ReadLists bool `json:"read_lists,omitempty"`
 	// Origins tells the other hosts when causes of dead letters began, so that they record that in their ledgers.
 	Origins []ledger.Origin `json:"origins,omitempty"`
 	Now     time.Time       `json:"now"` // the time of the asking host

@@ -1,0 +1,101 @@
+package pulse
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/cas"
+	"github.com/guesthand/guesthand/host/loopbacktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
+
+const lookEvery = 5 * time.Second
+
+var errDown = errors.New("the broker is down")
+
+func TestHostsNoticeThatTheirBrokerHasGoneBack(t *testing.T) {
+	for _, fault := range []string{"restored", "emptied", "emptied, and a new host is first"} {
+		synctest.Test(t, func(t *testing.T) {
+			d := stagetest.Must(memdriver.Kind.Open(t.Context(), drivers.Settings{}, drivers.OpenOptions{}))(t)
+			defer d.Close(t.Context())
+			bucket := stagetest.Must(d.(drivers.KeyValue).OpenBucket(t.Context(), drivers.BucketOptions{Name: "hosts"}))(t)
+			newHost := func() *Pulse { return New(bucket.(cas.ReadBucket), slog.New(slog.DiscardHandler)) }
+			hosts := []*Pulse{newHost(), newHost()}
+			pass := func(rounds int) {
+				for range rounds {
+					time.Sleep(lookEvery)
+					for _, h := range hosts {
+						stagetest.OK(t, "Beat()", h.Beat(t.Context()))
+					}
+				}
+			}
+			report := func(want Gap) {
+				t.Helper()
+				for _, h := range hosts {
+					stagetest.Equal(t, fault+": the gap", h.Gap(), want)
+				}
+			}
+			pass(3)
+			backup, want := stagetest.Must(bucket.Get(t.Context(), []byte(Key)))(t), Gap{From: time.Now().UTC()}
+			pass(3)
+			report(Gap{})
+
+			if fault == "restored" {
+				stagetest.OK(t, "Put()", bucket.Put(t.Context(), []byte(Key), backup, 0))
+			} else {
+				stagetest.OK(t, "Delete()", bucket.Delete(t.Context(), []byte(Key)))
+				want.From = time.Time{}
+			}
+			if fault == "emptied, and a new host is first" {
+				hosts = append([]*Pulse{newHost()}, hosts...)
+			}
+			want.Noticed = time.Now().Add(lookEvery).UTC()
+			pass(2)
+			hosts = append(hosts, newHost())
+			pass(1)
+			report(want)
+			stagetest.Equal(t, "whether it is recent", want.Recent(), true)
+			pass(int(GapLasts / lookEvery))
+			stagetest.Equal(t, "whether it is recent after an hour", hosts[0].Gap().Recent(), false)
+		})
+	}
+}
+
+func TestPulseThatCannotBeReadIsLeftAlone(t *testing.T) {
+	for text, want := range map[string]string{`{"format":2}`: "the pulse", "{": "the pulse: unexpected end", "{}": errDown.Error()} {
+		var b shippingtest.Bucket
+		b.Restore(map[string][]byte{Key: []byte(text)})
+		b.Hook(func(call, _ string) error {
+			return map[bool]error{true: errDown}[text == "{}" && strings.EqualFold(call, "get")]
+		})
+		if err := New(&b, nil).Beat(t.Context()); err == nil || !strings.Contains(err.Error(), want) ||
+			string(b.Snapshot()[Key]) != text {
+			t.Errorf("Beat() on %s = %v, and leaves %s; want %q", text, err, b.Snapshot()[Key], want)
+		}
+	}
+}
+
+func TestCheckWritesOnlyAfterALoss(t *testing.T) {
+	var b shippingtest.Bucket
+	p := New(&b, slog.New(slog.DiscardHandler))
+	stagetest.OK(t, "Beat()", p.Beat(t.Context()))
+	backup := b.Snapshot()
+	stagetest.OK(t, "Check()", p.Check(t.Context()))
+	stagetest.Equal(t, "the values after Check()", b.Snapshot(), backup)
+	stagetest.OK(t, "Beat()", p.Beat(t.Context()))
+	b.Restore(backup)
+	stagetest.OK(t, "Check()", p.Check(t.Context()))
+	other := New(&b, slog.New(slog.DiscardHandler))
+	stagetest.OK(t, "Check()", other.Check(t.Context()))
+	stagetest.Equal(t, "whether another host finds the gap", other.Gap().Recent() && other.Gap().Equal(p.Gap()), true)
+}
