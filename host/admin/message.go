@@ -38,6 +38,9 @@ type Fate struct {
 	// State is running, waiting, succeeded, cancelled, merged, dead, rejected or unknown. Unknown means that the
 	// message waits for its first run at a broker that cannot find it, or ended too long ago.
 	State string `json:"state"`
+	// Reason says why a message without an end of its own is cancelled or unknown: "erased" with its customer, or "gone" from its
+	// broker. Such a message will not run any more.
+	Reason string `json:"reason,omitempty"`
 	// Now says where an unfinished message runs, or what it waits for. It is nil if no host knows.
 	Now  *worker.Waiting      `json:"now"`
 	Runs []ledger.Row         `json:"runs"` // newest first, including stalls and interruptions

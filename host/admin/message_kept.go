@@ -72,6 +72,12 @@ func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *ke
 		return f, nil // the job's name has belonged to another customer
 	}
 	switch {
+	case end != nil && end.Erased:
+		f.Reason = peers.ReasonErased
+		if !end.Late || q.waits { // released clients go on waiting for a message that is unknown
+			f.State, f.Runs = stateOf(end.Row), []ledger.Row{end.Row}
+		}
+		return f, nil
 	case end != nil:
 		return f, s.describeEnd(ctx, l, q, m, end, &f)
 	case err != nil && q.waits:

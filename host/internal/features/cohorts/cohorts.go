@@ -57,6 +57,8 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 			Open:    s.Queue,
 			Held:    func() map[string]bool { return c.held(broker) },
 			AllTell: func(ctx context.Context) (bool, error) { return allHostsTell(ctx, f) },
+			Whose:   c.whose,
+			Erased:  c.erased,
 			Logger:  s.Log.With(logkey.Broker, broker),
 		})
 	}

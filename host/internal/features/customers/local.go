@@ -72,7 +72,10 @@ func (c *Customers) resultsOf(own bool, all ...*erasure) kept.Erasure {
 		Label: func(l kept.Label, ended bool) bool {
 			customer := cmp.Or(c.site.Owners.Of(l.Job, l.Sent), c.site.Owners(l.Job).Earlier)
 			return slices.ContainsFunc(all, func(e *erasure) bool {
-				owned := customer == e.Customer && c.coversEverywhere(e.limit, l.Job) // a label does not name its queue
+				owned := customer == e.Customer && c.coversEverywhere(e.limit, l.Job) // an older label does not name its queue
+				if q := c.site.Config().Queues[l.In]; l.Customer != "" {
+					owned = l.Customer == e.Customer && c.covers(e.limit, l.In, q.Route(l.Job))
+				}
 				return !l.Sent.After(e.time()) && (ended || owned || e.messages[[2]string{l.Job, l.ID}])
 			})
 		}}

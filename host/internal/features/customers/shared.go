@@ -9,11 +9,14 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 // Counts is how much a customer has.
@@ -69,7 +72,18 @@ func (c *Customers) eraseShared(ctx context.Context, e *erasure, s *sweep) error
 	results.DryRun = s.dryRun
 	n, err := c.results.EraseShared(ctx, results)
 	s.Results += n
-	return errors.Join(append(errs, err)...)
+	return errors.Join(append(errs, err, c.eraseCohorts(ctx, e, s))...)
+}
+
+func (c *Customers) eraseCohorts(ctx context.Context, e *erasure, s *sweep) error {
+	found, err := feature.Of[cohorts.Cohorts](c.site.Parts).Erase(ctx, cohort.Erasure{Customer: e.Customer, Until: e.time(), DryRun: s.dryRun,
+		Covers: func(queue, job string) bool { return c.covers(e.limit, queue, job) }})
+	s.Results += found.Results
+	s.Waiting += found.Closing
+	if found.Unowned {
+		s.note("an older guesthand has stored results of cohorts without their customers; they stay until their cohorts are deleted")
+	}
+	return err
 }
 
 func (c *Customers) eraseWaiting(ctx context.Context, q *stage.Queue, e *erasure, s *sweep) error {

@@ -16,6 +16,7 @@ func (r *Results) HoldUntil(erased <-chan struct{}) {
 
 // EraseHere deletes results in this host's file, and returns their number.
 func (r *Results) EraseHere(ctx context.Context, e kept.Erasure) (int, error) {
+	e.StoreOf = r.StoreOf
 	n, err := r.file.Erase(ctx, e)
 	if err != nil {
 		return n, fmt.Errorf("the file of results: %w", err)
@@ -25,6 +26,7 @@ func (r *Results) EraseHere(ctx context.Context, e kept.Erasure) (int, error) {
 
 // EraseShared deletes results at the brokers, and returns their number.
 func (r *Results) EraseShared(ctx context.Context, e kept.Erasure) (total int, err error) {
+	e.StoreOf = r.StoreOf
 	for broker, s := range r.stores {
 		n, err := s.EraseShared(ctx, e)
 		if err != nil {

@@ -39,7 +39,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	}
 	var own entry
 	for broker, f := range s.Peers.Fleets {
-		options := kept.Options{Keep: c.Results.Keep, Max: c.Results.Max, File: r.file, Broker: broker,
+		options := kept.Options{Keep: c.Results.Keep, Max: c.Results.Max, File: r.file, Broker: broker, Customer: r.customerOf,
 			Logger: s.Log.With(logkey.Broker, broker)}
 		if c.Store.Handlers { // plans need the store, but a reload can add the first one
 			options.HasPlans = func() bool { return len(s.Config().Plans) > 0 }
@@ -68,6 +68,11 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 func (r *Results) ownerOf(queue, job string) string {
 	q := r.site.Config().Queues[queue]
 	return r.site.Owners.Of(q.Route(job), time.Time{})
+}
+
+func (r *Results) customerOf(queue string, d *drivers.Delivery) string {
+	q := r.site.Config().Queues[queue]
+	return r.site.Owners.Message(r.site.Config(), &q, d)
 }
 
 func (r *Results) letters(queue string, q drivers.Queue, d drivers.DeadLetters) drivers.DeadLetters {

@@ -2,6 +2,9 @@ package peers
 
 import "github.com/guesthand/guesthand/drivers"
 
+// ReasonErased says of a message that it has gone with its customer.
+const ReasonErased = "erased"
+
 // Erased reports whether a message belongs to an erased customer, and only waits for a host to drop it. No list shows such a message.
 // Only a running host knows that.
 func (l Lookup) Erased(queue string, d *drivers.Delivery) bool {

@@ -53,6 +53,9 @@ type End struct {
 	Lost bool `json:"lost,omitempty"`
 	// Repeated is true if the last attempt had an earlier run, on a canary.
 	Repeated bool `json:"repeated,omitempty"`
+	// Erased is true if the end only says that the message's customer was erased. Late is true if the message had ended by then.
+	Erased bool `json:"erased,omitempty"`
+	Late   bool `json:"late,omitempty"`
 	// Ahead is what KeepAhead has stored of Row.Result.
 	Ahead Parts `json:"-"`
 }
@@ -165,6 +168,9 @@ func (s *Store) stored(ctx context.Context, r Ref) (*End, error) {
 	}
 	if h.Into != nil {
 		h.Into.Queue = r.Queue
+	}
+	if h.Erased {
+		h.Row.ID, h.Row.Queue, h.Row.Job = r.ID, r.Queue, r.Job
 	}
 	h.Ref = r
 	return &h.End, nil

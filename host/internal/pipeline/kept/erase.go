@@ -9,7 +9,9 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
@@ -21,6 +23,30 @@ type Erasure struct {
 	Label func(l Label, ended bool) bool
 	// DryRun only counts the ends.
 	DryRun bool
+	// StoreOf returns the store that gets an erasedEnd for each erased message of a queue. It and its result may be nil.
+	StoreOf func(queue string) *Store
+}
+
+// erasedEnd stands in for the end of an erased message, so that its sender stops waiting. Only its key, which is a digest, tells whose it is.
+func erasedEnd(r Ref, late bool) End {
+	return End{Ref: r, Erased: true, Late: late, Row: ledger.Row{Outcome: string(abi.Cancelled), Code: -1, Settlement: ledger.Acked,
+		Error: "its customer was erased", Finished: time.Now()}}
+}
+
+// leaveEnds stores the stand-ins of erased messages under the keys of their ends.
+func (e Erasure) leaveEnds(ends map[key]End) {
+	entries := map[*Store][]entry{}
+	for k, end := range ends {
+		if s := e.StoreOf(end.Ref.Queue); s != nil {
+			entries[s] = s.appendHead(entries[s], k, head{End: end}, nil)
+		}
+	}
+	for s, some := range entries {
+		for step := range slices.Chunk(some, copyStep) {
+			s.put(&s.usual, step)
+		}
+		s.waiters.wakeAll()
+	}
 }
 
 // place is the file or a bucket.
@@ -58,6 +84,7 @@ const maxParts = 1 << 13
 func (e Erasure) in(ctx context.Context, p place) (ends int, err error) {
 	var parts, heads, labels []key
 	ended := map[[2]string]bool{} // by job and id
+	standIns := map[key]End{}
 	err = p.each(ctx, func(k key, value []byte) {
 		var h head
 		text, _, _ := bytes.Cut(value, []byte("\n"))
@@ -67,6 +94,7 @@ func (e Erasure) in(ctx context.Context, p place) (ends int, err error) {
 		heads = append(heads, k)
 		if !h.Early {
 			ends++
+			standIns[k] = erasedEnd(Ref{Queue: h.Row.Queue}, true)
 		}
 		ended[[2]string{cmp.Or(h.Row.Name, h.Row.Job), h.Row.ID}] = true
 		for i := range min(h.Count, maxParts) {
@@ -80,11 +108,17 @@ func (e Erasure) in(ctx context.Context, p place) (ends int, err error) {
 		var l Label
 		if json.Unmarshal(value, &l) == nil && !l.Sent.IsZero() && e.Label(l, ended[[2]string{l.Job, l.ID}]) {
 			labels = append(labels, k)
+			if l.Queue = l.In; l.In != "" && !standIns[l.key()].Erased {
+				standIns[l.key()] = erasedEnd(l.Ref, false)
+			}
 		}
 	})
 	// After a crash, only the ends lead to the other entries, so they come last.
 	if keys := slices.Concat(parts, labels, heads); err == nil && len(keys) > 0 {
 		err = p.erase(ctx, keys)
+	}
+	if err == nil && e.StoreOf != nil {
+		e.leaveEnds(standIns)
 	}
 	return ends, err
 }

@@ -56,6 +56,8 @@ type Options struct {
 	// job, or "". Both may be nil.
 	HasPlans func() bool
 	Owner    func(queue, job string) string
+	// Customer returns the customer of a message that is sent now, or "". It may be nil.
+	Customer func(queue string, d *drivers.Delivery) string
 }
 
 // Store has the ends and labels of the queues that share one store. Its methods may be called concurrently.

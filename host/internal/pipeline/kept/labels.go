@@ -30,6 +30,9 @@ type Label struct {
 	Ref
 	Sent time.Time `json:"sent"`
 	Due  time.Time `json:"due,omitzero"`
+	// Customer leads an erasure to the label, and In is then the message's queue. Older hosts note neither.
+	Customer string `json:"customer,omitempty"`
+	In       string `json:"in,omitempty"`
 	// Superseded is true if the message's id was sent again for its job.
 	Superseded bool `json:"-"`
 }
@@ -124,6 +127,12 @@ func (s *Store) appendLabels(entries []entry, m drivers.Message, l Label) []entr
 		if s.shared == nil { // in a bucket, an entry that outlasts its page of the log could no longer be dropped
 			ttl += min(delay, maxDelay)
 		}
+	}
+	if s.o.Customer != nil {
+		l.Customer = s.o.Customer(l.Queue, &drivers.Delivery{Job: m.Job, Headers: m.Headers, Payload: m.Payload})
+	}
+	if l.Customer != "" {
+		l.In = l.Queue
 	}
 	text, err := json.Marshal(l)
 	if err != nil {

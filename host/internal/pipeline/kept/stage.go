@@ -56,7 +56,7 @@ func (k keeper) keep(finishing []*stage.Attempt, _ time.Time) []error {
 	var ends []End
 	for _, a := range finishing {
 		ref, awaited := RefOf(a.Queue.Name, a.Delivery)
-		if !awaited || stage.Find[isKept](a.Notes) != nil || mergedIntoOwnCopy(a.End(), ref) || a.Queue.Erased(a.Delivery) {
+		if !awaited || stage.Find[isKept](a.Notes) != nil || mergedIntoOwnCopy(a.End(), ref) {
 			continue
 		}
 		stage.Note[isKept](&a.Notes)
@@ -78,6 +78,9 @@ func mergedIntoOwnCopy(end *stage.End, ref Ref) bool {
 }
 
 func endOf(a *stage.Attempt, ref Ref) End {
+	if a.Queue.Erased(a.Delivery) {
+		return erasedEnd(ref, false)
+	}
 	end := End{Ref: ref, Row: a.Row(), Repeated: a.Repeated}
 	if end.Row.Outcome != abi.Success.String() { // a failed run may have written half of a result
 		end.Row.Result = nil

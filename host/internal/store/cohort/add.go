@@ -44,7 +44,8 @@ type unsent struct {
 	Messages blob      `json:"messages"`
 	Parts    int       `json:"parts"`
 	Sent     int       `json:"sent"`
-	Claimed  time.Time `json:"claimed"` // when a host last worked on it
+	Claimed  time.Time `json:"claimed"`        // when a host last worked on it
+	Added    time.Time `json:"added,omitzero"` // released hosts drop it
 }
 
 const (
@@ -145,6 +146,7 @@ func (s *Store) number(ctx context.Context, h *head, a Addition, own unsent) (u 
 		}
 		u = own
 		u.First, u.Claimed = h.Total, time.Now().UTC()
+		u.Added = u.Claimed
 		h.Total += u.Count
 		h.Unsent = append(h.Unsent, u)
 		h.Sealed = h.Sealed || a.Seal
@@ -180,6 +182,7 @@ func (s *Store) resume(ctx context.Context, h *head, u unsent) error {
 	var ms []*Message
 	err := s.blobs.get(ctx, h, u.Messages, &ms)
 	if err == nil {
+		s.blankErased(ms, cmp.Or(u.Added, u.Claimed))
 		return s.sendAll(ctx, h, u, ms)
 	}
 	if _, missing := s.o.Existing.Get(ctx, h.receiptKey(u.Key)); missing == nil { // that call has finished meanwhile
@@ -247,9 +250,16 @@ func (s *Store) sendMembers(ctx context.Context, h *head, first int, ms []*Messa
 func (s *Store) send(ctx context.Context, ms []*Message) error {
 	byQueue := map[string][]drivers.Message{}
 	for _, m := range ms {
-		if m.Closes == nil {
+		var err error
+		switch {
+		case m.Closes != nil:
+			err = s.start(ctx, m)
+		case m.Erased:
+			err = s.countErased(ctx, m)
+		default:
 			byQueue[m.Queue] = append(byQueue[m.Queue], m.Plain())
-		} else if err := s.start(ctx, m); err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -277,7 +287,7 @@ func (s *Store) sendTo(ctx context.Context, queue string, ms []drivers.Message) 
 			return one.Err
 		}
 		refused = append(refused, End{Ref: ref, State: Rejected,
-			Details: Details{ID: ms[i].ID, Queue: queue, Job: ms[i].Job, Error: "not sent: " + one.Err.Error()}})
+			Details: s.detailsOf(queue, To(queue, ms[i]).asSent(time.Now()), "not sent: "+one.Err.Error())})
 	}
 	if len(refused) > 0 {
 		s.o.Logger.Error("a broker has refused members, which count as dead", logkey.Cohort, refused[0].id,

@@ -1,6 +1,7 @@
 package cohort
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -49,18 +50,55 @@ func (bs *blobStore) write(ctx context.Context, h *head, b blob, v any) (parts i
 var errNoBlob = errors.New("a value is missing from bucket " + BucketName)
 
 func (bs *blobStore) get(ctx context.Context, h *head, b blob, v any) error {
-	var text []byte
+	text, err := bs.text(ctx, h, b)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, v)
+}
+
+func (bs *blobStore) text(ctx context.Context, h *head, b blob) (text []byte, err error) {
 	for i := 0; len(text) == i*partSize; i++ {
 		part, err := bs.o.Existing.Get(ctx, b.key(h, i))
 		if errors.Is(err, drivers.ErrNotFound) {
-			return fmt.Errorf("%w: %s", errNoBlob, b.key(h, i))
+			return nil, fmt.Errorf("%w: %s", errNoBlob, b.key(h, i))
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		text = append(text, part...)
 	}
-	return json.Unmarshal(text, v)
+	return text, nil
+}
+
+// shorten replaces the text old of a blob, or returns drivers.ErrNotFound if the blob has changed. One write does that, because only the
+// last member of a blob can reach beyond its first part: either that member goes, or spaces keep it in its place. dropTail must follow.
+func (bs *blobStore) shorten(ctx context.Context, h *head, b blob, old []byte, v any) error {
+	text, err := json.Marshal(v)
+	if len(text) >= partSize {
+		text = append(bytes.Repeat([]byte(" "), max(0, len(old)-len(text))), text...)
+	}
+	part := func(text []byte, i int) []byte {
+		return text[min(i*partSize, len(text)):min((i+1)*partSize, len(text))]
+	}
+	for i := 0; err == nil && i*partSize <= len(text); i++ {
+		if !bytes.Equal(part(old, i), part(text, i)) {
+			err = bs.o.Bucket.Replace(ctx, b.key(h, i), part(old, i), part(text, i), h.ttl())
+		}
+	}
+	return err
+}
+
+// dropTail deletes the further parts of a blob that shorten has made end in its first part.
+func (bs *blobStore) dropTail(ctx context.Context, h *head, b blob, last int) error {
+	first, err := bs.o.Existing.Get(ctx, b.key(h, 0))
+	for i := 1; i <= last && len(first) < partSize && (err == nil || errors.Is(err, drivers.ErrNotFound)); i++ {
+		err = bs.o.Bucket.Delete(ctx, b.key(h, i))
+	}
+	if errors.Is(err, drivers.ErrNotFound) {
+		return nil
+	}
+	return err
 }
 
 // drop frees a blob early. If that fails, it expires with its cohort.

@@ -71,7 +71,7 @@ func (c Canceller) count(ctx context.Context, ds []*drivers.Delivery, state Stat
 	var ends []End
 	for _, d := range ds {
 		if ref, isMember := RefOf(d.Headers); isMember {
-			ends = append(ends, End{ref, state, Details{ID: d.ID, Queue: c.Name, Job: d.Job}})
+			ends = append(ends, End{ref, state, c.Store.detailsOf(c.Name, d, "")})
 		}
 	}
 	return errors.Join(c.Store.Count(ctx, ends)...)

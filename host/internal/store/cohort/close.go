@@ -128,6 +128,9 @@ func (s *Store) sendClosing(ctx context.Context, h *head) error {
 	if err := s.blobs.get(ctx, h, h.Closing, &closing); err != nil {
 		return err
 	}
+	if closing.Erased || s.o.Erased(h.Queue, closing.asSent(h.Opened)) { // the erasure itself ends members, before it reaches the cohort
+		return s.dropClosing(ctx, h, &closing)
+	}
 	summary, err := json.Marshal(Summary{h.ID, h.Name, h.End.State, h.End.Counts})
 	if err != nil {
 		return err

@@ -12,7 +12,8 @@
 //   - Closing (close.go) fixes the counts in the head, and then sends them.
 //
 // If a host dies between storing and sending, another one finds the cohort in the index (index.go) and sends the rest (sweep.go).
-// That sweep also ends cohorts that wait for something that may never come (stuck.go). free.go deletes cohorts and their results.
+// That sweep also ends cohorts that wait for something that may never come (stuck.go). free.go deletes cohorts and their results,
+// and erase.go what they have of one customer.
 package cohort
 
 import (
@@ -98,7 +99,10 @@ type Options struct {
 	Held func() map[string]bool
 	// AllTell reports whether every host notes such members in the head of a cancelled cohort. Older hosts do not.
 	AllTell func(context.Context) (bool, error)
-	Logger  *slog.Logger
+	// Whose returns the handler and the customer of a message, and Erased whether that customer was erased after its send. Both may be nil.
+	Whose  func(queue string, d *drivers.Delivery) (handler, customer string)
+	Erased func(queue string, d *drivers.Delivery) bool
+	Logger *slog.Logger
 }
 
 // Store has the cohorts of one broker. Its methods may be called concurrently.
@@ -116,6 +120,12 @@ type Store struct {
 
 // New returns a store. It does no I/O yet.
 func New(o Options) *Store {
+	if o.Whose == nil {
+		o.Whose = func(_ string, d *drivers.Delivery) (string, string) { return d.Job, "" }
+	}
+	if o.Erased == nil {
+		o.Erased = func(string, *drivers.Delivery) bool { return false }
+	}
 	s := &Store{o: o}
 	s.heads = cells[string, head]{o: &s.o, key: headKey, decode: decodeJSON[head], encode: encodeJSON[head]}
 	s.pages = cells[pageName, page]{o: &s.o, key: pageName.key, decode: decodePage, encode: encodePage}

@@ -36,6 +36,10 @@ type Details struct {
 	// Sum tells two messages with one number apart; 0: unknown. A cohort that was restored to an older state than its queues
 	// gives out numbers again.
 	Sum uint32 `json:"s,omitempty"`
+	// Customer and Sent lead an erasure to the member. Sent is in Unix milliseconds, and 0 if an older host has counted the member.
+	Customer string `json:"u,omitempty"`
+	Sent     int64  `json:"t,omitempty"`
+	Erased   bool   `json:"x,omitempty"` // only Number is left
 }
 
 // Sum returns the Details.Sum of a member.
@@ -44,7 +48,8 @@ func Sum(d *drivers.Delivery) uint32 {
 }
 
 func (d *Details) size() int {
-	return len(d.ID) + len(d.Queue) + len(d.Job) + len(d.Result) + len(d.Error)
+	const namesAndNumbers = 48
+	return namesAndNumbers + len(d.ID) + len(d.Queue) + len(d.Job) + len(d.Result) + len(d.Error) + len(d.Customer)
 }
 
 // Count notes the states of members, and ends the cohorts that are then complete. The result has an entry for each member.
@@ -277,7 +282,7 @@ func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Deli
 	e := p.entries[r.number%pageSize]
 	if replayed := (entry{replays: uint32(r.Replays)}); replayed.follows(e) { // the replay itself was not noted
 		e = replayed
-		err = s.Count(ctx, []End{{Ref: r, State: Waiting, Details: Details{ID: d.ID, Queue: queue, Job: d.Job}}})[0]
+		err = s.Count(ctx, []End{{Ref: r, State: Waiting, Details: s.detailsOf(queue, d, "")}})[0]
 	}
 	if e.state > Withdrawn {
 		all, err := s.blobs.details(ctx, h, e.details)

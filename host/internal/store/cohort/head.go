@@ -36,6 +36,8 @@ type Status struct {
 	Deadline  time.Time `json:"deadline"`
 	Ended     time.Time `json:"ended,omitzero"`
 	ClosingID string    `json:"closing_id,omitempty"` // set when the cohort has ended
+	// Reason is "erased" if the closing message is gone with its customer.
+	Reason string `json:"reason,omitempty"`
 }
 
 // head is the stored state of a cohort.
@@ -61,6 +63,7 @@ type head struct {
 	Busy    time.Time `json:"busy,omitzero"`     // when a host last had a member, after the cancellation
 	Shed    bool      `json:"shed,omitempty"`    // an older host has given up the results in a full store; only such hosts read it
 	Deleted bool      `json:"deleted,omitempty"` // the head is only a mark, so that cancelled members do not run
+	Erased  bool      `json:"erased,omitempty"`  // the customer of the closing message
 }
 
 func headKey(id string) string { return id + "-head" }
@@ -112,6 +115,9 @@ func (h *head) status() Status {
 	n, _ := h.counts()
 	s := Status{Summary: Summary{h.ID, h.Name, h.state(), n}, Queue: h.Queue, Then: h.Then, Hold: h.Hold,
 		Queues: append([]string{}, h.Queues...), Opened: h.Opened, Deadline: h.Deadline}
+	if h.Erased {
+		s.Reason = ReasonErased
+	}
 	if h.End != nil {
 		s.Ended = h.End.At
 		if h.Then != "" {

@@ -25,7 +25,8 @@ func (d Letters) member(ctx context.Context, entry string) (*End, error) {
 	for _, l := range letters {
 		if ref, isMember := RefOf(l.Headers); isMember && l.Entry == entry {
 			ref.Replays = l.Replays
-			return &End{Ref: ref, Details: Details{ID: l.ID, Queue: l.Queue, Job: l.Job, Error: l.Reason}}, nil
+			m := &drivers.Delivery{ID: l.ID, Job: l.Job, Headers: l.Headers, Payload: l.Payload, EnqueuedAt: l.Enqueued}
+			return &End{Ref: ref, Details: d.Store.detailsOf(l.Queue, m, l.Reason)}, nil
 		}
 	}
 	return nil, err

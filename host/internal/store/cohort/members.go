@@ -24,6 +24,7 @@ type Member struct {
 	TooLarge bool   `json:"too_large,omitempty"` // the result is not kept, because it was over MaxResult
 	Error    string `json:"error,omitempty"`
 	Summary  string `json:"summary,omitempty"` // an Error of several lines in one line; only the API sets it
+	Reason   string `json:"reason,omitempty"`  // "erased" if only the number and the state are left
 }
 
 // Filter selects members.
@@ -84,6 +85,9 @@ func (s *Store) Members(ctx context.Context, id string, f Filter) (Members, erro
 func (m *Member) describe(d Details) {
 	m.ID, m.Queue, m.Job = d.ID, d.Queue, d.Job
 	m.Error, m.TooLarge = d.Error, d.TooLarge
+	if d.Erased {
+		m.Reason = ReasonErased
+	}
 	if utf8.Valid(d.Result) {
 		m.Result = string(d.Result)
 	} else {

@@ -44,6 +44,8 @@ type Message struct {
 	NotBefore time.Time      `json:"not_before,omitzero"`
 	// Closes is set if the message waits for a cohort that is not open yet.
 	Closes *Plan `json:"closes,omitempty"`
+	// Erased is true if the message is never sent, because its customer was erased.
+	Erased bool `json:"erased,omitempty"`
 }
 
 // To addresses a message to a queue.

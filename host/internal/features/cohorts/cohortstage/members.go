@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -143,7 +144,8 @@ func (c *Cohorts) count(finishing []*stage.Attempt, deadline time.Time) []error 
 }
 
 func memberEnd(a *stage.Attempt, ref cohort.Ref) cohort.End {
-	e := cohort.End{Ref: ref, Details: cohort.Details{ID: a.ID, Queue: a.Queue.Name, Job: a.Job, Sum: cohort.Sum(a.Delivery)}}
+	e := cohort.End{Ref: ref, Details: cohort.Details{ID: a.ID, Queue: a.Queue.Name, Job: a.Job, Sum: cohort.Sum(a.Delivery),
+		Customer: a.Customer(), Sent: tree.FirstSent(a.Delivery).UnixMilli()}}
 	verdict := a.Decision().Verdict
 	switch {
 	case verdict == drivers.Dead:
@@ -158,6 +160,9 @@ func memberEnd(a *stage.Attempt, ref cohort.Ref) cohort.End {
 	default:
 		e.State = cohort.Succeeded
 		e.Result = a.Result.Output
+	}
+	if a.Queue.Erased(a.Delivery) {
+		e.Details = cohort.Details{Erased: true}
 	}
 	return e
 }
