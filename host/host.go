@@ -28,11 +28,13 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
+	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/brokers"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/hoststores"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
@@ -125,13 +127,14 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.held = admit.NewMemory(int64(sysmem.Part(h.memory, messagesPart)))
 	all := brokers.New(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait},
 		drivers.QueueOptions{FetchBytes: max(leastFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
-	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{}, Stores: &fill.Board{}}}
+	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{},
+		Stores: feature.NewBoard(features.Stores())}}
 	h.status = status.New(h.ops, o.Version)
 	h.ops.JoinFleets(fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
 		Entry: func() any { return h.Features().Entry(peers.EntryOf(h.status.Status())) }, Answer: h.answer}, h.sharedChanged)
 	for broker := range h.ops.Peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker)
-		h.gaugeMarks(broker)
+		h.gaugeBoard(broker)
 	}
 	h.buckets.Brokers = all
 	h.merges = h.newMerges(o.Config)
@@ -177,7 +180,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	backends := celeryresults.New(results)
-	h.records = records.Open(records.Dir(c), h.recording, h.ops.Stores.Probe(recordsStore, h.log))
+	h.records = records.Open(records.Dir(c), h.recording, h.ops.Stores.Probe(fill.Store{Name: "records"}, h.log))
 	runtag.Of(h.records).Hold = h.held.Count
 	core := builtin.New(builtin.Stores{Counters: h.newCounters(c), Resources: h.status.Resources, Celery: backends,
 		Journals: h.ops.Journal, Watch: &h.ops.Journals.Watch, Merges: h.mergesOf, Records: h.records})
@@ -221,8 +224,8 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 	running := &feature.Host{ID: h.id, Metrics: h.status.Metrics, Resources: h.status.Resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
 		Broker: h.ops.Brokers.Broker, Worker: func() *worker.Worker { return h.ops.Worker }, Journals: &h.ops.Journals.Watch,
 		Leftovers: feature.Leftovers{Dead: h.Dead, Resume: h.Resume, EraseJournal: h.ops.EraseJournal, ForgetCauses: h.status.ForgetCauses},
-		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Logger: h.ops.Stores.Probe(codeStore, h.log),
-			Compiler: o.Compiler, Memory: c.Memory},
+		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Compiler: o.Compiler, Memory: c.Memory,
+			Logger: h.ops.Stores.Probe(fill.Store{Name: "compiled"}, h.log)},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.status.Metrics.HTTPCall,
 			Origin: h.ops.Journals.Origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.status.Version}}
 	*runtag.Of(&running.Plugins) = *runtag.Of(&o.testTag)
@@ -264,9 +267,6 @@ func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
 	return nil
 }
 
-// limitsBucket is the name of the bucket in which hosts keep limits together.
-const limitsBucket = "guesthand.limits"
-
 // openLimits makes this host's part in the limits that hosts keep together through each broker. They do not use the broker
 // before a message has such a limit.
 func (h *Host) openLimits(c *config.Config) {
@@ -281,7 +281,7 @@ func (h *Host) openLimits(c *config.Config) {
 		case b.Alone() && b.Dir() != "": // a bucket would cost each start a write, and stop the queue when the broker is full
 			store = limit.AloneWithFile(filepath.Join(c.Data, "rates-"+url.PathEscape(broker)+".json"), log)
 		case b.Kind.Values && !b.Alone():
-			store = h.gaugedBucket(limitsStore, broker, drivers.BucketOptions{Name: limitsBucket, MaxKeys: 2_000_000, MaxBytes: 512 << 20})
+			store = h.gaugedBucket("limits", broker, drivers.BucketOptions{Name: hoststores.LimitsBucket, MaxKeys: 2_000_000, MaxBytes: 512 << 20})
 		}
 		h.status.Limits[broker] = limit.New(limit.Options{Bucket: store, Host: h.name, Lease: lease, Logger: log})
 	}

@@ -74,6 +74,8 @@ type Options struct {
 	// Merge has, by the name of a bucket, what Import does with a key that the cluster has already. The function returns
 	// the new value. In other buckets the cluster's value stays.
 	Merge map[string]func(moved, present []byte) ([]byte, error)
+	// AfterValues, if set, is called by Import when the values have moved, and before any message does.
+	AfterValues func(ctx context.Context, from, to drivers.KeyValue) error
 
 	source drivers.Source // of the producers' present password; may be nil
 }
@@ -192,7 +194,7 @@ func (o Options) client(password string) natsdriver.Options {
 		// Producers may read below _INBOX, so the host's own answers must come elsewhere.
 		InboxPrefix: "_HOST." + rand.Text(),
 		Worker:      o.Worker, Logger: o.Logger, MaxDelay: o.MaxDelay, Replicas: o.replicas(), Moved: o.clustered(),
-		Merge: o.Merge,
+		Merge: o.Merge, AfterValues: o.AfterValues,
 	}
 }
 

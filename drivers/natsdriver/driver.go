@@ -81,6 +81,8 @@ type Options struct {
 	// Merge says, by the name of a bucket, how Move combines a moved value with a value that this server already has
 	// for the same key. The function returns the new value. In all other buckets the present value stays.
 	Merge map[string]func(moved, present []byte) ([]byte, error)
+	// AfterValues, if set, is called when Move has brought the values to this server, and before it brings any message.
+	AfterValues func(ctx context.Context, from, to drivers.KeyValue) error
 	// Admit, if set, is called with the size of each message before it is sent, and can refuse the message. continues
 	// is true if a message that is already in a queue cannot end unless the new message is sent.
 	Admit func(bytes int, continues bool) error

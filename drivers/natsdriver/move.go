@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,9 +70,7 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 	if err := lister.Err(); err != nil {
 		return fmt.Errorf("list the streams: %w", err)
 	}
-	// Buckets come first: a moved message may run at once, and must find its values and its journal.
-	streams := append(buckets, others...)
-	for _, s := range streams {
+	for _, s := range slices.Concat(buckets, others) {
 		if err := checkFormat(s.Config); err != nil {
 			return fmt.Errorf("stream %s: %w", s.Config.Name, err)
 		}
@@ -79,6 +78,19 @@ func (d *Driver) Move(ctx context.Context, to *Driver, progress func(Moved)) err
 			return fmt.Errorf("stream %s: %w", s.Config.Name, err)
 		}
 	}
+	// Buckets come first: a moved message may run at once, and must find its values and its journal.
+	if err := d.moveStreams(ctx, buckets, to, progress); err != nil {
+		return err
+	}
+	if to.o.AfterValues != nil {
+		if err := to.o.AfterValues(ctx, d, to); err != nil {
+			return err
+		}
+	}
+	return d.moveStreams(ctx, others, to, progress)
+}
+
+func (d *Driver) moveStreams(ctx context.Context, streams []*jetstream.StreamInfo, to *Driver, progress func(Moved)) error {
 	for _, s := range streams {
 		m := mover{from: d, to: to, stream: s.Config.Name, filter: ">", moved: Moved{Stream: s.Config.Name}}
 		bucket := strings.TrimPrefix(m.stream, "KV_")
@@ -260,15 +272,20 @@ func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 			producers = due.UnixNano()
 		}
 		due = time.Unix(0, rec.due(producers))
+		c := rec.carry()
+		if c.Attempt() > 1 {
+			m.moved.Counted++
+		}
+	} else if h[HeaderCarried] == nil {
+		// It needs its time all the same, or it would look younger than the cancellation or the erasure that means it.
+		rec = &record{Carried: records.Carried{Prior: h.Count(abi.HeaderPrior)}}
+	}
+	if rec != nil {
 		text, err := json.Marshal(carried{rec.Carried, s.Time})
 		if err != nil {
 			return nil, err
 		}
 		h.Set(HeaderCarried, string(text))
-		c := rec.carry()
-		if c.Attempt() > 1 {
-			m.moved.Counted++
-		}
 	}
 	if d.Broken == "" { // a broken header stays as it is, so that the next host finds the same mistake
 		h.Del(abi.HeaderNotBefore)

@@ -2,6 +2,8 @@
 package features
 
 import (
+	"slices"
+
 	"github.com/guesthand/guesthand/host/internal/features/brokerwatch"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
@@ -19,7 +21,11 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/features/webhooks"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/hoststores"
 )
+
+// Stores returns everything that hosts keep.
+func Stores() []feature.Store { return slices.Concat(hoststores.All, All.Stores()) }
 
 // All has the features in the order in which they are opened. A feature can use the earlier ones. deploys has the handlers, whose
 // worker instances use the others while they stop, so it comes after them. Only drafts, which uses its engine, is closed before it.

@@ -26,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -75,7 +76,7 @@ func (o *Operations) OpenFeatures(ctx context.Context, running *feature.Host) er
 	}
 	o.owners = func(job string) whose.Owner { return known().Of(job) }
 	o.features = feature.Site{Name: b.Options.Worker, Config: o.Config, Log: o.Logger(), Peers: o.Peers, Known: b.Known, Queue: b.Queue,
-		Lists:  &o.Lists,
+		Declared: features.Stores(), Lists: &o.Lists,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.Bucket(broker, o) },
 		Send:   o.SendMetered, Publish: o.publish, Lookup: o.Lookup, Owners: o.owners, Stores: o.Stores, Host: running}
 	err := features.All.Open(ctx, &o.features)
@@ -95,6 +96,11 @@ func (o *Operations) ownersOnDisk(ctx context.Context) *shipping.Owners {
 
 // Features returns the open features.
 func (o *Operations) Features() feature.Parts { return o.features.Parts }
+
+// OlderHosts lists the hosts that are too old for something that is in use. Only a running host knows what is.
+func (o *Operations) OlderHosts(ctx context.Context) []problems.Problem {
+	return o.features.OlderHosts(ctx)
+}
 
 // Name returns the name of this process.
 func (o *Operations) Name() string { return o.Brokers.Options.Worker }

@@ -10,12 +10,21 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/fleet/hoststores"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // Pause begins a pause, on all hosts or only here.
 func (o *Operations) Pause(ctx context.Context, p worker.Pause) error {
+	err := o.pause(ctx, p)
+	if errors.Is(err, worker.ErrTooManyPauses) {
+		o.Stores.Of("pauses", o.Config().BucketBroker(p.Queue)).Refused(1)
+	}
+	return err
+}
+
+func (o *Operations) pause(ctx context.Context, p worker.Pause) error {
 	if err := o.Brokers.Known(p.Queue); err != nil {
 		return err
 	}
@@ -126,4 +135,4 @@ func (o *Operations) AddPauses(queues []QueueStatus) error {
 }
 
 // PausesFile returns where the pauses are kept that operators asked for.
-func PausesFile(c *config.Config) string { return filepath.Join(c.Data, "pauses.json") }
+func PausesFile(c *config.Config) string { return filepath.Join(c.Data, hoststores.PausesFile) }

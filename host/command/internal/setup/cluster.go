@@ -7,16 +7,18 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/schedule"
+	"github.com/guesthand/guesthand/host/internal/operations"
 )
 
 // NewCluster returns the command `cluster`.
@@ -163,9 +165,9 @@ func newClusterReplace(g *cli.Globals, broker *string) *cobra.Command {
 func newClusterImport(g *cli.Globals, broker *string) *cobra.Command {
 	return &cobra.Command{
 		Use: "import DIR", Short: "Carry the store of a single host over to the cluster", Args: cobra.ExactArgs(1),
-		Long: "Carry over everything that a single host has stored in DIR: messages with their counts, dead letters and\n" +
-			"values. First stop that host, rename its store, and start the hosts of the cluster. They can work meanwhile.\n" +
-			"What has arrived is removed from DIR, so if the command is interrupted, run it again.",
+		Long: "Carry over everything that a single host has stored in DIR: messages with their counts, dead letters,\n" +
+			"values, pauses and cancellations. First stop that host, rename its store, and start the hosts of the cluster.\n" +
+			"They can work meanwhile. What has arrived is removed from DIR, so if the command is interrupted, run it again.",
 		Example: `  mv data/broker data/broker-single
   guesthand cluster import data/broker-single`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -174,7 +176,14 @@ func newClusterImport(g *cli.Globals, broker *string) *cobra.Command {
 				return err
 			}
 			o.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			o.Merge = map[string]func(moved, present []byte) ([]byte, error){schedule.Bucket: schedule.Merge}
+			conf, err := g.Load()
+			if err != nil {
+				return err
+			}
+			o.Merge = operations.Merges()
+			o.AfterValues = func(ctx context.Context, from, to drivers.KeyValue) error {
+				return operations.JoinStores(ctx, from, to, []string{conf.Data, filepath.Dir(filepath.Clean(args[0]))}, o.Logger)
+			}
 			moved, err := embeddeddriver.Import(c.Context(), o, args[0])
 			if err != nil {
 				err = cli.Fail(cli.ExitNotFine, "what has arrived stays; run the command again for the rest", err)

@@ -87,6 +87,15 @@ func (w *watch) run(ctx context.Context) error {
 			return d.Ping(ctx)
 		}
 		repeat(lookEvery, "the pulse of broker "+broker, func(ctx context.Context) error { return p.look(ctx, ping) })
+		looking.Go(func() { // a repair can take long, and must not hold up the pulse
+			for wait := time.Second; clock.Sleep(ctx, wait); {
+				if p.repairs.look(ctx, w.site, p.Gap()); len(p.repairs.left) > 0 {
+					wait = min(2*wait, askEvery)
+				} else {
+					wait = time.Second
+				}
+			}
+		})
 	}
 	for broker, e := range w.evictions {
 		repeat(askEvery, "the settings of broker "+broker, func(ctx context.Context) error { return e.ask(ctx, w.site.Host, broker) })
@@ -103,6 +112,7 @@ func (w *watch) problems(map[string]error) (all []problems.Problem) {
 		if g := p.Gap(); g.Recent() {
 			all = append(all, problems.New(problems.Restored, "", "", fmt.Sprintf("broker %s %s", broker, g), g.Noticed))
 		}
+		all = append(all, p.repairs.problems(broker)...)
 	}
 	for broker, e := range w.evictions {
 		if found := e.found.Load(); found != nil {

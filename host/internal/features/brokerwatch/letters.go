@@ -2,7 +2,6 @@ package brokerwatch
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,8 +30,7 @@ const countFresh = 15 * time.Second
 
 func newLetters(s *feature.Site, queue string) *letters {
 	l := &letters{site: s, queue: queue}
-	l.gauge = s.Stores.Add(fill.Store{Name: "dead letters", Place: queue, Measure: l.measure,
-		Remedy: fmt.Sprintf("replay or drop some, or raise dead.max under [queues.%s]", queue)})
+	l.gauge = s.Stores.Add(fill.Store{Name: "dead letters", Place: queue, Measure: l.measure})
 	return l
 }
 

@@ -13,7 +13,8 @@ import (
 // beater keeps raising the pulse at a broker.
 type beater struct {
 	*pulse.Pulse
-	log *slog.Logger
+	repairs repairs
+	log     *slog.Logger
 	// optional is true if the host keeps no other value at this broker, and so may lack the right to.
 	optional bool
 	rest     time.Duration // the pause after the last beat, if the broker has refused it

@@ -3,6 +3,7 @@ package cohorts
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"time"
@@ -25,6 +26,7 @@ var Feature = feature.Feature{
 	Routes: routes,
 	Errors: []api.Error{{Err: cohort.ErrClosed, Code: "sealed", Status: http.StatusConflict}},
 	Links:  showLinks,
+	Stores: stores,
 	Open:   open,
 }
 
@@ -44,8 +46,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 			continue
 		}
 		existing := s.Bucket(broker, drivers.BucketOptions{Name: cohort.BucketName, Existing: true})
-		gauge := s.Stores.Add(fill.Store{Name: "cohorts", Place: broker, Measure: existing.Size,
-			Remedy: "give the broker more room, or use `guesthand cohorts delete`"})
+		gauge := s.Stores.Add(fill.Store{Name: "cohorts", Place: broker, Measure: existing.Size})
 		c.stores[broker] = cohort.New(cohort.Options{
 			Bucket:   gauge.Watch(s.Bucket(broker, drivers.BucketOptions{Name: cohort.BucketName})),
 			Existing: existing,
@@ -53,7 +54,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 				return c.describeQueue(ctx, broker, name)
 			},
 			Send:    c.send,
-			Ready:   func(ctx context.Context) error { return allHostsCount(ctx, f) },
+			Ready:   func(ctx context.Context) error { return allHostsCount(ctx, s, broker) },
 			Open:    s.Queue,
 			Held:    func() map[string]bool { return c.held(broker) },
 			AllTell: func(ctx context.Context) (bool, error) { return allHostsTell(ctx, f) },
@@ -135,8 +136,7 @@ func (c *Cohorts) held(broker string) map[string]bool {
 
 // entry is what a host announces about its cohorts.
 type entry struct {
-	Worker string `json:"worker,omitempty"` // the host adds its name
-	Format int    `json:"cohorts"`          // the highest format that it counts members in
+	Format int `json:"cohorts"` // the highest format that it counts members in
 	// Tells is true if the host notes in a cancelled cohort that it still holds members; see cohort.Options.AllTell.
 	Tells bool `json:"tells_cohorts"`
 }
@@ -147,16 +147,10 @@ func allHostsTell(ctx context.Context, f *fleet.Fleet) (bool, error) {
 }
 
 // allHostsCount refuses while a host runs that would end members without counting them.
-func allHostsCount(ctx context.Context, f *fleet.Fleet) error {
-	entries, err := feature.Entries[entry](ctx, f)
-	if err != nil {
-		return err
+func allHostsCount(ctx context.Context, s *feature.Site, broker string) error {
+	err := older.Check(ctx, s, broker)
+	if errors.As(err, new(*feature.OlderError)) {
+		return cohort.Refuse(drivers.ErrUnsupported, "%v", err)
 	}
-	for _, e := range entries {
-		if e.Format < cohort.Format {
-			return cohort.Refuse(drivers.ErrUnsupported,
-				"host %s runs an older guesthand, which does not count the members of cohorts; upgrade all hosts first", e.Worker)
-		}
-	}
-	return nil
+	return err
 }

@@ -1,8 +1,8 @@
 // Package customers is the feature that lists, pauses and erases customers, and shows the values that handlers have stored.
 //
 // One value in the store lists the pauses and the erasures (list.go), and each host compares each message with it (messages.go).
-// The host that is asked for an erasure leads it (erase.go), and deletes what all hosts share (shared.go). Each host erases its own
-// disk when it finds the erasure in the list (local.go), however late that is.
+// The host that is asked for an erasure leads it (erase.go), and deletes what all hosts share. Each host erases its own disk when it
+// finds the erasure in the list (local.go), however late that is. The stores themselves know what to delete (stores.go).
 package customers
 
 import (
@@ -19,36 +19,32 @@ import (
 )
 
 // Feature describes the customers.
-var Feature = feature.Feature{Routes: routes, Open: open}
+var Feature = feature.Feature{Routes: routes, Stores: stores, Open: open}
 
 // Customers has the operations on customers. Only a running host has it.
 type Customers struct {
-	site    *feature.Site
-	history *history.History
-	results *results.Results
-	list    *sharedList
-	local   local
-	ended   endedJobs
+	site  *feature.Site
+	list  *sharedList
+	local local
+	ended endedJobs
 	// narrowTurn holds a token during a request of a narrow token about one customer, because such requests read whole stores.
 	narrowTurn chan struct{}
 }
 
 // entry is what a host announces.
 type entry struct {
-	Worker    string `json:"worker,omitempty"` // the host adds its name
-	Customers bool   `json:"customers"`
+	Customers bool `json:"customers"`
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	if s.Host == nil {
 		return feature.Part{}, nil
 	}
-	c := &Customers{site: s, history: feature.Of[history.History](s.Parts), results: feature.Of[results.Results](s.Parts),
-		local: local{wake: make(chan struct{}, 1), clean: make(chan struct{})}, ended: endedJobs{wake: make(chan struct{}, 1)},
-		narrowTurn: make(chan struct{}, 1)}
+	c := &Customers{site: s, local: local{wake: make(chan struct{}, 1), clean: make(chan struct{})},
+		ended: endedJobs{wake: make(chan struct{}, 1)}, narrowTurn: make(chan struct{}, 1)}
 	c.list = newSharedList(s, c.listChanged)
-	c.history.HoldUntil(c.local.clean)
-	c.results.HoldUntil(c.local.clean)
+	feature.Of[history.History](s.Parts).HoldUntil(c.local.clean)
+	feature.Of[results.Results](s.Parts).HoldUntil(c.local.clean)
 	return feature.Part{Value: c, Stages: []stage.Stage{c.stage()}, Entry: entry{Customers: true}, Answer: feature.Answers(c.answer), Run: c.run,
 		Problems: c.local.problems}, nil
 }
@@ -69,7 +65,7 @@ func (c *Customers) run(ctx context.Context) error {
 	running.Go(func() { c.followErasures(ctx) })
 	running.Go(func() { c.endPauses(ctx) })
 	if c.list.stored == nil {
-		c.local.learn(nil)
+		c.local.learn(nil, nil)
 	}
 	running.Wait()
 	return nil
@@ -93,7 +89,7 @@ func (c *Customers) answer(ctx context.Context, q question) (any, error) {
 	case asked == nil:
 		return nil, nil
 	case asked.Count != "":
-		own, err := c.countHere(ctx, newErasure(asked.Count, limit{Places: asked.Places, Plans: asked.Plans}))
+		own, err := c.countHere(ctx, asked.Count, limit{Places: asked.Places, Plans: asked.Plans})
 		return []Counts{own}, err
 	case asked.Forget != "":
 		c.forget(asked.Forget)

@@ -12,10 +12,9 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
-	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -28,6 +27,17 @@ const (
 	// sweepDelay is the least time between a mark and the deletion of what the hosts share.
 	sweepDelay = time.Second
 )
+
+// Counts is how much a customer has.
+type Counts struct {
+	Values  int `json:"values"`
+	Waiting int `json:"waiting"` // also delayed messages
+	Dead    int `json:"dead"`
+	Results int `json:"results"`
+	// Runs are those in the ledgers of the hosts, with their logs. History has many of the same runs.
+	Runs    int `json:"runs"`
+	History int `json:"history"`
+}
 
 // Erased is the answer to an erasure.
 type Erased struct {
@@ -49,16 +59,14 @@ type Holdings struct {
 
 // jobsOf returns the jobs of a customer that a token with a limit may remove, with the removed ones.
 func (c *Customers) jobsOf(customer string, l limit) []shipping.OwnedJob {
-	return slices.DeleteFunc(c.shipper().Owners.All(), func(j shipping.OwnedJob) bool {
-		return j.Customer != customer || !api.Caller{Places: l.Places}.Names(j.Job) || !whose.Scope{Plans: l.Plans}.Covers(j.Owner)
-	})
+	return deploys.JobsOf(c.site, customer, c.callerOf(l))
 }
 
 // survey begins an answer with the handlers that a customer has now.
-func (c *Customers) survey(ctx context.Context, customer string, l limit) (h Holdings, s *sweep, err error) {
-	h.Erased, s = Erased{Customer: customer, Handlers: []string{}}, &sweep{}
+func (c *Customers) survey(ctx context.Context, customer string, l limit) (h Holdings, err error) {
+	h.Erased = Erased{Customer: customer, Handlers: []string{}}
 	if err := errors.Join(c.list.checkHosts(ctx), c.shipper().Sync(ctx)); err != nil {
-		return h, s, err
+		return h, err
 	}
 	for _, j := range c.jobsOf(customer, l) {
 		if !j.Removed {
@@ -67,53 +75,42 @@ func (c *Customers) survey(ctx context.Context, customer string, l limit) (h Hol
 		}
 	}
 	if len(l.Places) > 0 {
-		s.note("the token is limited, so what the customer has in other jobs stays; a token without a limit erases that too")
+		h.Notes = []string{"the token is limited, so what the customer has in other jobs stays; a token without a limit erases that too"}
 	}
-	return h, s, nil
+	return h, nil
 }
 
 // holdings counts what erase would delete.
 func (c *Customers) holdings(ctx context.Context, customer string, by api.Caller) (Holdings, error) {
-	h, s, err := c.survey(ctx, customer, limitOf(by))
+	h, err := c.survey(ctx, customer, limitOf(by))
 	if err != nil {
 		return h, err
 	}
-	s.dryRun = true
-	e := newErasure(customer, limitOf(by))
-	others, othersErr := ask.Gather[Counts](ctx, c.site.Peers,
-		question{&inquiry{Count: customer, Places: e.Places, Plans: e.Plans}})
-	own, ownErr := c.countHere(ctx, e)
-	sharedErr := c.eraseShared(ctx, e, s)
+	l := limitOf(by)
+	e := c.erasureOf(newErasure(customer, l))
+	e.DryRun = true
+	others, othersErr := ask.Gather[Counts](ctx, c.site.Peers, question{&inquiry{Count: customer, Places: l.Places, Plans: l.Plans}})
+	own, ownErr := c.countHere(ctx, customer, l)
+	err = errors.Join(othersErr, ownErr, c.eraseShared(ctx, e), c.eraseFirst(ctx, e))
+	h.Counts, h.Schedules, h.Notes, h.Silent = Counts(e.Found), e.Schedules, append(h.Notes, e.Notes...), others.Silent
 	for _, n := range append(others.Items, own) {
-		s.Runs += n.Runs
-		s.Results += n.Results
+		h.Runs += n.Runs
+		h.Results += n.Results
 	}
-	stored := c.inHistory(e, e.time(), nil)
-	stored.DryRun = true
-	if s.History, err = c.history.Erase(ctx, stored); err != nil { // that must not block the erasure of the rest
-		s.note("the history cannot be read now, so its runs are not counted")
-	}
-	h.Counts, h.Notes, h.Silent = s.Counts, s.notes, others.Silent
-	h.Schedules, err = c.eraseSchedules(ctx, customer, by, true)
-	return h, errors.Join(othersErr, ownErr, sharedErr, err)
-}
-
-func (c *Customers) eraseSchedules(ctx context.Context, customer string, by api.Caller, dryRun bool) (int, error) {
-	covers := func(queue, job string) bool { return c.covers(limitOf(by), queue, job) }
-	return feature.Of[schedules.Schedules](c.site.Parts).Erase(ctx, customer, covers, dryRun)
+	return h, err
 }
 
 // erase deletes all that a customer has within the caller's limit. Each step finds its work from scratch, so a second call finishes the
 // work of a first one.
 func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (Erased, error) {
-	h, s, err := c.survey(ctx, customer, limitOf(by))
+	h, err := c.survey(ctx, customer, limitOf(by))
 	if err != nil {
 		return h.Erased, err
 	}
 	if len(h.Handlers) > 0 && !by.Has(api.Deploy) {
 		return h.Erased, fmt.Errorf("%w: erasing %s removes its handlers, which needs the role deploy", api.ErrForbidden, customer)
 	}
-	_, schedulesErr := c.eraseSchedules(ctx, customer, by, false) // first, because a message after the mark would stay
+	firstErr := c.eraseFirst(ctx, c.erasureOf(newErasure(customer, limitOf(by)))) // a message after the mark would stay
 	var removalErr error
 	if len(h.Handlers) > 0 {
 		// This first mark stops the runs, so that no waiting message becomes a dead letter for lack of a handler.
@@ -123,21 +120,20 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 		c.site.Peers.Ask(ctx, question{&inquiry{}}) // awaitHosts asks again, and names who is silent
 		removalErr = c.removeHandlers(ctx, customer, by)
 	}
-	e, err := c.markErased(ctx, customer, by)
+	m, err := c.markErased(ctx, customer, by)
 	if err != nil {
 		return h.Erased, err
 	}
-	silent, hostsErr := c.awaitHosts(ctx, e.At)
+	e := c.erasureOf(m)
+	silent, hostsErr := c.awaitHosts(ctx, m.At)
 	// Messages that were on their way back to a broker arrive there meanwhile. And a message that is sent after the answer must be
 	// younger than the mark, although some brokers have only whole seconds.
-	clock.Sleep(ctx, time.Until(e.time().Add(sweepDelay)))
-	sharedErr := c.eraseShared(ctx, e, s)
-	_, fileErr := c.results.EraseHere(ctx, c.resultsOf(false, e)) // it may have the labels of the messages that were just dropped
-	_, historyErr := c.history.Erase(ctx, c.inHistory(e, e.time(), nil))
+	clock.Sleep(ctx, time.Until(e.At.Add(sweepDelay)))
+	sharedErr := c.eraseShared(ctx, e)
 	c.forget(customer)
 	_, forgetErr := ask.Gather[any](ctx, c.site.Peers, question{&inquiry{Forget: customer}})
-	h.Notes, h.Silent = s.notes, silent
-	if err := errors.Join(schedulesErr, removalErr, hostsErr, sharedErr, fileErr, historyErr, forgetErr); err != nil {
+	h.Notes, h.Silent = append(h.Notes, e.Notes...), silent
+	if err := errors.Join(firstErr, removalErr, hostsErr, sharedErr, forgetErr); err != nil {
 		if by.Limited() { // the errors name hosts, brokers and files
 			c.site.Log.Warn("could not erase all of a customer", "customer", customer, logkey.Error, err)
 			err = errors.New(api.HiddenReasons)
@@ -148,15 +144,15 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 }
 
 // markErased makes all hosts drop the customer's messages that were sent until now. It also ends the customer's pause.
-func (c *Customers) markErased(ctx context.Context, customer string, by api.Caller) (e *erasure, err error) {
+func (c *Customers) markErased(ctx context.Context, customer string, by api.Caller) (e mark, err error) {
 	err = c.list.change(ctx, limitOf(by), func(l *list) {
 		e = newErasure(customer, limitOf(by))
 		if n := len(l.Erased); n > 0 {
 			e.At = max(e.At, l.Erased[n-1].At+1)
 		}
-		l.Erased = append(without(l.Erased, e.mark), e.mark)
+		l.Erased = append(without(l.Erased, e), e)
 		if !slices.ContainsFunc(c.jobsOf(customer, e.limit), func(j shipping.OwnedJob) bool { return !j.Removed }) {
-			l.Paused = without(l.Paused, e.mark)
+			l.Paused = without(l.Paused, e)
 		}
 	})
 	return e, err

@@ -3,6 +3,7 @@ package customers
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -155,13 +156,9 @@ func (l *sharedList) checkHosts(ctx context.Context) error {
 		return fmt.Errorf("no broker keeps the list of paused and erased customers for all queues; name one under [store]: %w",
 			drivers.ErrUnsupported)
 	}
-	if l.site.Config().Brokers[l.broker].Alone() {
-		return nil
-	}
-	entries, err := feature.Entries[entry](ctx, l.site.Peers.Fleets[l.broker])
-	if i := slices.IndexFunc(entries, func(e entry) bool { return !e.Customers }); i >= 0 {
-		return api.WithStatus(http.StatusConflict, fmt.Errorf("host %s runs an older guesthand, which would go on with the customer's messages; "+
-			"upgrade all hosts first", entries[i].Worker))
+	err := older.Check(ctx, l.site, l.broker)
+	if errors.As(err, new(*feature.OlderError)) {
+		return api.WithStatus(http.StatusConflict, err)
 	}
 	return err
 }

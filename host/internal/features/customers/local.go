@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,9 +12,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -29,67 +27,6 @@ const (
 	problemKind problems.ProblemKind = "erasure"
 )
 
-// erasure is a mark with what one host adds to it.
-type erasure struct {
-	mark
-	// learnt is when this host has read the mark. Until then it may have run erased messages, so its runs count until then.
-	learnt time.Time
-	// workers has the processes of this host whose runs were erased, and late is true if one of these runs ended after the mark.
-	workers map[string]bool
-	late    bool
-	// missed is true if the host was running, but read the mark late. It may have copied results from its file to the store meanwhile.
-	missed bool
-	// messages has the jobs and ids of erased messages that have no result.
-	messages map[[2]string]bool
-}
-
-// newErasure returns the erasure of all that a customer has now.
-func newErasure(customer string, l limit) *erasure {
-	return erasureOf(mark{customer, time.Now().UnixMilli() + 1, l})
-}
-
-func erasureOf(m mark) *erasure {
-	return &erasure{mark: m, learnt: time.Now(), workers: map[string]bool{}, messages: map[[2]string]bool{}}
-}
-
-func (e *erasure) until() time.Time { return time.UnixMilli(max(e.At, e.learnt.UnixMilli()+1)) }
-
-// hasRun reports whether an erasure means a run. own is true if the run is on this host's disk.
-func (c *Customers) hasRun(e *erasure, r *ledger.Row, own bool) bool {
-	until := e.time()
-	if own || e.workers[r.Worker] {
-		until = e.until()
-	}
-	return r.Customer == e.Customer && !r.Finished.After(until) && c.covers(e.limit, r.Queue, r.Job)
-}
-
-// resultsOf selects the results of some erasures, and the labels of their messages.
-func (c *Customers) resultsOf(own bool, all ...*erasure) kept.Erasure {
-	return kept.Erasure{
-		End: func(r *ledger.Row) bool {
-			return slices.ContainsFunc(all, func(e *erasure) bool { return c.hasRun(e, r, own) })
-		},
-		Label: func(l kept.Label, ended bool) bool {
-			customer := cmp.Or(c.site.Owners.Of(l.Job, l.Sent), c.site.Owners(l.Job).Earlier)
-			return slices.ContainsFunc(all, func(e *erasure) bool {
-				owned := customer == e.Customer && c.coversEverywhere(e.limit, l.Job) // an older label does not name its queue
-				if q := c.site.Config().Queues[l.In]; l.Customer != "" {
-					owned = l.Customer == e.Customer && c.covers(e.limit, l.In, q.Route(l.Job))
-				}
-				return !l.Sent.After(e.time()) && (ended || owned || e.messages[[2]string{l.Job, l.ID}])
-			})
-		}}
-}
-
-func (c *Customers) coversEverywhere(l limit, job string) bool {
-	for queue := range c.site.Config().Queues {
-		if !c.covers(l, queue, job) {
-			return false
-		}
-	}
-	return true
-}
-
 // local is how far a host has come with the erasures in the list.
 type local struct {
 	wake chan struct{}
@@ -102,7 +39,7 @@ type local struct {
 	onDisk int64
 
 	mu      sync.Mutex
-	pending []*erasure
+	pending []*feature.Erasure
 	// seen and done are the times of the last erasure that the host has read, and of the last one that it has carried out.
 	seen, done int64
 	hasRead    bool // a list
@@ -126,13 +63,14 @@ func (l *local) progress(host string) progress {
 	return progress{Host: host, Done: l.done}
 }
 
-func (l *local) learn(erased []mark) {
+// learn takes the erasures of a list. begin makes an Erasure of each new one.
+func (l *local) learn(erased []mark, begin func(mark) *feature.Erasure) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range erased {
 		if m.At > l.seen {
-			e := erasureOf(m)
-			e.missed = l.hasRead && e.learnt.Sub(m.time()) >= sweepDelay
+			e := begin(m)
+			e.Missed = l.hasRead && e.Learnt.Sub(e.At) >= sweepDelay
 			l.pending = append(l.pending, e)
 			l.seen = m.At
 			l.failure = nil // the leader of this erasure waits for the next try
@@ -176,7 +114,7 @@ func (c *Customers) followErasures(ctx context.Context) {
 			l.since = cmp.Or(l.since, time.Now())
 			again = time.After(sharedlist.ReadEvery)
 		} else if len(pending) > 0 {
-			l.done, l.pending, l.since = pending[len(pending)-1].At, l.pending[len(pending):], time.Time{}
+			l.done, l.pending, l.since = pending[len(pending)-1].At.UnixMilli(), l.pending[len(pending):], time.Time{}
 		}
 		l.failure = err
 		l.mu.Unlock()
@@ -184,7 +122,7 @@ func (c *Customers) followErasures(ctx context.Context) {
 }
 
 // eraseHere erases this host's disk, and then what the host may have written elsewhere before it has read the marks.
-func (c *Customers) eraseHere(ctx context.Context, pending []*erasure) error {
+func (c *Customers) eraseHere(ctx context.Context, pending []*feature.Erasure) error {
 	if err := c.eraseDiskOnce(ctx, pending); err != nil {
 		return err
 	}
@@ -192,20 +130,16 @@ func (c *Customers) eraseHere(ctx context.Context, pending []*erasure) error {
 		c.local.opened = true
 		close(c.local.clean)
 	}
-	if missed := slices.DeleteFunc(slices.Clone(pending), func(e *erasure) bool { return !e.missed }); len(missed) > 0 {
-		if _, err := c.results.EraseShared(ctx, c.resultsOf(false, missed...)); err != nil {
-			return err
-		}
-	}
-	for _, e := range pending {
-		if len(e.workers) > 0 {
-			_, err := c.history.Erase(ctx, c.inHistory(e, e.until(), slices.Collect(maps.Keys(e.workers))))
-			if err != nil {
+	for _, store := range c.site.Declared {
+		if store.Erasure.Copies != nil && len(pending) > 0 {
+			if err := store.Erasure.Copies(ctx, c.site, pending); err != nil {
 				return err
 			}
 		}
-		if e.late {
-			if err := c.eraseShared(ctx, e, &sweep{}); err != nil {
+	}
+	for _, e := range pending {
+		if e.Late {
+			if err := c.eraseShared(ctx, e); err != nil {
 				return err
 			}
 		}
@@ -215,41 +149,36 @@ func (c *Customers) eraseHere(ctx context.Context, pending []*erasure) error {
 }
 
 // eraseDiskOnce leaves out the erasures that the disk has had, because the customer's name may be in use again.
-func (c *Customers) eraseDiskOnce(ctx context.Context, pending []*erasure) error {
+func (c *Customers) eraseDiskOnce(ctx context.Context, pending []*feature.Erasure) error {
 	if len(pending) == 0 {
 		return nil
 	}
 	book := c.site.Lookup().Ledger
 	noted, err := ledger.ErasedUntil(ctx, book)
-	pending = slices.DeleteFunc(slices.Clone(pending), func(e *erasure) bool { return e.At <= max(noted, c.local.onDisk) })
+	pending = slices.DeleteFunc(slices.Clone(pending), func(e *feature.Erasure) bool { return e.At.UnixMilli() <= max(noted, c.local.onDisk) })
 	if err != nil || len(pending) == 0 {
 		return err
 	}
 	if book == nil && !c.local.opened { // without a ledger, each start repeats all erasures
 		for _, e := range pending {
-			e.learnt = e.time()
+			e.Learnt = e.At
 		}
 	}
 	c.awaitHeld(ctx)
 	if c.local.overtaken.Swap(false) {
 		for _, e := range pending {
-			e.late, e.workers[c.site.Name] = true, true
+			e.Late, e.Workers[c.site.Name] = true, true
 		}
 	}
 	if err := c.eraseDisk(ctx, pending); err != nil {
 		return err
 	}
-	last := pending[len(pending)-1].At
+	last := pending[len(pending)-1].At.UnixMilli()
 	if err := ledger.NoteErasedUntil(ctx, book, last); err != nil {
 		return err
 	}
 	c.local.onDisk = last
 	return nil
-}
-
-func (c *Customers) inHistory(e *erasure, until time.Time, workers []string) pghistory.Erasure {
-	return pghistory.Erasure{Customer: e.Customer, Until: until, Workers: workers,
-		Covers: func(queue, job string) bool { return c.covers(e.limit, queue, job) }}
 }
 
 // awaitHeld waits for the settlements of erased messages, because a decision from before the mark can still leave something.
@@ -263,46 +192,6 @@ func (c *Customers) awaitHeld(ctx context.Context) {
 			w.EachHeld(name, func(d *drivers.Delivery) { holds = holds || c.Erased(q, d) })
 		}
 	}
-}
-
-func (c *Customers) eraseDisk(ctx context.Context, pending []*erasure) error {
-	of := map[string][]*erasure{}
-	for _, e := range pending {
-		of[e.Customer] = append(of[e.Customer], e)
-	}
-	jobs := map[string]bool{}
-	_, err := ledger.Erase(ctx, c.site.Lookup().Ledger, ledger.Erasure{Customers: slices.Collect(maps.Keys(of)),
-		Meant: func(r *ledger.Row) (meant bool) {
-			for _, e := range of[r.Customer] {
-				if c.hasRun(e, r, true) {
-					meant, e.workers[r.Worker], jobs[r.Job] = true, true, true
-					e.late = e.late || r.Finished.After(e.time())
-				}
-			}
-			return meant
-		}})
-	for job := range jobs {
-		c.site.Host.Worker().ForgetFailure(job)
-	}
-	if err == nil {
-		_, err = c.results.EraseHere(ctx, c.resultsOf(true, pending...))
-	}
-	if err == nil {
-		err = c.eraseRecords(ctx)
-	}
-	return err
-}
-
-// countHere counts what an erasure would delete on this host's disk.
-func (c *Customers) countHere(ctx context.Context, e *erasure) (n Counts, err error) {
-	n.Runs, err = ledger.Erase(ctx, c.site.Lookup().Ledger, ledger.Erasure{Customers: []string{e.Customer}, DryRun: true,
-		Meant: func(r *ledger.Row) bool { return c.hasRun(e, r, true) }})
-	if err == nil {
-		results := c.resultsOf(true, e)
-		results.DryRun = true
-		n.Results, err = c.results.EraseHere(ctx, results)
-	}
-	return n, err
 }
 
 // forget drops what this host has read of a customer's dead letters and waiting messages.

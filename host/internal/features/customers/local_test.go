@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -13,16 +14,17 @@ func TestHostLearnsOfEachErasureOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ago := func(d time.Duration) mark { return mark{At: time.Now().Add(-d).UnixMilli()} }
 		l := &local{wake: make(chan struct{}, 1), done: 7}
+		begin := func(m mark) *feature.Erasure { return &feature.Erasure{At: m.time(), Learnt: time.Now()} }
 		marks := []mark{ago(time.Hour), ago(sweepDelay), ago(sweepDelay - time.Millisecond)}
-		l.learn(marks[:1])
+		l.learn(marks[:1], begin)
 		l.failure = errors.New("the disk is full")
-		l.learn(marks[:1])
+		l.learn(marks[:1], begin)
 		stagetest.Equal(t, "the progress after a failure", l.progress("a"), progress{"a", 7, "the disk is full"})
-		l.learn(marks)
+		l.learn(marks, begin)
 		stagetest.Equal(t, "the progress before the next try", l.progress("a"), progress{Host: "a", Done: 7})
 		var missed []bool
 		for _, e := range l.pending {
-			missed = append(missed, e.missed)
+			missed = append(missed, e.Missed)
 		}
 		// A host that starts has copied nothing yet, and the leader deletes what a host has copied within sweepDelay.
 		stagetest.Equal(t, "which erasures the host has missed", missed, []bool{false, true, false})

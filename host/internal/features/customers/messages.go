@@ -19,7 +19,11 @@ const paused admit.Reason = "customer-paused"
 
 // covers reports whether a job of a queue is within a limit.
 func (c *Customers) covers(l limit, queue, job string) bool {
-	return api.Caller{Places: l.Places, Scope: whose.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}.Covers(queue, job)
+	return c.callerOf(l).Covers(queue, job)
+}
+
+func (c *Customers) callerOf(l limit) api.Caller {
+	return api.Caller{Places: l.Places, Scope: whose.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}
 }
 
 // means reports whether a message of the mark's customer is within its limit, and was sent before it.
@@ -45,7 +49,7 @@ func (c *Customers) listChanged(now *known, fromDisk bool) {
 		}
 	}
 	if !fromDisk { // the store may have later erasures, so the host hands nothing over yet
-		c.local.learn(now.Erased)
+		c.local.learn(now.Erased, c.erasureOf)
 	}
 }
 

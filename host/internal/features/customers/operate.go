@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/hoststores"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 )
 
@@ -53,12 +54,12 @@ func (c *Customers) listing(ctx context.Context, only, job string, by api.Caller
 			of(j.Customer).Handlers = append(of(j.Customer).Handlers, j.Job)
 		}
 	}
-	for _, q := range c.queuesIn(limitOf(by)) {
+	for _, q := range hoststores.QueuesIn(c.site, by) {
 		if !q.Info.Caps.BrowseDead { // reading would receive the letters
 			all.Silent = append(all.Silent, "the dead letters of queue "+q.Name)
 			continue
 		}
-		_, err := c.eachLetter(ctx, q.Name, func(_ drivers.DeadLetter, d *drivers.Delivery) error {
+		_, err := hoststores.EachLetter(ctx, c.site, q.Name, func(_ drivers.DeadLetter, d *drivers.Delivery) error {
 			if by.Covers(q.Name, q.Config().Route(d.Job)) {
 				of(q.Customer(d)).Dead++
 			}
@@ -141,9 +142,9 @@ type Replayed struct {
 // replay replays the customer's dead letters within the caller's limit, the oldest first. A letter that dies again is not repeated.
 func (c *Customers) replay(ctx context.Context, customer string, by api.Caller) (Replayed, error) {
 	done := Replayed{Customer: customer}
-	for _, q := range c.queuesIn(limitOf(by)) {
+	for _, q := range hoststores.QueuesIn(c.site, by) {
 		var entries []string
-		letters, err := c.eachLetter(ctx, q.Name, func(l drivers.DeadLetter, d *drivers.Delivery) error {
+		letters, err := hoststores.EachLetter(ctx, c.site, q.Name, func(l drivers.DeadLetter, d *drivers.Delivery) error {
 			if by.Covers(q.Name, q.Config().Route(d.Job)) && q.Customer(d) == customer {
 				entries = append(entries, l.Entry)
 			}

@@ -34,7 +34,8 @@ var Feature = feature.Feature{
 		{Err: shipping.ErrConflict, Code: "conflict", Status: http.StatusConflict},
 		{Err: shipping.ErrRefused, Code: "refused", Status: http.StatusUnprocessableEntity},
 	},
-	Open: open,
+	Stores: stores,
+	Open:   open,
 }
 
 type deploys struct {

@@ -17,7 +17,7 @@ func (d *deploys) openImages(plugins *plugindir.Options) {
 	var gauge *fill.Gauge
 	o.Dropped = func(n int) { gauge.Dropped(n) }
 	d.images = images.Open(o)
-	gauge = d.site.Stores.Add(fill.Store{Name: "images", Cache: true, Measure: func(context.Context) (drivers.BucketSize, error) {
+	gauge = d.site.Stores.Add(fill.Store{Name: "images", Measure: func(context.Context) (drivers.BucketSize, error) {
 		return drivers.BucketSize{Bytes: d.images.Used(), MaxBytes: o.Max}, nil
 	}})
 	plugins.Load = func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error) {

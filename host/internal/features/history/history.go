@@ -24,7 +24,7 @@ import (
 )
 
 // Feature describes the history.
-var Feature = feature.Feature{Settings: settings, Open: open}
+var Feature = feature.Feature{Settings: settings, Stores: stores, Open: open}
 
 // History reads the runs of all hosts, living or gone.
 type History struct {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/journalkey"
@@ -102,15 +101,10 @@ func (k *Keys) journals() map[string]feature.Bucket {
 	all := map[string]feature.Bucket{}
 	for queue := range c.Queues {
 		if broker := c.BucketBroker(queue); c.LacksJournals(queue) == "" {
-			all[broker] = k.site.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true})
+			all[broker] = k.site.Existing(broker, journal.BucketName)
 		}
 	}
 	return all
-}
-
-// board returns the bucket of the deployed versions. It does not create it.
-func (k *Keys) board(broker string) feature.Bucket {
-	return k.site.Bucket(broker, drivers.BucketOptions{Name: catalog.BucketName, Existing: true})
 }
 
 func (k *Keys) lacksJournalKey(ctx context.Context) (bool, error) {
@@ -143,7 +137,7 @@ func (k *Keys) Check(ctx context.Context, handlers map[string]config.Handler) (w
 	c := k.site.Config()
 	if c.Store.Handlers {
 		var found catalog.Census
-		if found, err = catalog.Count(ctx, k.board(c.Store.Broker), seal.KeysOf(c)); found.Foreign > 0 {
+		if found, err = catalog.Count(ctx, k.site.Existing(c.Store.Broker, catalog.BucketName), seal.KeysOf(c)); found.Foreign > 0 {
 			wrong = append(wrong, wrongVersions)
 		}
 	}

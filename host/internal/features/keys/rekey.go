@@ -10,14 +10,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/journalkey"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 )
 
 // ErrNotReady means that a living host lacks a key.
@@ -72,7 +68,7 @@ func (k *Keys) Rekey(ctx context.Context, req Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	done, err := k.rewrite(ctx, keys)
+	done, err := k.rewrite(ctx)
 	if err != nil {
 		return done, err
 	}
@@ -105,37 +101,20 @@ func (k *Keys) oldWriters(ctx context.Context, keys seal.Keys) (names []string, 
 	return names, nil
 }
 
-func (k *Keys) rewrite(ctx context.Context, keys seal.Keys) (done Result, err error) {
-	c := k.site.Config()
-	for broker, b := range k.journals() {
-		found, err := shipping.Rekey(ctx, k.board(broker), keys) // other hosts may take deploys, even if this one does not
-		if err != nil {
-			return done, fmt.Errorf("rewrite the deployed versions at broker %s: %w", broker, err)
-		}
-		rewritten, unreadable, err := parts.Keys(journalkey.All(c)).Rekey(ctx, b, k.durableSecrets())
-		if err != nil {
-			return done, fmt.Errorf("rewrite the journals at broker %s: %w", broker, err)
-		}
-		done.Jobs += found.OldRecords
-		done.Secrets += found.OldSecrets
-		done.JournalParts += rewritten
-		done.Unreadable += unreadable + found.Foreign + found.Newer
+func (k *Keys) rewrite(ctx context.Context) (Result, error) {
+	var n feature.Rekeyed
+	result := func() Result {
+		return Result{Jobs: n.Jobs, Secrets: n.Secrets, JournalParts: n.JournalParts, Unreadable: n.Unreadable}
 	}
-	return done, nil
-}
-
-// durableSecrets returns the secrets of each durable handler that has some.
-func (k *Keys) durableSecrets() (all []map[string]string) {
-	sources := []map[string]config.Handler{k.site.Config().Handlers}
-	if shipper := feature.Of[shipping.Shipper](k.site.Parts); shipper != nil { // a trusted sidecar can have secrets too
-		sources = append(sources, shipper.Plugins.Handlers())
-	}
-	for _, handlers := range sources {
-		for _, h := range handlers {
-			if h.Durable != nil && len(h.Secrets) > 0 {
-				all = append(all, h.Secrets)
+	for broker := range k.journals() {
+		for _, store := range k.site.Declared {
+			if store.NewKey.Rewrite == nil {
+				continue
+			}
+			if err := store.NewKey.Rewrite(ctx, k.site, broker, &n); err != nil {
+				return result(), fmt.Errorf("rewrite the %s at broker %s: %w", store.Name, broker, err)
 			}
 		}
 	}
-	return all
+	return result(), nil
 }

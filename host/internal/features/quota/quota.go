@@ -28,7 +28,7 @@ import (
 var ErrFull = errors.New("the customer has too many bytes waiting")
 
 // Feature describes the quota.
-var Feature = feature.Feature{Open: open, Errors: []api.Error{{Err: ErrFull, Code: "customer_full", Status: http.StatusTooManyRequests}}}
+var Feature = feature.Feature{Stores: stores, Open: open, Errors: []api.Error{{Err: ErrFull, Code: "customer_full", Status: http.StatusTooManyRequests}}}
 
 // Without the setting waiting, a customer may have one part in brokerShare of the smallest broker, and at most mostByDefault bytes.
 const (

@@ -1,9 +1,14 @@
 package results
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 )
 
@@ -35,4 +40,54 @@ func (r *Results) EraseShared(ctx context.Context, e kept.Erasure) (total int, e
 		total += n
 	}
 	return total, nil
+}
+
+func eraseDisk(ctx context.Context, s *feature.Site, all []*feature.Erasure) error {
+	n, err := feature.Of[Results](s.Parts).EraseHere(ctx, selection(s, true, all...))
+	all[0].Found.Results += n
+	return err
+}
+
+// eraseCopies is for a host that has copied results from its file to the store after the erasure's leader had deleted them there.
+func eraseCopies(ctx context.Context, s *feature.Site, all []*feature.Erasure) (err error) {
+	if missed := slices.DeleteFunc(slices.Clone(all), func(e *feature.Erasure) bool { return !e.Missed }); len(missed) > 0 {
+		_, err = feature.Of[Results](s.Parts).EraseShared(ctx, selection(s, false, missed...))
+	}
+	return err
+}
+
+func eraseShared(ctx context.Context, s *feature.Site, e *feature.Erasure) error {
+	r := feature.Of[Results](s.Parts)
+	n, err := r.EraseShared(ctx, selection(s, false, e))
+	if e.Found.Results += n; e.DryRun {
+		return err
+	}
+	_, fileErr := r.EraseHere(ctx, selection(s, false, e)) // it may have the labels of the messages that were just dropped
+	return errors.Join(err, fileErr)
+}
+
+// selection has the results of some erasures, and the labels of their messages. own is true for this host's disk.
+func selection(s *feature.Site, own bool, all ...*feature.Erasure) kept.Erasure {
+	return kept.Erasure{DryRun: all[0].DryRun,
+		End: func(r *ledger.Row) bool {
+			return slices.ContainsFunc(all, func(e *feature.Erasure) bool { return e.HasRun(r, own) })
+		},
+		Label: func(l kept.Label, ended bool) bool {
+			return slices.ContainsFunc(all, func(e *feature.Erasure) bool {
+				return !l.Sent.After(e.At) && (ended || hasLabel(s, e, l) || e.Dropped[[2]string{l.Job, l.ID}])
+			})
+		}}
+}
+
+// hasLabel reports whether a label's message is of the erased customer, and within the limit.
+func hasLabel(s *feature.Site, e *feature.Erasure, l kept.Label) bool {
+	if q := s.Config().Queues[l.In]; l.Customer != "" {
+		return l.Customer == e.Customer && e.Limit.Covers(l.In, q.Route(l.Job))
+	}
+	for queue := range s.Config().Queues { // such a label does not name its queue
+		if !e.Limit.Covers(queue, l.Job) {
+			return false
+		}
+	}
+	return cmp.Or(s.Owners.Of(l.Job, l.Sent), s.Owners(l.Job).Earlier) == e.Customer
 }

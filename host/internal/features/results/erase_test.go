@@ -7,7 +7,13 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/features/results"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
+	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -41,4 +47,52 @@ func TestTicketsOfAnErasedCustomer(t *testing.T) {
 			stagetest.Equal(t, "the other customer's message", fateOf(a, sent[4], ""), "running")
 		})
 	}
+}
+
+func TestWhichResultsAndLabelsAnErasureMeans(t *testing.T) {
+	featuretest.Run(t, "queues.other.broker = 'b'\nplans.basic = {}", func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		a.DeployFor("basic", "eve", "eve-sync", hosttest.Puppet(t))
+		a.DeployFor("basic", "acme", "acme-sync", hosttest.Puppet(t))
+		mark := time.Now().Truncate(time.Millisecond)
+		s.Pass(time.Minute)
+		read := time.Now().Truncate(time.Millisecond).Add(time.Millisecond)
+		selection := func(places []string, own bool) kept.Erasure {
+			return featuretest.Of[results.Results](a).Selection(own, &feature.Erasure{Customer: "eve", At: mark, Learnt: time.Now(),
+				Limit: api.Caller{Places: places}, Workers: map[string]bool{"late": true}, Dropped: map[[2]string]bool{{"job", "dropped"}: true}})
+		}
+		for name, c := range map[string]struct {
+			row       ledger.Row
+			own, want bool
+		}{
+			"at the mark":                        {ledger.Row{Finished: mark}, false, true},
+			"after the mark":                     {ledger.Row{Finished: mark.Add(1)}, false, false},
+			"on this disk until the reading":     {ledger.Row{Finished: read}, true, true},
+			"on this disk after the reading":     {ledger.Row{Finished: read.Add(1)}, true, false},
+			"of this host until the reading":     {ledger.Row{Finished: read, Worker: "late"}, false, true},
+			"of another host before the reading": {ledger.Row{Finished: read, Worker: "other"}, false, false},
+		} {
+			c.row.Customer = "eve"
+			stagetest.Equal(t, "a result "+name, selection(nil, c.own).End(&c.row), c.want)
+		}
+		label := func(job, id string, sent time.Time) kept.Label {
+			return kept.Label{Ref: kept.Ref{Job: job, ID: id}, Sent: sent}
+		}
+		for name, c := range map[string]struct {
+			label       kept.Label
+			places      []string
+			ended, want bool
+		}{
+			"of the customer's handler":         {label("eve-sync", "m", mark), nil, false, true},
+			"after the mark":                    {label("eve-sync", "m", mark.Add(1)), nil, true, false},
+			"of another customer's handler":     {label("acme-sync", "m", mark), nil, false, false},
+			"that may be from another queue":    {label("eve-sync", "m", mark), []string{"q"}, false, false},
+			"with a limit that has both queues": {label("eve-sync", "m", mark), []string{"q", "other"}, false, true},
+			"whose result is erased":            {label("job", "m", mark), nil, true, true},
+			"whose message is dropped":          {label("job", "dropped", mark), nil, false, true},
+			"of another message":                {label("job", "other", mark), nil, false, false},
+		} {
+			stagetest.Equal(t, "a label "+name, selection(c.places, false).Label(c.label, c.ended), c.want)
+		}
+	})
 }

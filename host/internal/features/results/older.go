@@ -2,13 +2,11 @@ package results
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
@@ -22,8 +20,6 @@ const olderFresh = 2 * time.Second
 
 // olderHosts knows whether a host runs that keeps no results.
 type olderHosts struct {
-	fleet *fleet.Fleet
-
 	mu   sync.Mutex
 	read time.Time
 	any  bool
@@ -32,7 +28,8 @@ type olderHosts struct {
 // HasOlderHosts reports whether a message of a queue may end on a host that keeps no results. Its end is then only in the
 // ledger of that host.
 func (r *Results) HasOlderHosts(ctx context.Context, queue string) bool {
-	h := r.older[r.site.Config().BucketBroker(queue)]
+	broker := r.site.Config().BucketBroker(queue)
+	h := r.older[broker]
 	if h == nil {
 		return false
 	}
@@ -45,17 +42,14 @@ func (r *Results) HasOlderHosts(ctx context.Context, queue string) bool {
 	if !stale {
 		return last
 	}
-	entries, err := h.fleet.Entries(ctx)
-	if err != nil {
+	err := older.Check(ctx, r.site, broker)
+	found := errors.As(err, new(*feature.OlderError))
+	if err != nil && !found {
 		if !errors.Is(err, ctx.Err()) {
 			r.site.Log.Debug("could not read the versions of the other hosts", logkey.Error, err)
 		}
 		return last
 	}
-	found := slices.ContainsFunc(entries, func(text json.RawMessage) bool {
-		var e entry
-		return json.Unmarshal(text, &e) == nil && e.Format == 0 // one damaged entry must not hide the others
-	})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.any = found

@@ -18,9 +18,7 @@ import (
 )
 
 // Feature describes the results.
-var Feature = feature.Feature{Settings: settings, Open: open}
-
-const remedy = "raise max or lower keep under [results], or send without results"
+var Feature = feature.Feature{Settings: settings, Stores: stores, Open: open}
 
 // Results has a store for each broker that keeps the values of a queue.
 type Results struct {
@@ -35,10 +33,10 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	r := &Results{site: s, file: kept.NewFile(filepath.Join(c.Data, "results.db"), c.Results.Max, s.Host != nil),
 		stores: map[string]*kept.Store{}, older: map[string]*olderHosts{}}
 	if c.Results.Keep > 0 {
-		r.file.Gauge = s.Stores.Add(fill.Store{Name: "results", Measure: r.file.Size, Remedy: remedy})
+		r.file.Gauge = s.Stores.Add(fill.Store{Name: "results", Measure: r.file.Size})
 	}
 	var own entry
-	for broker, f := range s.Peers.Fleets {
+	for broker := range s.Peers.Fleets {
 		options := kept.Options{Keep: c.Results.Keep, Max: c.Results.Max, File: r.file, Broker: broker, Customer: r.customerOf,
 			Logger: s.Log.With(logkey.Broker, broker)}
 		if c.Store.Handlers { // plans need the store, but a reload can add the first one
@@ -52,9 +50,9 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 			existing := s.Bucket(broker, bucket)
 			options.Existing = existing
 			if c.Results.Keep > 0 {
-				options.Gauge = s.Stores.Add(fill.Store{Name: "results", Place: broker, Measure: existing.Size, Remedy: remedy})
+				options.Gauge = s.Stores.Add(fill.Store{Name: "results", Place: broker, Measure: existing.Size})
 			}
-			r.older[broker] = &olderHosts{fleet: f}
+			r.older[broker] = &olderHosts{}
 		}
 		if c.Results.Keep > 0 {
 			r.stores[broker] = kept.New(options)

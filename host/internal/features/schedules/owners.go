@@ -174,14 +174,16 @@ func (s *Schedules) checkRoom(by api.Caller, old, e *entry) error {
 }
 
 // Erase removes the schedules of a customer for which covers returns true, and returns their number.
-func (s *Schedules) Erase(ctx context.Context, customer string, covers func(queue, job string) bool, dryRun bool) (int, error) {
+func (s *Schedules) Erase(ctx context.Context, of *feature.Erasure) (int, error) {
 	if s.store == nil {
 		return 0, nil
 	}
 	_, err := s.store.refresh(ctx) // if that fails, the host's copy still has most of them
-	meant := func(e *entry) bool { return e.Customer == customer && covers(e.Queue, s.handlerOf(e)) }
+	meant := func(e *entry) bool {
+		return e.Customer == of.Customer && of.Limit.Covers(e.Queue, s.handlerOf(e)) && !(of.Again && e.Revision > of.At.UnixMicro())
+	}
 	all := s.store.entries(meant)
-	for i := 0; i < len(all) && !dryRun; i++ {
+	for i := 0; i < len(all) && !of.DryRun; i++ {
 		if err := s.store.remove(ctx, all[i].parsed.Name, meant); err != nil {
 			return i, err
 		}

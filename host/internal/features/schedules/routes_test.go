@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -195,7 +196,7 @@ func TestHostsSendEachTimeOfTheConfigurationOnce(t *testing.T) {
 		put(b.Client, "s", `"every":"1h"`).Refused(http.StatusUnprocessableEntity, "no broker keeps the schedules for all queues")
 		b.Call("DELETE /v1/schedules/s", nil).Refused(http.StatusUnprocessableEntity, "no broker keeps the schedules for all queues")
 		stagetest.Equal(t, "the erased schedules",
-			stagetest.Must(featuretest.Of[schedules.Schedules](b).Erase(t.Context(), "acme", nil, false))(t), 0)
+			stagetest.Must(featuretest.Of[schedules.Schedules](b).Erase(t.Context(), &feature.Erasure{Customer: "acme"}))(t), 0)
 	})
 }
 
@@ -217,8 +218,8 @@ func TestSchedulesOfACustomersHandler(t *testing.T) {
 		a.Call("POST /v1/schedules/s0/run", nil).Refused(http.StatusConflict, "the schedule s0 sends nothing, because its")
 
 		erase := func(dryRun bool) int {
-			covers := func(_, job string) bool { return strings.HasPrefix(job, "own") }
-			return stagetest.Must(featuretest.Of[schedules.Schedules](a).Erase(t.Context(), "acme", covers, dryRun))(t)
+			e := &feature.Erasure{Customer: "acme", Limit: api.Caller{Places: []string{"q/own*"}}, DryRun: dryRun}
+			return stagetest.Must(featuretest.Of[schedules.Schedules](a).Erase(t.Context(), e))(t)
 		}
 		stagetest.Equal(t, "a dry run, the erasure and its repeat", []int{erase(true), erase(false), erase(false)}, []int{20, 20, 0})
 		stagetest.Equal(t, "what is left", listed(b.Client, ""), "operator spared")

@@ -26,7 +26,7 @@ import (
 )
 
 // Feature describes the schedules.
-var Feature = feature.Feature{Settings: settings, Routes: routes, Open: open}
+var Feature = feature.Feature{Settings: settings, Routes: routes, Stores: stores, Open: open}
 
 // Schedules implements Service.
 type Schedules struct {

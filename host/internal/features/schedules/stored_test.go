@@ -525,7 +525,10 @@ func TestPlansAndTokens(t *testing.T) {
 		}
 		w.hasSent("two", "")
 		w.hasSent("three", "86400 259200")
-		if n, err := s.Erase(w.t.Context(), "acme", func(string, string) bool { return true }, false); n != 3 || err != nil || len(s.store.slots) != 1 {
+		if n, err := s.Erase(w.t.Context(), &feature.Erasure{Customer: "acme", Again: true}); n != 0 || err != nil {
+			t.Errorf("a repeat of an earlier erasure has erased %d, %v", n, err)
+		}
+		if n, err := s.Erase(w.t.Context(), &feature.Erasure{Customer: "acme"}); n != 3 || err != nil || len(s.store.slots) != 1 {
 			t.Errorf("erased %d, %v, and left %v", n, err, s.store.slots)
 		}
 	})

@@ -25,7 +25,7 @@ import (
 )
 
 // Feature describes the traces of signals.
-var Feature = feature.Feature{Open: open, Routes: []api.Route{
+var Feature = feature.Feature{Stores: stores, Open: open, Routes: []api.Route{
 	{Pattern: "GET /v1/queues/{queue}/signals", Roles: api.Read, Reach: api.InQueue, Handle: feature.Handle(list), Operation: api.Operation{
 		ID: "listSignals", Summary: "The signals that were sent, newest first", Parameters: "search id limit", Answer: api.List[Trace]{},
 		Own: map[string]api.Parameter{

@@ -55,21 +55,11 @@ func (e notYet) Is(target error) bool { return target == drivers.ErrUnsupported 
 
 // allHostsKnowTrees refuses while a host runs that would go on with a cancelled tree.
 func (t *Trees) allHostsKnowTrees(ctx context.Context) error {
-	for broker, f := range t.site.Peers.Fleets {
-		if b := t.site.Config().Brokers[broker]; b.Alone() || b.NeedsStore() {
-			continue
-		}
-		entries, err := feature.Entries[entry](ctx, f)
-		if err != nil {
-			return err
-		}
-		for _, e := range entries {
-			if !e.Trees {
-				return notYet(fmt.Sprintf("host %s runs an older guesthand, which would go on with the tree; upgrade all hosts first", e.Worker))
-			}
-		}
+	err := older.Check(ctx, t.site, t.site.Brokers()...)
+	if errors.As(err, new(*feature.OlderError)) {
+		return notYet(err.Error())
 	}
-	return nil
+	return err
 }
 
 // delaysTime is how long the brokers may take to find and wake the delayed messages of a tree.

@@ -24,7 +24,7 @@ var ErrAmbiguous = errors.New("the id fits several trees")
 var ErrEnded = errors.New("the tree has ended")
 
 // Feature describes the trees.
-var Feature = feature.Feature{Routes: routes, Open: open, Errors: []api.Error{
+var Feature = feature.Feature{Routes: routes, Stores: stores, Open: open, Errors: []api.Error{
 	{Err: ErrAmbiguous, Code: "ambiguous", Status: http.StatusConflict},
 	{Err: ErrEnded, Code: "ended", Status: http.StatusConflict},
 }}
@@ -56,8 +56,7 @@ type Trees struct {
 
 // entry is what a host announces.
 type entry struct {
-	Worker string `json:"worker,omitempty"` // the host adds its name
-	Trees  bool   `json:"trees"`
+	Trees bool `json:"trees"`
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {

@@ -16,7 +16,7 @@ import (
 )
 
 // Feature describes the usage.
-var Feature = feature.Feature{Routes: routes, Open: open}
+var Feature = feature.Feature{Routes: routes, Stores: stores, Open: open}
 
 // Usage has the sums of this host, and finds those of the others.
 type Usage struct {
@@ -67,8 +67,7 @@ func storeAt(s *feature.Site, broker string) meter.Store {
 	options := meter.BucketOptions()
 	options.Existing = true
 	existing := s.Bucket(broker, options)
-	gauge := s.Stores.Add(fill.Store{Name: "usage", Place: broker, Measure: existing.Size,
-		Remedy: "save the reports that you still need, and give the broker more room if it has under 8 GiB"})
+	gauge := s.Stores.Add(fill.Store{Name: "usage", Place: broker, Measure: existing.Size})
 	return meter.Store{Broker: broker, Bucket: gauge.Watch(s.Bucket(broker, meter.BucketOptions())), Existing: existing, Gauge: gauge}
 }
 

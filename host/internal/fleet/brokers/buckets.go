@@ -59,10 +59,16 @@ func (b *Buckets) Of(c *config.Config, queue string, h *config.Handler) drivers.
 
 // Bucket opens itself when it is first used. If the broker cannot be reached, the next call tries again.
 type Bucket struct {
-	brokers *Brokers
+	brokers *Brokers // nil for BucketOf
+	kv      drivers.KeyValue
 	key     bucketKey
 	opening chan struct{} // holds one while a call opens the bucket
 	opened  atomic.Pointer[drivers.Bucket]
+}
+
+// BucketOf returns a bucket at an open broker.
+func BucketOf(kv drivers.KeyValue, o drivers.BucketOptions) *Bucket {
+	return &Bucket{kv: kv, key: bucketKey{options: o}, opening: make(chan struct{}, 1)}
 }
 
 func (k *Bucket) get(ctx context.Context) (drivers.Bucket, error) {
@@ -78,11 +84,14 @@ func (k *Bucket) get(ctx context.Context) (drivers.Bucket, error) {
 	if b := k.opened.Load(); b != nil {
 		return *b, nil
 	}
-	kv, err := k.brokers.KeyValue(ctx, k.key.broker)
-	if err != nil {
-		return nil, err
+	if k.kv == nil {
+		kv, err := k.brokers.KeyValue(ctx, k.key.broker)
+		if err != nil {
+			return nil, err
+		}
+		k.kv = kv
 	}
-	b, err := kv.OpenBucket(ctx, k.key.options)
+	b, err := k.kv.OpenBucket(ctx, k.key.options)
 	if err != nil {
 		return nil, fmt.Errorf("broker %s: %w", k.key.broker, err)
 	}
@@ -215,10 +224,10 @@ type bucketCall struct {
 
 // watch begins a call. Reads have a meter of their own, because they go on working in a full broker.
 func (k *Bucket) watch(writes bool) bucketCall {
-	at := k.brokers.brokers[k.key.broker]
-	if at == nil || k.key.options.Name != journal.BucketName {
+	if k.key.options.Name != journal.BucketName || k.brokers == nil || k.brokers.brokers[k.key.broker] == nil {
 		return bucketCall{}
 	}
+	at := k.brokers.brokers[k.key.broker]
 	m := &at.JournalReads
 	if writes {
 		m = &at.JournalWrites

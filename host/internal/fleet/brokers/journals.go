@@ -41,8 +41,7 @@ func NewJournals(b *Brokers, c *config.Config, log *slog.Logger, board *fill.Boa
 		buckets[broker] = b.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
 		if c.LacksJournals(queue) == "" {
 			j.gauges[broker] = board.Add(fill.Store{Name: "journals", Place: broker,
-				Measure: b.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true}).Size,
-				Remedy:  "durable messages wait until the broker has room; give it more, or lower durable.keep"})
+				Measure: b.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName, Existing: true}).Size})
 		}
 	}
 	j.Watch.Bucket = func(queue string) drivers.Bucket { return buckets[c.BucketBroker(queue)] }

@@ -24,6 +24,8 @@ type Feature struct {
 	Routes   []api.Route
 	Errors   []api.Error
 	Links    api.LinkFilter
+	// Stores has everything that the feature keeps at a broker or on the disk.
+	Stores []Store
 	// Open is called when a host starts, and also for a command while no host runs. It should not use a broker yet. It must not fail
 	// for a command.
 	Open func(context.Context, *Site) (Part, error)
@@ -70,6 +72,14 @@ func (l List) Settings() (all []config.Settings) {
 		if f.Settings.Key != "" {
 			all = append(all, f.Settings)
 		}
+	}
+	return all
+}
+
+// Stores returns all Feature.Stores.
+func (l List) Stores() (all []Store) {
+	for _, f := range l {
+		all = append(all, f.Stores...)
 	}
 	return all
 }

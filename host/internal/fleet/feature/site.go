@@ -41,6 +41,8 @@ type Site struct {
 	Lookup func() peers.Lookup
 	// Owners finds the customers of jobs and messages. It must not be called by Feature.Open.
 	Owners whose.Owners
+	// Declared has all stores: those of the host, and then those of the features.
+	Declared []Store
 	// Stores shows how full the stores are. It is nil for a command.
 	Stores *fill.Board
 	// Parts are the features that are open.

@@ -16,6 +16,7 @@ import (
 type Survey struct {
 	ask.Gathered[Report]
 	Rates map[string]float64 // runs a second since the survey before, by queue
+	Older []problems.Problem // the hosts that are too old for something
 
 	taken  time.Time
 	splits []problems.Problem
@@ -82,7 +83,7 @@ func (s *Survey) Problems() (all []problems.Problem) {
 			all = append(all, p)
 		}
 	}
-	return append(all, s.splits...)
+	return slices.Concat(all, s.splits, s.Older)
 }
 
 // Notes lists the notes that other hosts reported.

@@ -127,7 +127,7 @@ const surveyEvery = 3 * time.Second
 
 // refreshSurvey replaces the survey that overviews use.
 func (h *Host) refreshSurvey(ctx context.Context) {
-	s := peers.Take(ctx, h.Peers, h.Report())
+	s := h.takeSurvey(ctx)
 	s.Follow(h.surveyed.Load())
 	h.surveyed.Store(s)
 }

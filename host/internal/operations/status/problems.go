@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/disk"
@@ -45,7 +46,7 @@ func WithoutHost(ctx context.Context, o *operations.Operations) ([]problems.Prob
 // Problems lists the problems of all hosts, the most urgent first.
 func (h *Host) Problems(ctx context.Context) ([]problems.Problem, error) {
 	h.shipping.Audit(ctx)
-	others := peers.Take(ctx, h.Peers, h.Report())
+	others := h.takeSurvey(ctx)
 	h.states.expire()
 	queues, away := h.brokerStates(ctx)
 	if err := h.indexDead(ctx, queues, true); err != nil {
@@ -54,6 +55,17 @@ func (h *Host) Problems(ctx context.Context) ([]problems.Problem, error) {
 	list := h.problems(queues, away, others)
 	list = append(list, problems.ByUrgency(append(h.Features().Notes(), others.Notes()...))...)
 	return list, addBeginnings(ctx, h.Ledger, list)
+}
+
+// takeSurvey asks the other hosts for their reports, and finds those that are too old.
+func (h *Host) takeSurvey(ctx context.Context) *peers.Survey {
+	var older []problems.Problem
+	var reading sync.WaitGroup
+	reading.Go(func() { older = h.OlderHosts(ctx) })
+	s := peers.Take(ctx, h.Peers, h.Report())
+	reading.Wait()
+	s.Older = older
+	return s
 }
 
 // problems returns the problems of all hosts, and the causes of the dead letters that were read so far.

@@ -100,7 +100,7 @@ func WithPause(all []Pause, one Pause) ([]Pause, error) {
 		return (o.Queue == one.Queue && o.Job == one.Job) || o.over(time.Now())
 	})
 	if len(all) >= maxPauses {
-		return nil, fmt.Errorf("%w: more than %d pauses", drivers.ErrInvalid, maxPauses)
+		return nil, ErrTooManyPauses
 	}
 	return append(all, one), nil
 }
@@ -119,6 +119,19 @@ func (p *Pauses) Of(queue string) (some []Pause) {
 	}
 	return some
 }
+
+// Own lists the pauses in the file.
+func (p *Pauses) Own() []Pause { return slices.Clone(*p.all.Load()) }
+
+// Size returns the size of the longer list: this host's, or that of all hosts at a broker.
+func (p *Pauses) Size(broker string) drivers.BucketSize {
+	p.sharing.Lock()
+	defer p.sharing.Unlock()
+	return drivers.BucketSize{Keys: max(len(*p.all.Load()), len(p.byBroker[broker])), MaxKeys: maxPauses}
+}
+
+// ErrTooManyPauses means that a list of pauses is full.
+var ErrTooManyPauses = fmt.Errorf("%w: more than %d pauses", drivers.ErrInvalid, maxPauses)
 
 // maxPauses bounds the list, because clients may pause jobs that do not exist.
 const maxPauses = 1000

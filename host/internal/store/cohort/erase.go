@@ -134,7 +134,7 @@ func (s *Store) Erase(ctx context.Context, e Erasure) (found Found, failed error
 	lastParts := map[blobName]int{} // of the blobs with several parts
 	for after, more := "", true; more; more = after != "" {
 		keys, next, err := lister.ListKeys(ctx, nil, after, 0)
-		if err != nil {
+		if err != nil && !errors.Is(err, drivers.ErrNotFound) { // a restore may have taken the bucket
 			return found, cmp.Or(failed, err)
 		}
 		for _, key := range keys {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +36,9 @@ type Store struct {
 
 // Board has the stores of one host. A command has none: the methods of a nil Board and of a nil Gauge do nothing.
 type Board struct {
+	// Declared has Remedy and Cache by the name of a store, so that Add needs neither. PLACE in such a remedy stands for the place.
+	Declared map[string]Store
+
 	mu     sync.Mutex
 	gauges map[[2]string]*Gauge
 }
@@ -46,6 +50,9 @@ func (b *Board) Add(s Store) *Gauge {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if declared, ok := b.Declared[s.Name]; ok {
+		s.Remedy, s.Cache = strings.ReplaceAll(declared.Remedy, "PLACE", s.Place), declared.Cache
+	}
 	key := [2]string{s.Name, s.Place}
 	if b.gauges == nil {
 		b.gauges = map[[2]string]*Gauge{}
@@ -58,6 +65,16 @@ func (b *Board) Add(s Store) *Gauge {
 	defer g.mu.Unlock()
 	g.now.Store = s
 	return g
+}
+
+// Of returns the gauge of a store that was added, or nil.
+func (b *Board) Of(name, place string) *Gauge {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.gauges[[2]string{name, place}]
 }
 
 // Gauge counts the losses of one store. Its methods may be called concurrently.

@@ -46,6 +46,8 @@ type Options struct {
 	Changed func(record.Record)
 	// Restored is called like Changed, for each record that the host has written back.
 	Restored func(record.Record)
+	// Outdated is called before Restored with the earlier record that the store had instead, if it had one. It may be nil.
+	Outdated func(record.Record)
 	// OtherKeyLives reports whether a living host may have another key. It may be nil.
 	OtherKeyLives func(context.Context) bool
 	// Lost is called like Changed, after a host has called ReportLoss or has written a record back. It may be nil.

@@ -47,6 +47,7 @@ type value struct {
 	foreign   []string         // the jobs that this host must not serve, because it cannot authenticate their records
 	undecided bool             // the same value must be taken again later
 	restored  []entry          // the records of this host that have replaced wrong ones in Records
+	outdated  []record.Record  // those of the replaced ones that were once right
 }
 
 func (c *Catalog) fetch(ctx context.Context, s shard) (*value, error) {
@@ -179,6 +180,7 @@ func (c *Catalog) takeRecord(ctx context.Context, v *value, job string) Trouble 
 		wrong = "lost the job's record"
 	} else if err == nil {
 		wrong = "an older record than before"
+		v.outdated = append(v.outdated, there.Record)
 	}
 	return Trouble{Repaired: true, Text: "the store had " + wrong + "; the hosts keep their version, and write their record back"}
 }
@@ -245,6 +247,9 @@ func (c *Catalog) write(ctx context.Context, v *value) error {
 	}
 	if err != nil {
 		return err
+	}
+	for i := 0; i < len(v.outdated) && c.o.Outdated != nil; i++ {
+		c.o.Outdated(v.outdated[i])
 	}
 	for _, e := range v.restored {
 		if c.records[v.shard][e.Job].rekeyed {

@@ -31,12 +31,10 @@ func (g *gauges) open(c *config.Config, o Options) {
 		existing := modulesBucket(c)
 		existing.Existing = true
 		if b, ok := o.Bucket(existing).(drivers.Sizer); ok {
-			g.modules = o.Stores.Add(fill.Store{Name: "modules", Place: place, Measure: b.Size,
-				Remedy: "remove jobs that are not needed, raise [store] handlers_max, or give the broker more room"})
+			g.modules = o.Stores.Add(fill.Store{Name: "modules", Place: place, Measure: b.Size})
 		}
 	}
-	g.versions = o.Stores.Add(fill.Store{Name: "versions", Place: place, Measure: g.measure,
-		Remedy: "remove jobs that are not needed, deploy durable handlers less often, or lower their durable.keep"})
+	g.versions = o.Stores.Add(fill.Store{Name: "versions", Place: place, Measure: g.measure})
 }
 
 // note is called for each changed record.

@@ -36,6 +36,8 @@ type publisher struct {
 
 	mu   sync.Mutex
 	lost map[string]bool // jobs whose modules the store may have lost
+	// outdated has by job the record.Record that a backup has brought back, with its modules and its owner's values.
+	outdated sync.Map
 }
 
 // apply edits the record r, unless another change was faster. With [store] handlers, the result goes to the store, even if r
@@ -160,6 +162,28 @@ func (p *publisher) restoreLater(r record.Record) {
 	p.lost[r.Job] = true
 }
 
+func (p *publisher) noteOutdated(r record.Record) { p.outdated.Store(r.Job, r) }
+
+// dropOutdated deletes what only a record from a backup has needed. That record may be of a customer who has been erased since.
+func (p *publisher) dropOutdated(ctx context.Context, now record.Record) error {
+	found, ok := p.outdated.Load(now.Job)
+	if !ok {
+		return nil
+	}
+	old := found.(record.Record)
+	defer p.collectLater()
+	err := p.store.modules.Change(ctx, record.IDs(old.Versions...), func(ctx context.Context) error {
+		if old.Owner.Exists() && old.Owner.ID != now.Owner.ID {
+			return p.clearValues(ctx, old.Job, old.Owner.Bucket())
+		}
+		return nil
+	})
+	if err == nil {
+		p.outdated.Delete(now.Job)
+	}
+	return err
+}
+
 func (p *publisher) takeRestores() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -170,6 +194,9 @@ func (p *publisher) takeRestores() []string {
 // restore copies the versions of a record to a store that had lost the record. Other hosts may have the versions that this one lacks.
 func (p *publisher) restore(ctx context.Context, job string) error {
 	r, _ := p.store.catalog.Get(job)
+	if err := p.dropOutdated(ctx, r); err != nil {
+		return err
+	}
 	if r.Serving == 0 && r.Owner.Exists() { // a backup has brought back the values of the removed handler too
 		return p.clearValues(ctx, job, r.Owner.Bucket())
 	}

@@ -235,12 +235,17 @@ func (s *Shipper) readDisk(ctx context.Context, c *config.Config) (err error) {
 	}
 	s.store.catalog, err = catalog.Open(ctx, catalog.Options{Bucket: s.store.board, Keys: s.store.keys, Own: bucketIn(c, deployedDir),
 		Logger: s.log, Changed: changed, Restored: s.publisher.restoreLater, Lost: s.publisher.searchLater,
-		OtherKeyLives: s.hosts.otherKeyLives})
+		Outdated: s.publisher.noteOutdated, OtherKeyLives: s.hosts.otherKeyLives})
 	return err
 }
 
 // HasDeployed reports whether the host knows jobs from the store.
 func (s *Shipper) HasDeployed() bool { return s.store != nil && len(s.store.catalog.All()) > 0 }
+
+// HasCanarySecrets reports whether a canary has secrets of its own.
+func (s *Shipper) HasCanarySecrets() bool {
+	return s.store != nil && slices.ContainsFunc(s.store.catalog.All(), func(r record.Record) bool { return len(r.CanarySecrets) > 0 })
+}
 
 // Sync reads the store once. Call it before Run, so that no file serves a job that has a deployed version.
 func (s *Shipper) Sync(ctx context.Context) error {

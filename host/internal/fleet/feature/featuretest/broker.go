@@ -91,6 +91,9 @@ type bucket struct {
 
 func (b bucket) unlessFailing(key []byte, writes bool, call func() error) error {
 	s := b.driver.site
+	if writes {
+		s.checkKey(b.name, key)
+	}
 	s.mu.Lock()
 	fault := s.fault
 	s.mu.Unlock()

@@ -67,6 +67,7 @@ func (s *Site) Start(name string, texts ...string) *Host {
 		if err := errors.Join(running.Wait(), h.Close(context.Background())); err != nil {
 			t.Errorf("stopping host %s: %v", name, err)
 		}
+		s.checkFiles(c.Data)
 		if t.Failed() {
 			t.Logf("the log of host %s:\n%s", name, h.Log)
 		}
