@@ -1,6 +1,7 @@
 package embeddeddriver_test
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -145,7 +146,21 @@ func TestImport(t *testing.T) {
 			}
 		}
 	}()
+	between := ""
+	all[1].AfterValues = func(ctx context.Context, _, to drivers.KeyValue) error {
+		b, err := to.OpenBucket(ctx, drivers.BucketOptions{Name: "values", Existing: true})
+		if err != nil {
+			return err
+		}
+		value, err := b.Get(ctx, []byte("key"))
+		_, notMoved := q.(drivers.Finder).FindWaiting(ctx, "1")
+		between = fmt.Sprintf("%s %t", value, errors.Is(notMoved, drivers.ErrNotFound))
+		return err
+	}
 	moved, err := embeddeddriver.Import(t.Context(), all[1], single)
+	if between != "second true" {
+		t.Errorf("AfterValues has found %q, want the value and no message", between)
+	}
 	close(stop)
 	fresh := <-load
 	if err != nil {
@@ -170,8 +185,8 @@ func TestImport(t *testing.T) {
 		if !found || d.Carry.Failures != want || d.Carry.Stalls != 0 || string(d.Carry.State) != strings.Repeat("s", want) {
 			t.Fatalf("message %d: found %v, carry %+v, want %d failures", i, found, d.Carry, want)
 		}
-		if want > 0 && d.EnqueuedAt.After(filled) {
-			t.Fatalf("message %d has a new time, so a durable handler would not find its journal", i)
+		if d.EnqueuedAt.After(filled) {
+			t.Fatalf("message %d has a new time, so it would neither find its journal nor meet its cancellation", i)
 		}
 	}
 	dead, err := q.(drivers.DeadLetters).ListDead(t.Context(), "", 10)

@@ -30,11 +30,11 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 			"outcome cancelled. It is not retried and does not become a dead letter.\n\n" +
 			"If the broker cannot find a message by its id, the command leaves a mark for all hosts. A host that\n" +
 			"is running the message then stops it within a second or two. Otherwise the message ends without a\n" +
-			"run at its next delivery. The mark expires after 30 days.\n\n" +
+			"run at its next delivery.\n\n" +
 			"On RabbitMQ, a message without a timestamp cannot always be told from another one with its id. If a\n" +
 			"message with the id has run before, the mark does not end such a message, unless a host has received it.\n\n" +
 			"--tree cancels everything that follows from a message, on all hosts, including the messages that are sent\n" +
-			"within the next 30 days. It needs no QUEUE, unless several have the id.",
+			"later. It needs no QUEUE, unless several have the id.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if c.Flag("tree").Changed {
 				if len(target.Jobs) > 1 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
@@ -74,4 +75,49 @@ func TestClusterKeyIsPrivate(t *testing.T) {
 	if _, talk, status := s.Do("run"); status != sitetest.ExitConfig || !strings.Contains(talk, "brokers.b.secret: can be read by other users") {
 		t.Errorf("status %d: %s", status, talk)
 	}
+}
+
+// One host moves to three. What was paused or cancelled there runs on none of them.
+func TestImportKeepsPausesAndCancellations(t *testing.T) {
+	t.Parallel()
+	c := sitetest.NewTrio(t)
+	configure := func(i int, text string) { c.Sites[i].Write("config.toml", "customer = 'header:Customer'\n"+text) }
+	s := c.Sites[0]
+	configure(0, fmt.Sprintf(sitetest.TrioConfig, "driver = 'embedded'\ndir = 'data/single'"))
+	for _, site := range c.Sites {
+		site.Effects("resting")
+	}
+	single := s.Start()
+	s.Must("customers", "pause", "acme")
+	s.Must("pause", "q")
+	var ms []drivers.Message
+	for i := range 10 {
+		ms = append(ms, drivers.Message{ID: fmt.Sprint("of-acme-", i), Job: "work", Headers: drivers.Header{"Customer": {"acme"}}},
+			drivers.Message{ID: fmt.Sprint("rests-", i), Job: "resting"})
+	}
+	s.SendAll("q", append(ms, drivers.Message{ID: "cancelled", Job: "work"}, drivers.Message{ID: "tree", Job: "work"},
+		drivers.Message{ID: "last", Job: "work"}))
+	s.Must("cancel", "q", "cancelled")
+	s.Must("cancel", "--tree", "tree")
+	single.Stop()
+	s.Must("resume", "q")
+	s.Must("pause", "q/resting")
+
+	for i := range c.Sites {
+		configure(i, c.Config(i))
+	}
+	c.Start()
+	s.AwaitHosts(3)
+	s.Must("cluster", "import", "data/single")
+	s.Ran("last")
+	hosttest.Eventually(t, sitetest.Patience, "the cancelled messages to end", func() bool { return s.Queue("q").Depth == len(ms) })
+	if ran := s.Runs("--outcome", "success"); len(ran) != 1 {
+		t.Errorf("the successes are %+v, want only that of the message last", ran)
+	}
+	if pauses := c.Sites[2].Queue("q").Pauses; len(pauses) != 1 || pauses[0].Job != "resting" {
+		t.Errorf("another host has the pauses %+v, want that of the job resting", pauses)
+	}
+	s.Must("customers", "resume", "acme")
+	s.Must("resume", "q")
+	hosttest.Eventually(t, sitetest.Patience, "the resumed messages to end", func() bool { return s.Drained("q") })
 }
