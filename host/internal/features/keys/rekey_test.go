@@ -177,7 +177,7 @@ func TestRekeyRefusals(t *testing.T) {
 			"host a runs with another [store] key than its configuration has now")
 		s.Start("keyless", noStore).Call(rekey, nil).Refused(http.StatusBadRequest, "the host has no key under [store]")
 		for bucket, want := range map[string]string{fleet.Bucket: "list the hosts at broker b",
-			catalog.BucketName: "rewrite the deployed versions at broker b", journal.BucketName: "rewrite the journals at broker b"} {
+			catalog.BucketName: "rewrite the versions at broker b", journal.BucketName: "rewrite the journals at broker b"} {
 			s.failIn(bucket)
 			done, err := featuretest.Of[keys.Keys](a).Rekey(t.Context(), keys.Request{})
 			if !errors.Is(err, errBroker) || !strings.HasPrefix(err.Error(), want) || done.Done {

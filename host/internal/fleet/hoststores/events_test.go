@@ -2,6 +2,7 @@ package hoststores_test
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/hoststores"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
@@ -214,5 +216,20 @@ func TestHostThatStartsWithoutTheStoreKeepsThePauses(t *testing.T) {
 		w.Pass(10 * time.Second)
 		stagetest.Equal(t, "the runs and the problems", []int{len(stagetest.Must(w.h.Runs(t.Context(), ledger.Filter{}))(t)),
 			len(w.h.ProblemsOf(problems.Unread))}, []int{0, 0})
+	})
+}
+
+func TestFullListOfPausesShows(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var full peers.State
+		for i := range 1000 {
+			full.Pauses = append(full.Pauses, worker.Pause{Queue: "q", Job: fmt.Sprint("job", i), Since: time.Now(), Until: time.Now().Add(time.Minute)})
+		}
+		stagetest.OK(t, "Add()", peers.Board.Add(t.Context(), peers.NewPlace(fleet.Options{Bucket: w.Bucket(fleet.Bucket)}), full))
+		err := w.h.Pause(t.Context(), worker.Pause{Queue: "q"})
+		stagetest.Equal(t, "whether another pause is refused", errors.Is(err, drivers.ErrInvalid), true)
+		const labels = `{place="b",store="pauses"}`
+		stagetest.Equal(t, "the metrics", slices.Concat(w.h.Scrape("guesthand_store_fill_ratio"+labels), w.h.Scrape("guesthand_store_refused_total"+labels)),
+			[]string{"guesthand_store_fill_ratio" + labels + " 1", "guesthand_store_refused_total" + labels + " 1"})
 	})
 }

@@ -91,3 +91,15 @@ func TestAStoreIsAProblemWhileItLoses(t *testing.T) {
 		shows(t, &b, "refused_total", "code=0 results=1")
 	})
 }
+
+func TestDeclaredStoreNeedsNoRemedyOfItsOwn(t *testing.T) {
+	b := fill.Board{Declared: map[string]fill.Store{"dead": {Remedy: "raise the max of PLACE"}, "code": {Cache: true}}}
+	b.Add(fill.Store{Name: "dead", Place: "q"})
+	b.Add(fill.Store{Name: "code"}).Dropped(1)
+	b.Of("dead", "q").Refused(1)
+	b.Of("dead", "unknown").Refused(1)
+	const want = "the store of dead at q is full, and refuses new entries; raise the max of q"
+	if got := b.Problems(); len(got) != 1 || got[0].Text != want {
+		t.Errorf("Problems() = %+v, want only %q", got, want)
+	}
+}

@@ -158,3 +158,15 @@ func TestFullStoreOfVersionsShows(t *testing.T) {
 	a.TrimAfterDeploy(t.Context(), &r, 3)
 	stagetest.Equal(t, "the versions that a tight store has dropped", a.stores.Problems()[0].Count, record.Kept-3)
 }
+
+func TestValuesOfAnEarlierOwnerDoNotComeBack(t *testing.T) {
+	f := planning(t)
+	a := f.join("")
+	a.deployInPlan('A', shipping.Upload{Customer: "acme"})
+	backup := f.board.Snapshot()
+	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	bucket := <-a.cleared
+	a.deployInPlan('B', shipping.Upload{Customer: "bolt"})
+	f.board.Restore(backup)
+	stagetest.Equal(t, "the values that are deleted again", <-a.cleared, bucket)
+}
