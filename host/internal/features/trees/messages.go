@@ -80,9 +80,15 @@ func stateOf(r ledger.Row) string {
 }
 
 // inOrder compares the rows of a message. Attempts come before times, because the clocks of hosts may disagree. A host still holds a
-// message for a moment after its run, so the run has the last word.
+// message for a moment after its run, so the run has the last word. A canary's failed run never has it, even if the next run ends at the
+// same time.
 func inOrder(a, b *ledger.Row) int {
-	ended := func(r *ledger.Row) int { return min(1, len(r.Settlement)) }
+	ended := func(r *ledger.Row) int {
+		if r.Settlement == ledger.FellBack {
+			return -1
+		}
+		return min(1, len(r.Settlement))
+	}
 	return cmp.Or(cmp.Compare(a.Attempt, b.Attempt), ended(a)-ended(b), a.Finished.Compare(b.Finished))
 }
 
