@@ -67,6 +67,7 @@ func TestAlertsOnPrometheus(t *testing.T) {
 	}
 	t.Parallel()
 	r, h, _ := startShop(t)
+	r.expectError("plugin refused")
 	target := httptest.NewServer(h.Metrics())
 	t.Cleanup(target.Close)
 	ask := startPrometheus(t, server, target.Listener.Addr().String())

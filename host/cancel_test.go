@@ -28,6 +28,7 @@ func cancelSoon(h *running, id string) {
 // If a message is cancelled too late to stop its run, it does not run again.
 func TestCancelledWhileItEnds(t *testing.T) {
 	r := newRig(t, sending)
+	r.expectError("follow-up messages could not be sent")
 	var h *running
 	id := make(chan string, 1)
 	r.journal(func(what string) error {
@@ -58,6 +59,7 @@ func TestCancelledWhileItIsPutBack(t *testing.T) {
 	for name, finds := range map[string]bool{"found": true, "not found": false} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, quick)
+			r.restless("a delayed message stays")
 			var h *running
 			cancelled := make(chan error, 1)
 			var state host.Cancelled

@@ -65,6 +65,7 @@ func TestMarkSparesALaterMessage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newTwoJobs(t)
+			r.restless("in one case, a delayed message stays")
 			r.install("c")
 			shut := r.likeRabbit(c.date)
 			if c.ran != "" {
@@ -150,6 +151,7 @@ func (keepsReady) DropWaiting(context.Context, string) ([]*drivers.Delivery, err
 func TestCancelOfARestoredMessage(t *testing.T) {
 	t.Parallel()
 	r := newTwoJobs(t)
+	r.restless("a delayed message stays")
 	r.wrap = func(q drivers.Queue) drivers.Queue { return keepsReady{&stub{Queue: q}, q.(drivers.Finder)} }
 	h := r.start()
 	id := h.send("a", "0")

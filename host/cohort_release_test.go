@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
@@ -90,6 +91,7 @@ func TestMembersThatAReleasedHostHasAdded(t *testing.T) {
 				t.Skip("-short: each case starts an interpreter twice, so one with each result is enough")
 			}
 			ctx, r := t.Context(), treeRig(t, fmt.Sprintln("durable =", tt.durable)+"[store]\nkey = 'file:store.key'\n")
+			r.restless("the member that a released host has added lacks the mark of its tree", resttest.Trees)
 			if err := os.WriteFile(filepath.Join(r.dir, "store.key"), []byte("sixteen or more random characters"), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -148,6 +150,7 @@ func TestMembersThatAReleasedHostHasAdded(t *testing.T) {
 func TestCohortsBesideAHostWithoutThem(t *testing.T) {
 	t.Parallel()
 	ctx, r := t.Context(), newRig(t, quick)
+	r.restless("no handler takes the member")
 	h := r.start()
 	c, err := h.OpenCohort(ctx, host.NewCohort{Queue: "q"})
 	if err != nil {

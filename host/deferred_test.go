@@ -11,6 +11,7 @@ import (
 func TestOnlyDelaysAreDeferred(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, quick)
+	r.restless("delayed messages stay")
 	settled := make(chan drivers.Settlement, 1)
 	r.with(stub{settle: func(ctx context.Context, q drivers.Queue, ss []drivers.Settlement) []error {
 		settled <- ss[0]

@@ -56,6 +56,7 @@ func TestFullDisk(t *testing.T) {
 	for lacking, size := range map[string]int{"bytes": 1 << 20, "inodes": 0} {
 		t.Run(lacking, func(t *testing.T) {
 			r := newRig(t, "[queues.q]\nbroker = 'b'\n")
+			r.expectError("could not write to the ledger", "the ledger could not write")
 			data := filepath.Join(r.dir, "data")
 			if err := syscall.Mount("tmpfs", data, "tmpfs", 0, "size=16m,nr_inodes=200,mode=700"); err != nil {
 				t.Skip(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
@@ -99,6 +100,7 @@ func (r *rig) empty(q drivers.Queue) {
 
 func TestFollowUps(t *testing.T) {
 	r := newRig(t, sending)
+	r.restless("no handler takes the follow-up messages")
 	r.installEffects("a")
 	h := r.start()
 	out, other := r.reader("out"), r.reader("other")
@@ -132,6 +134,7 @@ func TestFollowUps(t *testing.T) {
 // Ids from other producers may have characters that headers cannot have.
 func TestFollowUpsOfOddIDs(t *testing.T) {
 	r := newRig(t, sending)
+	r.restless("no handler takes the follow-up messages")
 	odd := map[string]string{" a\nb\x7f": "a_b_", "\xff\t": "__", "ä b": "ä b"}
 	ids := slices.Sorted(maps.Keys(odd))
 	r.with(stub{receive: func(ctx context.Context, q drivers.Queue, max int) ([]*drivers.Delivery, error) {
@@ -259,6 +262,7 @@ func queueName(q drivers.Queue) string {
 
 func TestOrderAtSuccess(t *testing.T) {
 	r := newRig(t, sending)
+	r.restless("no handler takes the follow-up messages")
 	j := r.journal(nil)
 	r.installEffects("a")
 	h := r.start()
@@ -272,6 +276,7 @@ func TestOrderAtSuccess(t *testing.T) {
 // If a follow-up message cannot be sent, it is sent again. The message is acknowledged only afterwards.
 func TestFollowUpsAreRetried(t *testing.T) {
 	r := newRig(t, sending)
+	r.restless("no handler takes the follow-up messages")
 	var mu sync.Mutex
 	refusals := 3
 	j := r.journal(func(what string) error {
@@ -318,6 +323,8 @@ func TestFollowUpsThatAreRefused(t *testing.T) {
 // If the broker of a follow-up message is closed, the message runs again without a spent attempt.
 func TestFollowUpsWithoutBroker(t *testing.T) {
 	r := newRig(t, sending)
+	r.restless("no handler takes the follow-up messages")
+	r.expectError("follow-up messages could not be sent")
 	var mu sync.Mutex
 	away := true
 	r.journal(func(what string) error {
@@ -355,6 +362,7 @@ func (w waiting) OpenBucket(ctx context.Context, _ drivers.BucketOptions) (drive
 func TestFollowUpsOfALostLease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sending+"[results]\nkeep = \"off\"\n") // the send would wait for the bucket
+	r.restless("the broker keeps the lease that the host takes for lost")
 	r.driver = waiting{r.driver}
 	var loses atomic.Bool
 	r.with(stub{lease: 300 * time.Millisecond, renew: func(_ context.Context, _ drivers.Queue, ds []*drivers.Delivery) []error {
@@ -517,6 +525,7 @@ func TestValues(t *testing.T) {
 // If the broker cannot store values, kv calls return that they are not granted.
 func TestValuesWithoutKeyValue(t *testing.T) {
 	r := newRig(t, sending)
+	r.restless("the broker lacks the buckets that its kind promises", resttest.Cohorts)
 	r.driver = struct{ drivers.Driver }{r.driver}
 	r.installEffects("a")
 	h := r.start()
@@ -541,6 +550,7 @@ func TestStateCountsDelays(t *testing.T) {
 // A handler that sends messages to itself stops at some point, because all follow-ups of a message share one limit.
 func TestFollowUpsHaveABound(t *testing.T) {
 	r := newRig(t, strings.Replace(sending, "[handlers.a]", "[handlers.a]\nsend_total = 10", 1))
+	r.restless("no handler takes the follow-up messages")
 	r.config = "on_dead = \"out/died\"\nevents = \"other\"\n" + r.config
 	r.installEffects("a")
 	h := r.start()

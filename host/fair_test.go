@@ -74,6 +74,7 @@ func TestFairQueueReachesOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, quick+fairByTenant+"[handlers.puppet]\n"+tt.handler+"\n")
+			r.restless("the backlog stays")
 			var fetched atomic.Int64
 			r.wrap = func(q drivers.Queue) drivers.Queue { return countingFetches{q, q.(drivers.Subqueues), &fetched} }
 			r.install("puppet")
@@ -93,6 +94,7 @@ func TestFairQueueReachesOthers(t *testing.T) {
 func TestWideFairQueueReachesOthers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, wide+fairByTenant+"handler = \"puppet\"\n[handlers.puppet]\nrate = \"150/s\"\n")
+	r.restless("the backlog stays")
 	r.install("puppet")
 	h := r.start()
 	h.end(h.send("puppet", "0")) // now all slots are free
@@ -150,6 +152,7 @@ func TestFairQueueLeavesNothingBehind(t *testing.T) {
 func TestFormerlyFairQueueReachesOthers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, quick+"[handlers.limited]\nlimits = [{ rate = \"1/h\" }]\n")
+	r.restless("the backlog stays")
 	r.install("limited")
 	r.install("puppet")
 	left := []drivers.Message{{ID: "left", Job: "puppet", Payload: []byte("0"), Subqueue: "old"}}

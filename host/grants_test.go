@@ -147,6 +147,7 @@ send = ["plain", "accounts", "json"]
 send = ["plain"]
 send_as_customer = false
 `)
+	r.restless("no handler takes the follow-up messages")
 	r.installEffects("a", "free")
 	h := r.start()
 	readers := map[string]drivers.Queue{"plain": r.reader("plain"), "accounts": r.reader("accounts"), "json": r.reader("json")}

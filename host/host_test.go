@@ -117,6 +117,7 @@ func (r *rig) start() *running {
 		}
 	})
 	r.t.Cleanup(run.stop)
+	r.watch(ctx, h)
 	return run
 }
 
@@ -408,6 +409,7 @@ func TestUnknownJob(t *testing.T) {
 func TestHandlerAddedReplacedRemoved(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, strings.Replace(quick, "retry", "unknown_job = { wait = \"20ms\", tries = 0 }\nretry", 1))
+	r.restless("the last message has no handler")
 	h := r.start()
 	id := h.send("late", "0")
 	hosttest.Eventually(t, patience, "the log to say so", func() bool { return strings.Contains(r.logs.String(), "no handler") })
@@ -575,6 +577,7 @@ func (l *losing) Settle(ctx context.Context, ss []drivers.Settlement) []error {
 
 func TestLostLeaseStopsTheGuestAndSettlesNothing(t *testing.T) {
 	r := newRig(t, quick)
+	r.restless("the broker keeps the lease that the host takes for lost")
 	var q *losing
 	r.wrap = func(dq drivers.Queue) drivers.Queue { q = &losing{Queue: dq}; return q }
 	r.install("puppet")

@@ -101,6 +101,7 @@ func (r *rig) logged(text string) func() bool {
 
 func TestFailedRenewalsAreLogged(t *testing.T) {
 	r := newRig(t, quick)
+	r.restless("the broker keeps the lease that the host takes for lost")
 	r.with(stub{lease: 300 * time.Millisecond, renew: func(_ context.Context, _ drivers.Queue, ds []*drivers.Delivery) []error {
 		return fail(len(ds), errors.New("broker is out to lunch"))
 	}})
@@ -178,6 +179,7 @@ func TestTimeoutOverALeaseThatCannotBeRenewed(t *testing.T) {
 
 func TestLeaseLostWhileWaitingIsNoRun(t *testing.T) {
 	r := newRig(t, quick+"handler = \"puppet\"\n[handlers.puppet]\nconcurrency = 1\n")
+	r.restless("the broker keeps the lease that the host takes for lost")
 	r.with(stub{lease: 4 * time.Second,
 		renew: func(_ context.Context, _ drivers.Queue, ds []*drivers.Delivery) []error {
 			errs := make([]error, len(ds))
@@ -206,6 +208,7 @@ func TestLeaseLostWhileWaitingIsNoRun(t *testing.T) {
 // A queue keeps receiving after any error of its driver.
 func TestReceivingGoesOnAfterAnError(t *testing.T) {
 	r := newRig(t, quick)
+	r.expectError("receive failed")
 	var calls atomic.Int32
 	r.with(stub{receive: func(ctx context.Context, q drivers.Queue, max int) ([]*drivers.Delivery, error) {
 		if calls.Add(1) == 1 {
@@ -256,6 +259,7 @@ func TestRowsOfWhatDidNotRun(t *testing.T) {
 // Settled messages are freed, even if another message of the same batch still runs.
 func TestSettledMessagesAreLetGo(t *testing.T) {
 	r := newRig(t, quick+"[handlers.puppet]\ntimeout = \"5m\"\n")
+	r.restless("one run goes on")
 	var mu sync.Mutex
 	var payloads []weak.Pointer[byte]
 	r.with(stub{receive: func(ctx context.Context, q drivers.Queue, _ int) ([]*drivers.Delivery, error) {
@@ -332,6 +336,7 @@ func TestRequeueThatTheBrokerCannotCarryOut(t *testing.T) {
 // An interrupted message does not become a dead letter, even if the broker cannot store its counts.
 func TestInterruptionThatTheBrokerCannotCarryOut(t *testing.T) {
 	r := newRig(t, quick)
+	r.expectError("could not settle a message")
 	r.config = strings.Replace(r.config, `drain   = "10s"`, `drain = "10ms"`, 1)
 	r.with(refusing(drivers.ErrTooLarge))
 	r.install("puppet")

@@ -24,6 +24,7 @@ func TestRateSurvivesARestart(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- h.Run(ctx) }()
+		r.watch(ctx, h)
 		defer func() {
 			cancel()
 			if err := errors.Join(<-done, h.Close(context.Background())); err != nil {

@@ -30,6 +30,7 @@ func TestReload(t *testing.T) {
 func TestReloadNamesAQueueThatIsNotOpen(t *testing.T) {
 	const ops = "[queues.ops]\nbroker = \"b\"\nhandler = \"absent\"\n"
 	r := newRig(t, quick+ops)
+	r.restless("no handler takes the messages of the queue ops")
 	r.config = "events = \"ops\"\non_dead = \"ops/died\"\n" + r.config
 	r.install("puppet")
 	h := r.start()
@@ -51,6 +52,7 @@ func TestReloadMovesAScheduleToANewQueue(t *testing.T) {
 	const tick = "[schedules.tick]\nevery = \"1s\"\njob = \"tick\"\nqueue = \"ops\"\n"
 	const ops = "[queues.ops]\nbroker = \"b\"\nhandler = \"absent\"\n"
 	r := newRig(t, quick+tick+ops)
+	r.restless("no handler takes the messages of the queue ops")
 	h := r.start()
 	r.config = strings.Replace(r.config, `"ops"`, `"alerts"`, 1) + strings.Replace(ops, "ops", "alerts", 1)
 	applied, restart, errs := h.Reload(t.Context(), r.parse())

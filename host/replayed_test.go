@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -94,6 +95,7 @@ func TestEndOfAReplayOnAnotherHost(t *testing.T) {
 func TestDeathStandsIfLettersCannotBeBrowsed(t *testing.T) {
 	t.Parallel()
 	_, h, searches := replayedOnOneHost(t, false, false)
+	resttest.Of(t).Restless("the replayed message stays in its queue")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if row, err := h.End(ctx, "q", "7"); err != nil || row.Attempt != 1 || searches.Load() != 0 {

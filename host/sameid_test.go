@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
@@ -59,6 +60,7 @@ func (h *running) lists(f ledger.Filter, want string) {
 func TestOneIDInTwoQueues(t *testing.T) {
 	t.Parallel()
 	h := newTwoQueues(t).start()
+	resttest.Of(t).Restless("delayed messages stay")
 	h.runIn("q", "7", sleepsAnHour)
 	h.runIn("other", "7", sleepsAnHour)
 	h.runIn("q", "8", sleepsAnHour)
@@ -71,6 +73,7 @@ func TestOneIDInTwoQueues(t *testing.T) {
 func TestOneIDInTwoJobsIsListedTwice(t *testing.T) {
 	t.Parallel()
 	r := newTwoQueues(t)
+	r.restless("delayed messages stay")
 	r.installEffects("second")
 	h := r.start()
 	h.runIn("q", "7", sleepsAnHour)
@@ -90,6 +93,7 @@ func TestOneIDInTwoJobsIsListedTwice(t *testing.T) {
 func TestCancelThroughAnotherHost(t *testing.T) {
 	t.Parallel()
 	r := newTwoQueues(t)
+	r.restless("a delayed message stays")
 	a := r.start()
 	a.runIn("q", "7", sleepsAnHour)
 	a.runIn("other", "7", sleepsAnHour)
@@ -117,6 +121,7 @@ func TestCancelThroughAnotherHost(t *testing.T) {
 func TestSignalWakesOnlyItsWaiter(t *testing.T) {
 	t.Parallel()
 	o := newOrder(t, `await post(m.header("Do") ?? "first"); if (m.header("Do") === "wait") await guesthand.awaitSignal("go", hour); else await sleep(hour);`)
+	resttest.Of(t).Restless("the other message sleeps on")
 	o.next(ledger.Delayed)
 	o.h.send("order", "", "Guesthand-Id", o.id, "Do", "wait")
 	o.next(ledger.Delayed)

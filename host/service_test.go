@@ -215,6 +215,7 @@ queue = "q"
 job = "puppet"
 payload = "0"
 `)
+	r.restless("one broker never answers")
 	r.open = func(_ context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		d, err := memdriver.Open(t.Context(), memdriver.Options{})
 		if o.Broker == "a" {

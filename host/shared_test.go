@@ -89,6 +89,7 @@ func TestReloadOfLimits(t *testing.T) {
 func TestIdleGroupTakesNewMessages(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, quick+"[handlers.puppet]\ntimeout = \"15m\"\nlimits = [{ running = 1, key = \"header:Tenant\" }]\n")
+	r.restless("the backlog stays")
 	r.hasty()
 	r.install("puppet")
 	h := r.start()

@@ -171,6 +171,7 @@ func TestPauseHoldsForThoseThatWaitForASlot(t *testing.T) {
 // If the only handler of a queue is paused, the host holds no messages, because other hosts may run them.
 func TestSingleHandlerPauseGivesBack(t *testing.T) {
 	r := newRig(t, quick+"handler = \"puppet\"\n")
+	r.restless("the handler stays paused")
 	var receiving atomic.Bool
 	r.with(stub{receive: func(ctx context.Context, q drivers.Queue, max int) ([]*drivers.Delivery, error) {
 		receiving.Store(true)
@@ -195,6 +196,7 @@ func TestSingleHandlerPauseGivesBack(t *testing.T) {
 // resume the job.
 func TestLongPauseKeepsNothingForLong(t *testing.T) {
 	r := newRig(t, quick)
+	r.restless("the handler stays paused")
 	put := make(chan time.Duration, 100)
 	r.with(stub{settle: func(ctx context.Context, q drivers.Queue, ss []drivers.Settlement) []error {
 		for _, one := range ss {

@@ -160,6 +160,7 @@ func TestMarkWaitsForItsMessage(t *testing.T) {
 func TestTicketHasEnded(t *testing.T) {
 	t.Parallel()
 	r := newTwoJobs(t)
+	r.restless("a delayed message stays")
 	r.with(stub{})
 	h := r.start()
 	r.sendSame("a", "1", "0", 0)

@@ -44,6 +44,7 @@ func TestBacklogOfOneJobDoesNotHoldUpAnother(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, quick+"[handlers.busy]\ntimeout = \"15m\"\n"+tt.handler+"\n")
+			r.restless("the backlog stays")
 			r.hasty()
 			r.install("busy")
 			r.install("puppet")
@@ -64,6 +65,7 @@ func TestBacklogOfOneJobDoesNotHoldUpAnother(t *testing.T) {
 // If a queue has messages of one job only, that job uses all slots.
 func TestOnlyJobHasAllSlots(t *testing.T) {
 	r := newRig(t, quick+"[handlers.busy]\ntimeout = \"15m\"\n")
+	r.restless("the runs go on")
 	r.hasty()
 	r.install("busy")
 	h := r.start()
@@ -90,6 +92,7 @@ func TestFullHandlerDrainsItsBacklog(t *testing.T) {
 // Running messages are listed even if very many messages of another queue wait.
 func TestRunsAreListedBesideABacklog(t *testing.T) {
 	r := newRig(t, quick+"[queues.z]\nbroker = \"b\"\n[handlers.busy]\nrate = \"1/h\"\n[handlers.puppet]\ntimeout = \"15m\"\n")
+	r.restless("the backlog stays")
 	r.hasty()
 	r.install("busy")
 	r.install("puppet")
@@ -117,6 +120,7 @@ func TestRunsAreListedBesideABacklog(t *testing.T) {
 // A message that waits for a slot of its queue leaves its handler's concurrency and rate to messages of other queues.
 func TestFullQueueDoesNotHoldAHandler(t *testing.T) {
 	r := newRig(t, quick+"[queues.z]\nbroker = \"b\"\n[handlers.busy]\ntimeout = \"15m\"\n[handlers.puppet]\ntimeout = \"1m\"\n")
+	r.restless("the runs go on")
 	r.hasty()
 	r.install("busy")
 	r.install("puppet")

@@ -13,6 +13,7 @@ import (
 func TestWaitBeginsWithTheMessage(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, quick+"[handlers.slow]\nconcurrency = 1\ntimeout = '15m'\n")
+	r.restless("a delayed message stays")
 	r.install("slow")
 	h := r.start()
 	waits := func(id string, why worker.Why) (w worker.Waiting) {

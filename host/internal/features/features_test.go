@@ -28,6 +28,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -141,15 +142,16 @@ func TestASecondStageWithWorkIsRefused(t *testing.T) {
 }
 
 func TestAFeatureInAHost(t *testing.T) {
-	dir, quiet := t.TempDir(), slog.New(slog.DiscardHandler)
+	dir, log := t.TempDir(), &stagetest.Log{}
 	c := stagetest.Must(parse(dir, "tally.most = 1"))(t)
 	hosttest.Install(t, dir, "job", hosttest.Puppet(t))
-	h := stagetest.Must(host.New(t.Context(), host.Options{Config: c, Logger: quiet}))(t)
+	h := stagetest.Must(host.New(t.Context(), host.Options{Config: c, Logger: log.Logger()}))(t)
 	listener := stagetest.Must(new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0"))(t)
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error, 2)
 	go func() { stopped <- h.Run(ctx) }()
-	go func() { stopped <- admin.NewServer(h, c.Admin, quiet).Serve(ctx, listener) }()
+	go func() { stopped <- admin.NewServer(h, c.Admin, log.Logger()).Serve(ctx, listener) }()
+	resttest.Of(t).Watch(resttest.Host{Name: "with the tally", Service: resttest.Until(ctx, h), Log: log.String})
 	expect := func(token, path string, status int, text string) {
 		t.Helper()
 		r := stagetest.Must(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listener.Addr().String()+path, nil))(t)
@@ -177,6 +179,7 @@ func TestAFeatureInAHost(t *testing.T) {
 	_, _, errs := h.Reload(ctx, c)
 	stagetest.Equal(t, "the errors of a reload", fmt.Sprint(errs), "[the tally is reloaded]")
 
+	resttest.Of(t).End()
 	stop()
 	stagetest.OK(t, "the stop", errors.Join(<-stopped, <-stopped, h.Close(t.Context())))
 	ends := slices.Sorted(slices.Values([]string{<-own.steps, <-own.steps}))

@@ -44,6 +44,7 @@ func TestDeadLettersHoldACohort(t *testing.T) {
 
 func TestCancelledCohortWaitsOnlyForRunningMembers(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		s.Restless("the delayed members stay at the broker")
 		a := s.Start("a")
 		var paths []string
 		for _, payload := range []string{"sleep 200000", "0"} {
@@ -65,6 +66,7 @@ func TestCancelledCohortWaitsOnlyForRunningMembers(t *testing.T) {
 
 func TestOlderHosts(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		s.Restless("a delayed member stays at the broker")
 		a := s.Start("a")
 		leave := s.Pretend("oldest", `{"worker":"oldest"}`)
 		a.Call("POST /v1/cohorts", `{"queue":"q"}`).Refused(http.StatusUnprocessableEntity, "host oldest runs an older guesthand")

@@ -100,6 +100,7 @@ func TestEraseAtABrokerThatRefusesSomething(t *testing.T) {
 		fails     = "[] queue q: the broker is away"
 	)
 	inShop(t, func(t *testing.T, s shop) {
+		s.Restless("delayed messages stay")
 		a := s.Start("a")
 		for i, c := range []struct {
 			call          string

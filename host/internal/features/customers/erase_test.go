@@ -69,6 +69,7 @@ func nothing(customer string) customers.Holdings {
 
 func TestEraseDeletesAllOfOneCustomerOnAllHosts(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
+		s.Restless("the other customer's delayed messages stay")
 		b := s.Start("b")
 		s.fill(b, "eve")
 		s.fill(b, "acme")
@@ -259,6 +260,7 @@ func TestHostDropsErasedMessagesOnDelivery(t *testing.T) {
 
 func TestHostThatCannotEraseSaysSoAndTriesAgain(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
+		s.ExpectError("could not erase a customer on this host")
 		a, b := s.Start("a"), s.Start("b")
 		s.Pass(3 * time.Second)
 		obstacle := filepath.Join(b.Config().Data, "records", "job", "folder.jsonl")
@@ -363,6 +365,7 @@ func TestEraseTakesTheMessagesForOnDead(t *testing.T) {
 // for itself, so its results are in a file.
 func TestEraseOfACustomerInThePayloadWithoutALedger(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
+		s.Restless("the other customer's delayed message stays")
 		config := []string{"ledger = false",
 			"customer = 'json:/tenant'\nledger.driver = 'none'\nqueues.q.retry.delay = '1s'\nbrokers.b.driver = 'alone'"}
 		message := func(id, tenant string) drivers.Message {

@@ -41,6 +41,7 @@ func listed(c featuretest.Client, query string) string {
 
 func TestListShowsEachTokenItsCustomers(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
+		s.Restless("a delayed message stays")
 		a := s.Start("a")
 		stagetest.Equal(t, "an empty list", strings.TrimSpace(a.Call("GET /v1/customers", nil).Body), `{"items":[]}`)
 		s.ship(a, "acme-a", "basic", "acme")
@@ -94,6 +95,7 @@ func TestListNamesASilentHost(t *testing.T) {
 
 func TestReplayTakesOnlyTheCustomersLetters(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
+		s.Restless("the replayed messages stay in their queues")
 		a := s.Start("a")
 		s.run(a, featuretest.Message("acme-1", "acme", dies), featuretest.Message("eve-1", "eve", dies),
 			featuretest.Message("nobody", "", dies),

@@ -61,6 +61,7 @@ func TestPauseHoldsOnAllHostsAndThroughARestart(t *testing.T) {
 
 func TestPauseOfALimitedTokenHoldsOnlyItsJobs(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
+		s.Restless("the customer stays paused")
 		a := s.Start("a")
 		s.ship(a, "basic-sync", "basic", "acme")
 		s.ship(a, "pro-sync", "pro", "acme")
@@ -252,6 +253,7 @@ func TestRemovalEndsThePausesOfItsJob(t *testing.T) {
 
 func TestHandlersOwnPauseEndsWithTheHandler(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
+		s.Restless("the message that has asked for the pause stays delayed")
 		a := s.Start("a")
 		s.ship(a, "sync", "basic", "eve")
 		a.Put(effect("pauses", "sync", "", pauseForADay))

@@ -80,6 +80,7 @@ func TestANameIsFreeWhenItsMessagesAreGone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			featuretest.Run(t, tokens+"queues.a = { broker = 'b', handler = 'job' }", func(t *testing.T, s *featuretest.Site) {
+				s.Restless("the delayed messages of other jobs stay")
 				a, module := s.Start("a"), string(hosttest.Puppet(t))
 				a.Form(deploy+"?plan=basic&customer=acme", "module", module).OK()
 				tc.leave(s, a)

@@ -84,6 +84,7 @@ func TestADeployServesOnAnotherHost(t *testing.T) {
 
 func TestBadDeploysChangeNothing(t *testing.T) {
 	featuretest.Run(t, tokens, func(t *testing.T, s *featuretest.Site) {
+		s.ExpectError("plugin refused")
 		a, module := s.Start("a"), lettered(t, "A")
 		for query, want := range map[string]string{
 			"canary=10%":                        "the query cannot be read",

@@ -115,6 +115,7 @@ func shows(t *testing.T, h *featuretest.Host, want ...string) {
 
 func TestHostShowsWhatItsKeysCannotRead(t *testing.T) {
 	run(t, func(t *testing.T, s site) {
+		s.ExpectError("not authenticated with [store] key")
 		s.deploy("FIRST", "sync")
 		s.journal("FIRST", 1, "steps")
 		for i, c := range []struct {

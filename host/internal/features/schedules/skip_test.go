@@ -65,6 +65,7 @@ func TestScheduleGoesOnAfterItsMessageVanished(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			text := "queues.q.lease = '15s'\nhandlers.job.timeout = '1h'\n" + tc.ledger
 			skipping(t, text, "job", "11 3600000", func(t *testing.T, s *featuretest.Site, a *featuretest.Host) {
+				s.Restless("the schedule's next message stays delayed")
 				if tc.other != "" {
 					a.Put(featuretest.Message("other", "", tc.other))
 				}
@@ -107,6 +108,7 @@ func openCohorts(t *testing.T, h *featuretest.Host, ids ...string) {
 
 func TestScheduleWaitsForItsCohorts(t *testing.T) {
 	skipping(t, "", "job", "sleep 5000", func(t *testing.T, s *featuretest.Site, a *featuretest.Host) {
+		s.Restless("the cancelled cohort's delayed member stays at the broker")
 		first, second := cohort.ID("first"), cohort.ID("second")
 		stands(s, a, 11, 10, 0)
 		openCohorts(t, a, first, second)

@@ -33,6 +33,7 @@ func failKey(s *featuretest.Site, name, key string) {
 
 func TestCancellationEndsATreeOnAllHosts(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		s.Restless("the other tree goes on")
 		a := s.Start("a")
 		a.Put(sending("m", dies, "later", "later", sleeps), sending("spared", "later", sleeps))
 		s.Pass(5 * time.Second)
@@ -87,6 +88,7 @@ func TestTokenOfAPlanCancelsOnlyItsHandlers(t *testing.T) {
 	const plan = `acme = { token = "env:ACME", roles = ["read", "send"], plans = ["basic"], customer = "acme" }
 [plans.basic]`
 	featuretest.Run(t, settings+plan, func(t *testing.T, s *featuretest.Site) {
+		s.Restless("the messages that the token may not cancel stay")
 		a := s.Start("a")
 		m := sending("m", "later")
 		for _, customer := range []string{"acme", "bolt"} {

@@ -78,6 +78,7 @@ func ids(all []trees.Message) (list []string) {
 
 func TestEachNameLeadsToTheWholeTree(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		s.Restless("the tree goes on")
 		a := s.Start("a")
 		ticket := a.Put(sending("m", succeeds, dies, "later", sleeps), sending("another", sleeps))[0].Ticket
 		s.Pass(5 * time.Second)
@@ -129,6 +130,7 @@ func TestWrongQueries(t *testing.T) {
 
 func TestLimitedTokenSeesOnlyItsJobs(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		s.Restless("a delayed message stays")
 		a := s.Start("a")
 		a.Put(sending("m", succeeds, dies, "later"), sending("alone"))
 		s.Pass(5 * time.Second)

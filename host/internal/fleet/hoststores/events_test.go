@@ -165,6 +165,7 @@ func TestImportWaitsForAHostThatCannotConfirm(t *testing.T) {
 
 func TestNewKey(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
+		w.Restless("the planted message sleeps on")
 		w.plant()
 		w.h.Stop()
 		w.h = w.Start("a", "store = { key = 'env:NEW', old_keys = ['env:KEY'] }")
@@ -180,6 +181,7 @@ func TestNewKey(t *testing.T) {
 
 func TestOlderHost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
+		w.Restless("the planted message sleeps on")
 		reported := func() (texts []string) {
 			defer w.Pretend("old", `{"worker":"old"}`)()
 			for _, p := range w.h.ProblemsOf(problems.OlderHost) {
@@ -202,6 +204,7 @@ func TestOlderHost(t *testing.T) {
 
 func TestHostThatStartsWithoutTheStoreKeepsThePauses(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
+		w.Restless("the pauses stay")
 		w.h.Call("POST /v1/customers/eve/pause", nil).OK()
 		stagetest.OK(t, "pausing", w.h.Pause(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
 		w.h.Put(message("of-eve", "job", "0", 0), drivers.Message{ID: "of-the-job", Job: "effects"})

@@ -83,6 +83,7 @@ func TestExpectedOutcomes(t *testing.T) {
 func TestDevDeploys(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, "[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\n[admin]\nlisten = \"none\"\n")
+	s.Restless("the last run goes on")
 	handlerProject(s)
 	s.Start()
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))

@@ -96,6 +96,7 @@ replayed: 6 retry/retried, 7 retry/retried, 8 retry/retried, 9 retry/dead; 4 fai
 			if broker.Returns {
 				return // the rejected message is still in the queue
 			}
+			s.Restless("the broker delivers the rejected message again")
 			hosttest.Eventually(t, time.Minute, "an empty queue", func() bool { return s.Drained("q") })
 		})
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 )
 
 // clusterVariable sets the duration of the soaks on clusters, for example 30m. make soak-cluster sets it.
@@ -159,6 +160,9 @@ func (s *clusterSoak) must(err error) {
 // addHost prepares a host with these settings of its broker.
 func (s *clusterSoak) addHost(broker string) *clusterHost {
 	h := &clusterHost{Site: sitetest.New(s.t, fmt.Sprintf(clusterConfig, broker, clusterAttempts, s.URL, s.here))}
+	h.ExpectOutage()
+	h.Restless("a failover may repeat or lose a settlement", resttest.Unfinished, resttest.Trees)
+	h.ExpectError("the broker has lost data") // a failover may lose the last writes
 	hosttest.Install(s.t, filepath.Join(h.Dir, "plugins"), "witness", s.wasm)
 	s.hosts = append(s.hosts, h)
 	return h

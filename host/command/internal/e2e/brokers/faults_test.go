@@ -304,6 +304,7 @@ func TestHandlersThatWriteWithoutEnd(t *testing.T) {
 func TestModuleThatNeverStarts(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, fmt.Sprintf(faultConfig, sitetest.Embedded))
+	s.ExpectError("plugin refused")
 	s.Puppet("puppet")
 	loop := sitetest.Testdata(t, "host/engine/testdata/init_loop.wasm")
 	hosttest.Install(t, filepath.Join(s.Dir, "plugins"), "early", loop)

@@ -88,6 +88,8 @@ func TestFullBrokerDrains(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := sitetest.New(t, fmt.Sprintf(fullConfig, start(t)))
+			s.ExpectOutage()
+			s.ExpectError("nats-server", "could not write to the ledger")
 			s.Write("store.key", "sixteen or more random characters")
 			s.Effects("work", "end")
 			p := s.Start()

@@ -20,6 +20,8 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -115,6 +117,7 @@ func TestMixedQueue(t *testing.T) {
 		}
 	}
 	s := sitetest.New(t, fmt.Sprintf(mixedConfig, sitetest.EveryBroker["embedded"].Start(t)))
+	s.ExpectError("plugin refused")
 	plugins := filepath.Join(s.Dir, "plugins")
 	hosttest.Install(t, plugins, "full", hosttest.Puppet(t))
 	for _, job := range []string{"paused", "changing", "quick", "probe"} {
@@ -197,7 +200,9 @@ func hostInProcess(s *sitetest.Site, kind *drivers.Kind) *host.Host {
 	if err != nil {
 		s.T.Fatal(err)
 	}
-	h, err := host.New(s.T.Context(), host.Options{Config: c, Logger: slog.New(slog.DiscardHandler)})
+	log := &stagetest.Log{}
+	onlyErrors := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}))
+	h, err := host.New(s.T.Context(), host.Options{Config: c, Logger: onlyErrors})
 	if err != nil {
 		s.T.Fatal(err)
 	}
@@ -210,5 +215,6 @@ func hostInProcess(s *sitetest.Site, kind *drivers.Kind) *host.Host {
 			s.T.Errorf("stop: %v", err)
 		}
 	})
+	resttest.Of(s.T).Watch(resttest.Host{Name: "in this process", Service: resttest.Until(ctx, h), Log: log.String})
 	return h
 }

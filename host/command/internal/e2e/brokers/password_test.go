@@ -144,6 +144,7 @@ func TestPasswordChanges(t *testing.T) {
 			var loads [2]countedLoad
 			for i := range sites {
 				sites[i] = sitetest.New(t, fmt.Sprintf(passwordConfig, driver, url, filepath.ToSlash(secrets)))
+				sites[i].ExpectOutage()
 				sites[i].Puppet("puppet")
 				hosts[i] = sites[i].Start()
 				client := sites[i].Client()

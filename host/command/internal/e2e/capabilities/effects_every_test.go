@@ -147,6 +147,7 @@ listen = "none"
 // error.
 func keys(t *testing.T, known bool, broker string) {
 	s := sitetest.New(t, broker+"[queues.q]\nbroker = \"b\"\nhandler = \"absent\"\nlease = \"75s\"\nretry = {}\n[admin]\nlisten = \"none\"\n")
+	s.Restless("no handler takes the messages")
 	s.Start()
 	for _, key := range [][]string{{"--key", "one"}, {"--header", "Guesthand-Key=one"}, {"--header", "guesthand-key=two"}, {"--key", "two"}} {
 		_, talk, status := s.Do(append([]string{"send", "q", "job"}, key...)...)

@@ -58,6 +58,7 @@ func TestSendWaits(t *testing.T) {
 	t.Parallel()
 	sitetest.EachBroker(t, func(t *testing.T, broker string) {
 		s := sitetest.New(t, fmt.Sprintf(effectsConfig, broker))
+		s.Restless("the last run goes on")
 		s.Puppet("puppet")
 		s.Start()
 		for _, tt := range []struct {

@@ -195,6 +195,7 @@ func TestMovingWithCelery(t *testing.T) {
 		celeryQueue(url)+"[queues.old]\nbroker = 'rabbit'\nformat = 'celery'\n[store]\nbroker = 'b'\n"+
 			"[handlers.tasks]\nsql = { database = 'main', transaction = true }\nsend = ['old']\n"+
 			"memory = '128MiB'\nstart_timeout = '2m'\n")
+	s.Restless("Celery's producer takes the tasks of the paused queue")
 	s.BuildMoved(libraries, "site/proj/celery.py", "tasks")
 	s.Start()
 	if out := s.Must("inspect", s.Plugin("tasks.wasm")); strings.Contains(out, "every message starts an instance") {

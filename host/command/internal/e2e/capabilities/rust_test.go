@@ -65,6 +65,7 @@ type rustSite struct {
 
 func newRustSite(t *testing.T, rustc string) *rustSite {
 	s := &rustSite{Site: sitetest.New(t, ""), release: make(chan struct{}, 1)}
+	s.ExpectError("plugin refused")
 	web := httptest.NewServer(s)
 	t.Cleanup(web.Close)
 	s.url, s.peer = web.URL, newTCPPeer(s.Site)

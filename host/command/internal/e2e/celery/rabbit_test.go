@@ -38,6 +38,7 @@ send = ["celery", "old"]
 start_timeout = "5m"
 config = { REDIS = %[2]q, CELERY_LEAVE = "tasks.left=old" }
 `, broker, backend)), "flows", "REDIS="+backend, "BROKER="+broker)
+	p.Restless("Celery's own worker takes some tasks, and ends before the host")
 	host := p.Start()
 	p.AwaitLoaded("tasks")
 	p.expectRevoked(host)

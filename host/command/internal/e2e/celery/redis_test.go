@@ -99,6 +99,7 @@ config.CELERY_LEAVE = "tasks.lef*=old"
 func TestWithoutAConnection(t *testing.T) {
 	t.Parallel()
 	p := onRedis(t, "1m", false)
+	p.Restless("Celery's own worker takes some tasks, and ends before the host")
 	host := p.Start()
 	got := output(t, p.python("produce.py", "flows", "chord in a chain", "chord in a member", "chord of chords", "chord with replace", "groups"))
 	want := `chord in a chain: SUCCESS [3, 4, 0]
@@ -174,6 +175,7 @@ left ends first: SUCCESS [[5, False, None], 6]
 func TestSameResults(t *testing.T) {
 	t.Parallel()
 	p := onRedis(t, "1m", true)
+	p.Restless("the last task goes on")
 	want := string(sitetest.Testdata(t, "cmd/guesthand/testdata/celery/flows/results.txt"))
 	compare := func(name string, worker *sitetest.Process) {
 		if got := output(t, p.python("produce.py", "alike")); got != want {

@@ -32,6 +32,7 @@ func checkLocks(t *testing.T, app application) {
 	}
 
 	s = w.site(app, `"main"`, "2m")
+	s.Restless("the jobs for later stay")
 	host := s.Start()
 	s.AwaitLoaded("app")
 	order(`"Name":"done"`, 0, "duplicate=false")

@@ -24,6 +24,7 @@ func followCheck(t *testing.T, s *sitetest.Site, job string, parts ...string) {
 		}
 	}
 	host := s.Start()
+	s.Restless("the periodic jobs go on")
 	s.AwaitLoaded("app")
 	hosttest.Eventually(t, sitetest.Patience, "a problem in status", func() bool {
 		out, _, status := s.Do("status")

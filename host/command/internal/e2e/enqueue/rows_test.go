@@ -156,6 +156,7 @@ sql = %s
 func underHost(t *testing.T, app application) string {
 	w := newWorld(t, app.library)
 	s := w.site(app, `"main"`, "20s")
+	s.Restless("the killed hosts keep the leases of their runs")
 	start := func() *sitetest.Process {
 		host := s.Start()
 		s.AwaitLoaded("app")

@@ -41,6 +41,7 @@ func TestSendNowInEachSDK(t *testing.T) {
 				config += fmt.Sprintf("[handlers.%s]\nsend = ['later', %[1]q]\nstart_timeout = '5m'\n%s\n", job, setting)
 			}
 			s := sitetest.New(t, config)
+			s.Restless("the queues stay paused")
 			if script, ok := scripts[source]; ok {
 				s.Write(source, script)
 				s.BuildFor(source, "recorded", "durable", "worker")
@@ -95,6 +96,7 @@ durable = true
 sql = "main"
 send = ["later"]
 `, db.URL))
+	s.Restless("the queue later stays paused")
 	s.Write("job.js", `export default async (m) => {
   await guesthand.sql("BEGIN");
   await guesthand.sql("INSERT INTO items VALUES (1)");

@@ -101,6 +101,7 @@ func TestViewOfAllHosts(t *testing.T) {
 			t.Parallel()
 			sites := sitetest.ThreeSites(t, driver)
 			a, b := sites[0], sites[1]
+			a.Restless("the killed host keeps the lease of its run")
 			a.Start()
 			busy := b.Start()
 			a.AwaitHosts(2)

@@ -113,6 +113,7 @@ func TestSchedulesUnderKill(t *testing.T) {
 				text += fmt.Sprintf("[schedules.s%d]\nevery = \"1s\"\nqueue = \"q\"\njob = \"absent\"\nmissed = \"all\"\n", i)
 			}
 			sites, hosts := threeHosts(t, text)
+			sites[0].Restless("no handler takes the scheduled messages")
 			reach := func(at time.Time) {
 				hosttest.Eventually(t, 5*sitetest.Patience, "all schedules", func() bool {
 					all, err := sites[0].Client().Schedules(t.Context())
@@ -219,6 +220,7 @@ func TestScheduleSkipsWhileItsMessageGoesOn(t *testing.T) {
 	config := sitetest.EveryBroker["nats"].Start(t) + "[queues.q]\nbroker = 'b'\nretry = {}\n[ledger]\ndriver = 'none'\n[admin]\nlisten = 'none'\n"
 	const tick = "[schedules.tick]\nevery = '1s'\nqueue = 'q'\njob = 'puppet'\npayload = '%s'\noverlap = 'skip'\n"
 	sender, runner := sitetest.New(t, config+fmt.Sprintf(tick, "11 3600000")), sitetest.New(t, config) // it asks for a delay of an hour
+	sender.Restless("a delayed message stays")
 	runner.Puppet("puppet")
 	sender.Puppet("puppet")
 	sender.Must("pause", "q", "--here")

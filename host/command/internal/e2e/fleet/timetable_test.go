@@ -57,6 +57,7 @@ func TestStoredSchedules(t *testing.T) {
 func TestScheduleSkipsInAFairQueue(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, "[brokers.b]\ndriver = 'embedded'\n[queues.q]\nbroker = 'b'\nfair = 'header:Customer'\n[admin]\nlisten = 'none'\n")
+	s.Restless("the job stays paused")
 	s.Puppet("puppet")
 	s.Start()
 	s.Must("pause", "q/puppet")
@@ -81,6 +82,7 @@ func TestStoredSchedulesUnderKill(t *testing.T) {
 		t.Run(driver, func(t *testing.T) {
 			// The queue is paused, so the messages stay there.
 			sites, hosts := threeHosts(t, sitetest.EveryBroker[driver].Start(t)+"[queues.q]\nbroker = 'b'\nretry = {}\nhandler = 'absent'\n")
+			sites[0].Restless("the queue stays paused")
 			sites[0].Must("pause", "q")
 			d := schedules.Definition{Every: "5s", Queue: "q", Job: "absent"}
 			for i := range count {

@@ -135,6 +135,7 @@ func TestUsageAndBudgetOfSeveralHosts(t *testing.T) {
 			process.Stop()
 
 			s, _ := start()
+			s.Restless("messages wait for their budget")
 			s.SendAll("q", append(forTenant("acme", "report", "0", 5), forTenant("globex", "report", "0", 1)...))
 			awaitRuns(s, "globex", 1)
 			hosttest.Eventually(t, sitetest.Patience, "messages that wait for the budget", func() bool {

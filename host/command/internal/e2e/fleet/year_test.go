@@ -138,6 +138,8 @@ func (y *year) newSite() *sitetest.Site {
 		config += fmt.Sprintf("old_keys = ['file:%s.key']\n", y.keys[1])
 	}
 	s := sitetest.New(y.t, config)
+	s.ExpectOutage()
+	s.ExpectError("the broker has lost data", "[store] key", "the store had") // after the restore
 	for _, name := range y.keys {
 		s.Write(name+".key", "the "+name+" key of sixteen or more characters")
 	}

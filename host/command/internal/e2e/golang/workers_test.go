@@ -37,6 +37,7 @@ func TestRiverAndAsynq(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	s, db := sitetest.New(t, ""), pgtest.Shared(t)
+	s.Restless("tomorrow's jobs stay")
 	db.Exec("CREATE TABLE seen (line text)")
 	want := runAsProcess(t, s, db, project, server.URL)
 

@@ -99,6 +99,7 @@ func drain(t *testing.T, s *sitetest.Site, queue string, answers map[string]stri
 func TestMoreHandlersThanFit(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, crowdConfig)
+	s.ExpectError("plugin refused")
 	s.Write("key", "sixteen or more random characters")
 	answers := map[string]string{"go": "attempt 1"}
 	s.Puppet("go")

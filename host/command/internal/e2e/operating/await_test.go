@@ -97,6 +97,7 @@ func TestWaitInOneQueue(t *testing.T) {
 	config := fmt.Sprintf(sitetest.FleetConfig, sitetest.EveryBroker["nats"].Start(t)) +
 		"[queues.other]\nbroker = \"b\"\nretry = { max_attempts = 3, backoff = \"fixed\", delay = \"1h\" }\n"
 	busy, idle := sitetest.New(t, config), sitetest.New(t, config)
+	busy.Restless("delayed messages stay")
 	busy.Puppet("slow")
 	p := busy.Start()
 	p.WaitFor("plugin loaded")

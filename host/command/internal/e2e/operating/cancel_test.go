@@ -85,6 +85,7 @@ func TestCancelAWaitingMessage(t *testing.T) {
 		t.Run(driver, func(t *testing.T) {
 			t.Parallel()
 			s := sitetest.New(t, fmt.Sprintf(cancelConfig, sitetest.EveryBroker[driver].Start(t)))
+			s.Restless("no handler takes the event of the cancellation")
 			s.Puppet("slow")
 			s.Start()
 			id := strings.TrimSpace(s.Must("send", "q", "slow", "--delay", "1h"))
@@ -123,6 +124,7 @@ func TestCancelAtTheNextDelivery(t *testing.T) {
 			t.Parallel()
 			config := fmt.Sprintf(cancelConfig, broker.Start(t))
 			s := sitetest.New(t, config)
+			s.Restless("the delayed message stays, and no handler takes the event")
 			s.Puppet("slow")
 			p := s.Start()
 			delayed := strings.TrimSpace(s.Must("send", "q", "slow", "--delay", "1h"))

@@ -19,6 +19,7 @@ import (
 func TestDeploy(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, "[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\n[admin]\nlisten = \"none\"\n")
+	s.ExpectError("plugin refused")
 	if err := os.WriteFile(filepath.Join(s.Dir, "hello.wasm"), hosttest.Puppet(t), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -36,6 +36,7 @@ listen = "none"
 func TestEvents(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, eventsConfig)
+	s.ExpectError("plugin refused")
 	s.Puppet("puppet")
 	p := s.Start()
 	dead := s.SendTo("q", "puppet", "12;no such order")

@@ -40,6 +40,7 @@ func succeeded(s *sitetest.Site) map[string]bool {
 func TestRunsOfALedgerThatCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.PlainConfig)
+	s.ExpectError("could not write to the ledger")
 	s.Puppet("puppet")
 	s.Start()
 	id := s.Send("0")

@@ -71,6 +71,7 @@ func TestMessagesOfAQueue(t *testing.T) {
 	for _, driver := range []string{"embedded", "nats", "redis", "postgres"} {
 		t.Run(driver, func(t *testing.T) {
 			s := sitetest.New(t, fmt.Sprintf(messagesConfig, sitetest.EveryBroker[driver].Start(t)))
+			s.Restless("the queue stays paused")
 			s.Puppet("puppet")
 			send := func(payload string, args ...string) {
 				s.Must(append([]string{"send", "q", "puppet", "--payload", payload}, args...)...)
@@ -176,6 +177,7 @@ listen = "none"
 func TestMessagesAreMasked(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, fmt.Sprintf(maskedConfig, sitetest.EveryBroker["embedded"].Start(t)))
+	s.Restless("delayed messages stay")
 	s.Write(".env", "key=PRIVATE-key\n")
 	send := func(job, payload string, args ...string) {
 		s.Must(append([]string{"send", "q", job, "--delay", "1h", "--header", "Guesthand-Id=" + job, "--payload", payload}, args...)...)
@@ -244,6 +246,7 @@ func TestMessagesWithTokens(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(messagesTokens, address))
+	s.Restless("delayed messages stay")
 	s.Write(".env", "read=read\ninspect=inspect\njob=job\n")
 	s.Start()
 	var ms []drivers.Message
@@ -309,6 +312,7 @@ func TestPageOfAQueuesMessages(t *testing.T) {
 	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(pageConfig, address))
+	s.Restless("delayed messages stay")
 	s.Puppet("orders")
 	s.Start()
 	ms := make([]drivers.Message, 52)

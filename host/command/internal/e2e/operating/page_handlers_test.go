@@ -13,6 +13,7 @@ func TestPageOfManyHandlers(t *testing.T) {
 	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf("%s[admin]\nlisten = %q\n", sitetest.Quiet, address))
+	s.ExpectError("plugin refused")
 	for i := range 250 {
 		s.Put(fmt.Sprintf("h%03d.wasm", i), hosttest.Noop(t))
 	}

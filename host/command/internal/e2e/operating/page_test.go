@@ -45,6 +45,7 @@ func TestPage(t *testing.T) {
 	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(pageConfig, address))
+	s.ExpectError("plugin refused")
 	s.Puppet("orders")
 	s.Puppet("mail")
 	p := s.Start()
@@ -160,6 +161,7 @@ func TestPageOfBadInput(t *testing.T) {
 	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, "customer = \"header.X-Customer\"\n"+fmt.Sprintf(pageConfig, address))
+	s.Restless("one message has no handler")
 	s.Puppet("orders")
 	s.Start()
 	long, markup := strings.Repeat("w", drivers.MaxName), "<img src=x onerror=alert()>"

@@ -26,6 +26,7 @@ listen = %q
 cpu = "50ms"
 limits = [{ cpu = "5ms/h", key = "header:Tenant" }]
 `, address))
+	s.Restless("one message waits for its budget")
 	s.Puppet("report")
 	s.Start()
 	message := func(tenant, payload string) drivers.Message {

@@ -38,6 +38,7 @@ func TestPageOfVersions(t *testing.T) {
 	const label, failing = "<img src=x> & <b>new</b>", "12;no <i>rate</i>"
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(versionsPageConfig, address))
+	s.ExpectError("plugin refused")
 	secret := func(name string) string { return name + strings.Repeat("-0123456789", 3) }
 	for _, name := range []string{"key", "release", "reader", "queue"} {
 		s.Write(name, secret(name))

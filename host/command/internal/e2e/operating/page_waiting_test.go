@@ -78,6 +78,7 @@ func TestPageSendsASignal(t *testing.T) {
 	address, shop := drivertest.FreeAddress(t), sitetest.NewShop(t, "charge await=168h", nil)
 	s := sitetest.NewDurableSite(t, sitetest.Embedded, shop, `listen = "none"`, fmt.Sprintf("listen = %q", address),
 		"kv = {}", `kv = {}`+"\n"+`secrets = { token = "file:token" }`)
+	s.Restless("two messages wait for their signals")
 	const secret = "open-sesame-4711"
 	s.Write("token", secret)
 	s.Start()
@@ -126,6 +127,7 @@ func TestPageOfCustomers(t *testing.T) {
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, "customer = 'header:X-Customer'\n"+fmt.Sprintf(pageConfig, address)+
 		"[handlers.sync]\nlimits = [{ rate = '1/h', key = 'header:X-Customer' }]\n")
+	s.Restless("a delayed message stays")
 	s.Puppet("orders")
 	s.Puppet("sync")
 	s.Start()
@@ -197,6 +199,7 @@ func TestPageCancelsTheMessageThatItNames(t *testing.T) {
 	awaitBrowser(t)
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(pageConfig, address))
+	s.Restless("delayed messages stay")
 	s.Puppet("orders")
 	s.Start()
 	for _, id := range []string{".", "..", "-"} {

@@ -88,6 +88,7 @@ func TestPauseEndsByItself(t *testing.T) {
 func TestPauseByHandler(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, pauseConfig)
+	s.Restless("the handler stays paused")
 	s.Puppet("puppet")
 	s.Puppet("other")
 	s.Start()

@@ -86,6 +86,7 @@ func answered(s *sitetest.Site, job string, wasm []byte, letter byte) {
 func TestHandlerComesAndGoes(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, fmt.Sprintf(pluginConfig, 0, ""))
+	s.ExpectError("plugin refused")
 	p := s.Start()
 	waiting := strings.TrimSpace(s.Must("send", "q", "late"))
 	p.WaitFor("no handler; the message is put back")
@@ -197,6 +198,7 @@ func traffic(s *sitetest.Site, job string) (stop func() []string) {
 func TestReplacedUnderTraffic(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, fmt.Sprintf(pluginConfig, 0, "[limits]\nmemory = \"64KiB\"\n"))
+	s.ExpectError("plugin refused")
 	a, b, c := sitetest.Lettered(t, 'A'), padded(sitetest.Lettered(t, 'B'), 64<<10), sitetest.Lettered(t, 'C')
 	d := hungry(t, sitetest.Lettered(t, 'D'))
 	s.Put("v.wasm", a)
@@ -268,6 +270,7 @@ func TestPin(t *testing.T) {
 	t.Parallel()
 	a, b := sitetest.Lettered(t, 'A'), sitetest.Lettered(t, 'B')
 	s := sitetest.New(t, fmt.Sprintf(pluginConfig, 1, fmt.Sprintf("[handlers.v]\nsha256 = %q\n", digestOf(a))))
+	s.ExpectError("plugin refused")
 	s.Put("v.wasm", b)
 	p := s.Start()
 	p.WaitFor("plugin refused")
@@ -296,6 +299,7 @@ func TestReload(t *testing.T) {
 	const before = "[handlers.puppet]\ntimeout = \"30s\"\n"
 	const after = "[handlers.puppet]\ntimeout = \"250ms\"\nretry = { max_attempts = 2, base = \"10ms\" }\n"
 	s := sitetest.New(t, fmt.Sprintf(pluginConfig, 0, before))
+	s.ExpectError("could not reload")
 	s.Puppet("puppet")
 	p := s.Start()
 	dead := s.Send("1;once|0")

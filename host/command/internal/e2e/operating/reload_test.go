@@ -17,6 +17,7 @@ func TestReloadCommand(t *testing.T) {
 	const config = "[brokers.b]\ndriver = \"memory\"\n[queues.q]\nbroker = \"b\"\nconcurrency = %d\nretry = { max_attempts = 1 }\n" +
 		"[admin]\nlisten = \"none\"\n[handlers.puppet]\n%s\n"
 	s := sitetest.New(t, fmt.Sprintf(config, 2, `timeout = "1h"`))
+	s.ExpectError("plugin refused", "could not reload", "could not apply a change")
 	s.Puppet("puppet")
 	reload := func(want int, args ...string) (out, talk string) {
 		t.Helper()

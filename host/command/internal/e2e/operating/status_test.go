@@ -40,6 +40,7 @@ func problems(s *sitetest.Site) []host.Problem {
 func TestStatus(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, statusConfig)
+	s.ExpectError("plugin refused")
 	s.Puppet("orders")
 	p := s.Start()
 	if out := s.Must("status"); out != "no problems\n" {
@@ -135,6 +136,8 @@ func TestStatusOfAllHosts(t *testing.T) {
 	t.Parallel()
 	sites := sitetest.ThreeSites(t, "nats")
 	a, b := sites[0], sites[1]
+	a.ExpectError("plugin refused")
+	a.Restless("delayed messages stay")
 	a.Must("pause", "q", "--here") // so that b runs all messages
 	a.Write("plugins/mail.wasm", "garbage")
 	b.Write("plugins/mail.wasm", "garbage")

@@ -143,6 +143,7 @@ func (s shop) get(token, path string) string {
 func TestWhatHappenedToAnOrder(t *testing.T) {
 	awaitBrowser(t)
 	s := startShop(t)
+	s.Restless("a delayed message stays")
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T, shop)

@@ -41,6 +41,7 @@ func formPart(name, content string) string {
 
 func TestVersionsInTheAPI(t *testing.T) {
 	withAndWithoutStore(t, "", func(t *testing.T, s *shipSite) {
+		s.ExpectError("plugin refused")
 		const end = "--edge--\r\n"
 		module := formPart("module", string(sitetest.Lettered(t, 'B')))
 		sidecar := formPart("sidecar", "timeout = '7s'")

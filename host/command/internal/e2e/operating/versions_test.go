@@ -239,6 +239,7 @@ func TestBadChangesLeaveTheServingVersion(t *testing.T) {
 	for name, settings := range map[string]string{"plain": "", "trusting": "trust_sidecars = true\n"} {
 		t.Run(name, func(t *testing.T) {
 			withAndWithoutStore(t, settings, func(t *testing.T, s *shipSite) {
+				s.ExpectError("plugin refused")
 				s.Write("G.toml", "http = { allow = ['example.com'] }\n")
 				s.Write("wrong.toml", "timeout = \n")
 				s.Write("large.toml", strings.Repeat("#", shipping.MaxSidecar+1))

@@ -33,6 +33,7 @@ func TestWaiting(t *testing.T) {
 	for _, driver := range []string{"embedded", "memory"} {
 		t.Run(driver, func(t *testing.T) {
 			s := sitetest.New(t, fmt.Sprintf(waitingConfig, driver))
+			s.Restless("delayed messages stay")
 			for _, job := range []string{"puppet", "busy", "other"} {
 				s.Puppet(job)
 			}
@@ -127,6 +128,7 @@ func TestWaitingForTheFirstRun(t *testing.T) {
 	for _, driver := range []string{"embedded", "memory"} {
 		t.Run(driver, func(t *testing.T) {
 			s := sitetest.New(t, fmt.Sprintf(waitingConfig, driver))
+			s.Restless("a delayed message stays")
 			s.Puppet("puppet")
 			s.Start()
 			misnamed := s.SendTo("q", "pupet", "0")

@@ -35,6 +35,7 @@ func TestClientsOfABackend(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(backendConfig, address))
+	s.ExpectError("plugin refused")
 	s.Write(".env", "PRODUCT=product\nSTORE_KEY="+strings.Repeat("k", 32))
 	s.Write("backend.js", string(sitetest.Testdata(t, "cmd/guesthand/testdata/sending/backend.js")))
 	s.Must("build", "backend.js")

@@ -46,6 +46,7 @@ type servers struct{ host, database, foreign string }
 func startServers(t *testing.T) servers {
 	database, address := pgtest.Start(t).URL, drivertest.FreeAddress(t)
 	s := sitetest.New(t, sitetest.EveryBroker["cloudflare"].Start(t)+fmt.Sprintf(clientsConfig, database, address))
+	s.Restless("the clients leave delayed messages")
 	s.Write(".env", "SEND=send\nREAD=read\nSTORE_KEY="+strings.Repeat("k", 32))
 	module := guest.JavaScript("handler.js", sitetest.Testdata(t, "cmd/guesthand/testdata/sending/handler.js"))
 	jobs := []string{"echo", "small", "header", "fail", "approve", "report", "newest"}

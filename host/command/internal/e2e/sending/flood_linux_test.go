@@ -48,6 +48,7 @@ type idleHost struct {
 func startIdle(t testing.TB, broker string) idleHost {
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, broker+fmt.Sprintf("[queues.q]\nbroker = \"b\"\n[admin]\nlisten = %q\n", address))
+	s.Restless("the queue stays paused")
 	s.Must("pause", "q") // before the start, so that the host has no open read
 	return idleHost{s, s.Start(), address}
 }

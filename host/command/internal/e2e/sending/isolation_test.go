@@ -70,6 +70,8 @@ func (g guarded) sendThree(queue, job, prefix, data string) {
 func startIsolated(t *testing.T) (guarded, *strings.Replacer) {
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(isolationConfig, address))
+	s.ExpectError("plugin refused")
+	s.Restless("delayed messages stay")
 	s.Write(".env", "admin=admin\njob=job\nlisted=listed\nopen=open\n")
 	s.Puppet("mine")
 	s.Puppet("zebra")

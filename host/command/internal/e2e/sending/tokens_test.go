@@ -63,6 +63,7 @@ type guarded struct {
 func startGuarded(t *testing.T) guarded {
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(tokensConfig, address))
+	s.Restless("delayed messages stay")
 	env := "next=next\n"
 	for _, name := range tokenNames {
 		env += name + "=" + name + "\n"
@@ -271,6 +272,7 @@ func (g guarded) openCohort() string {
 func TestEveryRouteWithEveryToken(t *testing.T) {
 	t.Parallel()
 	g := startGuarded(t)
+	g.ExpectError("plugin refused")
 	api := g.document()
 	letters := g.Dead("q")
 	names := strings.NewReplacer("COHORT", g.openCohort(), "ENDED", g.endedCohort(),

@@ -35,6 +35,8 @@ func TestSendTx(t *testing.T) {
 	t.Parallel()
 	database := pgtest.Start(t)
 	s := sitetest.New(t, fmt.Sprintf(transactionsConfig, database.URL))
+	s.ExpectOutage()
+	s.Restless("delayed messages stay")
 	s.Put("urgent.wasm", hosttest.Puppet(t))
 	s.Start()
 	s.AwaitLoaded("urgent")

@@ -80,6 +80,8 @@ func TestWebhooks(t *testing.T) {
 	s := startWebhooks(t, fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q\n", server.URL), "first", webhook("slack", "slack", "")+
 		webhook("slow", "hmac", "signature = 'X-Mac'\nrate = '1/h'")+
 		webhook("shop", "hmac", "signature = 'X-Mac'\nid = 'json:/id'\nheaders = ['X-Event']\nmax_size = '1KiB'"))
+	s.ExpectOutage()
+	s.Restless("the broker stays away")
 	signed := func(secret, body string) map[string]string {
 		return map[string]string{"X-Mac": macOf(secret, body), "X-Event": "paid", "X-Other": "x", "Guesthand-Reply-To": "x", "Guesthand-Id": "x",
 			"Origin": "https://shop.example"}

@@ -26,6 +26,7 @@ listen = "none"
 func TestCustomerPaysForItsDeployAndNotForARestart(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, billingConfig)
+	s.ExpectError("plugin refused")
 	s.Write(".env", "key=the-key-of-this-test")
 	s.Write("m.wasm", string(hosttest.Puppet(t)))
 	first := s.Start()

@@ -63,6 +63,7 @@ func TestTry(t *testing.T) {
 	defer server.Close()
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(draftsConfig, server.URL, address))
+	s.ExpectError("plugin refused")
 	s.Write(".env", "key=the-key-of-this-test\nother=other\nsender=sender")
 	s.Write("job.js", counter)
 	s.Write("job.toml", fmt.Sprintf("http = { allow = [%q] }\nconfig = { url = %[1]q }", server.URL))
@@ -133,6 +134,7 @@ func TestTry(t *testing.T) {
 func TestDeploySource(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.PlainConfig)
+	s.ExpectError("plugin refused")
 	s.Start()
 	s.Write("go/go.mod", "module hello\n\ngo 1.24\n")
 	s.Must("sdk", "go")

@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	feature "github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
@@ -250,6 +251,7 @@ func TestEraseWithAHostAway(t *testing.T) {
 	server, database := redistest.Start(t, "rdbcompression no"), pgtest.Start(t)
 	broker := fmt.Sprintf("[brokers.b]\ndriver = 'redis'\nurl = %q\n[history]\nurl = %q", server.URL, database.URL)
 	here, away := newShop(t, broker, "", fairQueue), newShop(t, broker, "", fairQueue)
+	here.Restless("the other customer's delayed messages stay")
 	history := func() string { return database.Query("SELECT stored_runs::text FROM guesthand_history.stored_runs") }
 	away.Must("migrate")
 	away.start()
@@ -354,6 +356,10 @@ func TestEraseOnOtherBrokers(t *testing.T) {
 				store, queue = cloudflareStore, cloudflareQueue
 			}
 			s := newShop(t, sitetest.EveryBroker[name].Start(t), store, queue)
+			s.Restless("only the next census forgets the bytes of the customer that has left", resttest.Bytes)
+			if !lists {
+				s.Restless("the broker cannot delete the delayed message of the erased customer")
+			}
 			s.start()
 			s.ship("eve-sync", "eve")
 			s.ship("acme-sync", "acme")
@@ -413,6 +419,7 @@ func TestPauseAndReplayOfACustomer(t *testing.T) {
 func TestNothingReachesTheNextOwnerOfAName(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, sitetest.EveryBroker["cloudflare"].Start(t), cloudflareStore, cloudflareQueue)
+	s.Restless("the broker cannot delete the message that has paused its handler")
 	s.start()
 	s.ship("sync", "eve")
 	eves := []string{s.run("sync", "ok "+eveMarker), s.run("sync", "pause "+eveMarker)}
@@ -442,6 +449,7 @@ func TestNothingReachesTheNextOwnerOfAName(t *testing.T) {
 func TestLettersOfAnEarlierOwnerFillNoPage(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, sitetest.EveryBroker["cloudflare"].Start(t), cloudflareStore, cloudflareQueue)
+	s.Restless("only the next census forgets the bytes of the customer that has left", resttest.Bytes)
 	s.start()
 	s.ship("sync", "eve")
 	s.Must("pause", "q")

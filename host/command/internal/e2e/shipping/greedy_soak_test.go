@@ -186,6 +186,8 @@ func TestQuietBesideGreedyCustomers(t *testing.T) {
 	for name, start := range stores {
 		t.Run(name, func(t *testing.T) {
 			p := startPlatform(t, start(t), smallRooms)
+			p.members[0].ExpectError("plugin refused")
+			p.members[0].Restless("the backlogs of the greedy customers stay")
 			var jobs []string
 			for i := range quietCustomers {
 				jobs = append(jobs, fmt.Sprintf("quiet%03d-sync", i))

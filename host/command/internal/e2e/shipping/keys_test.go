@@ -103,6 +103,7 @@ func TestChangingTheKeyWithEmptyDisks(t *testing.T) {
 func TestMessagesWaitForTheRightKey(t *testing.T) {
 	t.Parallel()
 	in, right, _, _ := withTwoVersions(t, everyStore["nats"](t))
+	right.ExpectError(notAuthenticated)
 	right.process.Stop()
 	wrong := in.add(`lease = "5s"`, "lease = '5s'\nunknown_job = { wait = '1s', tries = 1 }")
 	wrong.Write("store.key", "a key that the store does not have")
@@ -121,6 +122,7 @@ func TestMessagesWaitForTheRightKey(t *testing.T) {
 func TestDownloadAndMetricsOfVersions(t *testing.T) {
 	t.Parallel()
 	in, m, first, second := withTwoVersions(t, everyStore["redis"](t))
+	m.ExpectError("plugin refused")
 	m.Must("versions", "work", "--download", "1", "-o", "old/work.wasm")
 	if got, err := os.ReadFile(filepath.Join(m.Dir, "old/work.wasm")); string(got) != string(first) {
 		t.Errorf("the download has %d bytes (%v), want the %d of version 1", len(got), err, len(first))

@@ -34,6 +34,7 @@ func TestChangesUnderKills(t *testing.T) {
 			t.Parallel()
 			c := &churn{installation: newInstallation(t, start(t)), serving: numbered(t, succeeds, 0)}
 			c.startThree()
+			c.members[0].ExpectError("plugin refused")
 			c.modules = [][]byte{c.serving}
 			c.members[0].deploy("work", c.serving)
 			other := sitetest.Lettered(t, 'B')

@@ -36,6 +36,7 @@ func TestExampleOfAProduct(t *testing.T) {
 		return local.Replace(string(sitetest.Testdata(t, "plugins/examples/customers/"+name)))
 	}
 	s := sitetest.New(t, file("config.toml"))
+	s.ExpectError("plugin refused", "could not apply a change")
 	if err := os.Mkdir(filepath.Join(s.Dir, "acme"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -107,6 +108,8 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 	t.Parallel()
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf(planTokensConfig, address))
+	s.ExpectError("plugin refused")
+	s.Restless("delayed messages stay")
 	s.Write(".env", "key=the-key-of-this-test\nprefix=prefix\nplan=plan\nacme=acme\nproduct=product")
 	s.Puppet("billing-core")
 	s.Write("m.wasm", string(hosttest.Puppet(t)))

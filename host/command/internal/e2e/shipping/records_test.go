@@ -36,6 +36,7 @@ func withTwoVersions(t *testing.T, store storeServer) (in *installation, m *memb
 func TestHostWithAnotherKey(t *testing.T) {
 	t.Parallel()
 	in, m, _, second := withTwoVersions(t, postgresStore(pgtest.Shared(t)))
+	m.ExpectError(notAuthenticated)
 	stranger := in.add()
 	stranger.Write("store.key", "a key that the other host does not have")
 	stranger.start()
@@ -57,6 +58,7 @@ func TestHostWithAnotherKey(t *testing.T) {
 func TestEditedRecords(t *testing.T) {
 	t.Parallel()
 	in, m, _, second := withTwoVersions(t, everyStore["redis"](t))
+	m.ExpectError(notAuthenticated, "the store had")
 	board := in.bucket(catalog.BucketName)
 	genuine := board.get(recordKey("work"))
 	edited := strings.NewReplacer(`"serving":2`, `"serving":1`, `"revision":`, `"revision":1`).Replace(string(genuine))
@@ -84,6 +86,7 @@ func TestEditedRecords(t *testing.T) {
 func TestOlderStateIsNotFollowed(t *testing.T) {
 	t.Parallel()
 	in, m, _, _ := withTwoVersions(t, everyStore["nats"](t))
+	m.ExpectError("the store had")
 	board := in.bucket(catalog.BucketName)
 	older := board.get(recordKey("work"))
 	newest := numbered(t, succeeds, 3)
@@ -109,6 +112,8 @@ func TestOlderStateIsNotFollowed(t *testing.T) {
 func TestLostStoreIsFilledAgain(t *testing.T) {
 	t.Parallel()
 	in, m, first, second := withTwoVersions(t, redisStore(redistest.Start(t, "appendonly no")))
+	m.ExpectError("the broker has lost data", "the store had")
+	m.ExpectOutage()
 	other := sitetest.Lettered(t, 'B')
 	m.deploy("other", other)
 	in.store.process.Kill()
@@ -131,6 +136,7 @@ func TestLostStoreIsFilledAgain(t *testing.T) {
 func TestDamagedPieceNeverRuns(t *testing.T) {
 	t.Parallel()
 	in, m, first, second := withTwoVersions(t, postgresStore(pgtest.Shared(t)))
+	m.ExpectError("plugin refused")
 	stored := in.bucket(modules.BucketName)
 	stored.put(pieceKeys(t, second)[1], stored.get(pieceKeys(t, first)[1])) // a module that would load
 
@@ -147,6 +153,7 @@ func TestDamagedPieceNeverRuns(t *testing.T) {
 func TestPinnedHostKeepsItsVersion(t *testing.T) {
 	t.Parallel()
 	in, free, _, second := withTwoVersions(t, everyStore["nats"](t))
+	free.ExpectError("plugin refused")
 	pinned := in.join("[handlers.work]", "[handlers.work]\nsha256 = '"+sha256Of(second)+"'")
 	pinned.awaitServing("work", second)
 	v, err := pinned.versions()
@@ -172,6 +179,7 @@ func TestNewKeyKeepsTheHandlers(t *testing.T) {
 	t.Parallel()
 	const key = "the new key of all hosts in this test"
 	in, _, _, second := withTwoVersions(t, everyStore["redis"](t))
+	in.members[0].ExpectError("[store] key")
 	in.join().awaitServing("work", second)
 	for _, m := range in.members {
 		m.Write("store.key", key)

@@ -22,6 +22,7 @@ func TestHostWithoutItsStore(t *testing.T) {
 			t.Parallel()
 			in := newInstallation(t, everyStore[name](t))
 			m := in.join(ownQueues...)
+			m.ExpectOutage()
 			m.deploy("work", numbered(t, succeeds, 1))
 			in.store.process.Kill()
 			in.runsOn(m, 1)

@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 )
 
 // Process is a host in its own process.
@@ -26,12 +28,15 @@ type Process struct {
 	Mu    sync.Mutex
 	Lines []string
 	seen  chan struct{} // a token for each new line
+
+	rest                *resttest.Check // nil if the process is not a host
+	suspended, stopping atomic.Bool     // by the test's signals
 }
 
-// StartWith is like start, but runs the host with the given command.
+// StartWith is like start, but runs the host with the given command. The test ends with the check of package resttest.
 func (s *Site) StartWith(c *exec.Cmd) *Process {
 	s.T.Helper()
-	p := &Process{t: s.T, Cmd: c, Done: make(chan struct{}), seen: make(chan struct{}, 1)}
+	p := &Process{t: s.T, Cmd: c, Done: make(chan struct{}), seen: make(chan struct{}, 1), rest: resttest.Of(s.T)}
 	talk, err := p.Cmd.StderrPipe()
 	if err != nil {
 		s.T.Fatal(err)
@@ -46,6 +51,7 @@ func (s *Site) StartWith(c *exec.Cmd) *Process {
 			s.T.Logf("the end of the host's log:\n%s", p.Tail())
 		}
 	})
+	s.watch(p)
 	p.WaitFor(`"msg":"ready"`)
 	return p
 }
@@ -63,6 +69,9 @@ func (p *Process) read(talk io.Reader) {
 		}
 	}
 	p.Cmd.Wait() // the state has the result
+	if !p.Cmd.ProcessState.Success() {
+		p.cutOff()
+	}
 	close(p.Done)
 }
 
@@ -125,6 +134,15 @@ func (p *Process) Signal(s syscall.Signal) {
 	p.t.Helper()
 	if err := p.Cmd.Process.Signal(s); err != nil {
 		p.t.Fatal(err)
+	}
+	switch s {
+	case syscall.SIGSTOP:
+		p.suspended.Store(true)
+		p.cutOff()
+	case syscall.SIGCONT:
+		p.suspended.Store(false)
+	case syscall.SIGTERM, syscall.SIGINT, syscall.SIGKILL:
+		p.stopping.Store(true)
 	}
 }
 
@@ -196,6 +214,9 @@ func (p *Process) All() string {
 func (s *Site) Launch(c *exec.Cmd) *Process {
 	s.T.Helper()
 	p := &Process{t: s.T, Cmd: c, Done: make(chan struct{}), seen: make(chan struct{}, 1)}
+	if len(c.Args) > 1 && c.Args[0] == os.Args[0] && c.Args[1] == "run" {
+		p.rest = resttest.Of(s.T)
+	}
 	talk, err := p.Cmd.StderrPipe()
 	if err != nil {
 		s.T.Fatal(err)
@@ -205,5 +226,8 @@ func (s *Site) Launch(c *exec.Cmd) *Process {
 	}
 	go p.read(talk)
 	s.T.Cleanup(p.Kill)
+	if p.rest != nil {
+		s.watch(p)
+	}
 	return p
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 )
 
 const TrioConfig = `
@@ -55,6 +56,9 @@ type trio struct {
 // TrioPeers returns three loopback addresses, one for each host.
 func TrioPeers(t testing.TB) []string {
 	t.Helper()
+	// While a cluster forms or elects a leader, its servers log errors and its hosts lack their broker.
+	resttest.Of(t).ExpectOutage()
+	resttest.Of(t).ExpectError(`"component":"nats-server"`)
 	network := fmt.Sprintf("127.%d.%d", 1+rand.N(250), rand.N(250))
 	peers := make([]string, 3)
 	for i := range peers {
@@ -71,6 +75,7 @@ func TrioPeers(t testing.TB) []string {
 func NewTrio(t testing.TB) *trio {
 	t.Helper()
 	c := &trio{t: t, Peers: TrioPeers(t), Hosts: make([]*Process, 3)}
+	resttest.Of(t).Restless("nobody takes the messages of the queue done")
 	for i := range c.Peers {
 		s := New(t, c.Config(i))
 		s.Write("cluster.key", TrioSecret+"\n")

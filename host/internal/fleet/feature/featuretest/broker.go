@@ -99,6 +99,7 @@ func (b bucket) unlessFailing(key []byte, writes bool, call func() error) error 
 	s.mu.Unlock()
 	if fault != nil {
 		if err := fault(Call{Host: b.driver.host, Bucket: b.name, Key: string(key), Writes: writes}); err != nil {
+			s.ExpectError(err.Error())
 			return err
 		}
 	}

@@ -32,6 +32,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -67,7 +68,10 @@ type Site struct {
 // The value false removes a table.
 func Run(t *testing.T, text string, test func(*testing.T, *Site)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(t, New(t, text)) })
+	synctest.Test(t, func(t *testing.T) {
+		resttest.Of(t).SetPatience(restPatience)
+		test(t, New(t, text))
+	})
 }
 
 // New returns a site on the real clock, for a test that needs a server outside the process. Other tests use Run.

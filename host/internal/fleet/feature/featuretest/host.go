@@ -25,7 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
-// Host is a running host of a site. It stops when the test ends.
+// Host is a running host of a site. It stops when the test ends, after the check of package resttest.
 type Host struct {
 	*host.Host
 	// Client calls the host's API with the token of [admin].
@@ -73,6 +73,7 @@ func (s *Site) Start(name string, texts ...string) *Host {
 		}
 	})
 	t.Cleanup(h.Stop)
+	s.watch(ctx, h)
 	s.Until("host "+name+" is ready", func() bool { return strings.Contains(h.Log.String(), "msg=ready") })
 	return h
 }
