@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/fleet/hoststores"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/journal"
 	"github.com/guesthand/guesthand/host/schedule"
@@ -15,7 +16,7 @@ import (
 // The names and values in these tests are stored. A change that makes them fail needs a new format (docs/reference/compatibility.md).
 
 func TestBucketNamesStay(t *testing.T) {
-	got := strings.Join([]string{fleet.Bucket, journal.BucketName, limitsBucket, schedule.Bucket}, " ")
+	got := strings.Join([]string{fleet.Bucket, journal.BucketName, hoststores.LimitsBucket, schedule.Bucket}, " ")
 	if want := "guesthand.hosts guesthand.journals guesthand.limits guesthand.schedules"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
