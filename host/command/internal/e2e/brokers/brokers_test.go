@@ -94,9 +94,9 @@ replayed: 6 retry/retried, 7 retry/retried, 8 retry/retried, 9 retry/dead; 4 fai
 				t.Errorf("%d dead letters after all were dropped", n)
 			}
 			if broker.Returns {
-				return // the rejected message is still in the queue
+				s.Restless("the rejected message is still in the queue")
+				return
 			}
-			s.Restless("the broker delivers the rejected message again")
 			hosttest.Eventually(t, time.Minute, "an empty queue", func() bool { return s.Drained("q") })
 		})
 	}

@@ -117,6 +117,7 @@ func TestMixedQueue(t *testing.T) {
 		}
 	}
 	s := sitetest.New(t, fmt.Sprintf(mixedConfig, sitetest.EveryBroker["embedded"].Start(t)))
+	s.Restless("the driver that the test puts in between has no buckets", resttest.Cohorts)
 	s.ExpectError("plugin refused")
 	plugins := filepath.Join(s.Dir, "plugins")
 	hosttest.Install(t, plugins, "full", hosttest.Puppet(t))

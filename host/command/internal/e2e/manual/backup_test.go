@@ -24,6 +24,7 @@ func TestDocumentedBackup(t *testing.T) {
 	}
 	local := strings.NewReplacer("/var/lib/guesthand", "data")
 	shop := sitetest.NewShop(t, "charge sleep=72h mail", nil)
+	shop.ExpectError("plugin refused")
 	s := sitetest.NewDurableSite(t, sitetest.Embedded, shop, `key = "file:store.key"`, "", "[store]", "")
 	p := s.Start()
 	id := s.SendTo("q", "order", "7")
