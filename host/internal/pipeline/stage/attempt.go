@@ -91,6 +91,7 @@ type Attempt struct {
 	decision policy.Decision
 	decided  bool // decision belongs to end
 	sparing  sparing
+	pinned   string // see PinNote
 }
 
 // Lease tells whether this host still has a delivery. Its methods may be called concurrently, also after the attempt.

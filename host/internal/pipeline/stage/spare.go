@@ -1,6 +1,7 @@
 package stage
 
 import (
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -21,6 +22,20 @@ type sparing struct {
 func (a *Attempt) Spare(note string, delay time.Duration) {
 	a.sparing = sparing{note: note, delay: delay}
 	a.decided = false
+}
+
+// PinNote keeps the note that begins with a text among the message's errors, when later errors push the oldest ones out.
+func (a *Attempt) PinNote(prefix string) { a.pinned = prefix }
+
+// TrimErrors returns as many of the errors as a message remembers. It may change the slice.
+func (a *Attempt) TrimErrors(all []drivers.RunError) []drivers.RunError {
+	for len(all) > drivers.MaxErrors {
+		if a.pinned != "" && strings.HasPrefix(all[0].Text, a.pinned) {
+			all[1] = all[0]
+		}
+		all = all[1:]
+	}
+	return all
 }
 
 // Spared reports whether Spare has changed the decision for the current End.

@@ -126,8 +126,7 @@ func (a *attempt) nextCarry() drivers.Carry {
 	if decision.Verdict == drivers.Dead {
 		failure.Log = drivers.Abridge(a.Result.Log, drivers.MaxErrorLog)
 	}
-	c.Errors = append(slices.Clone(c.Errors), failure)
-	c.Errors = c.Errors[max(0, len(c.Errors)-drivers.MaxErrors):]
+	c.Errors = a.TrimErrors(append(slices.Clone(c.Errors), failure))
 	return c
 }
 

@@ -20,9 +20,9 @@ const (
 	maxOwed = 16
 )
 
-// claims reports whether a message must run on the canary: the canary has sent it, or the serving version cannot run it.
+// claims reports whether a message must run on the canary: the canary has sent it, or the serving version has given it up.
 func (c *Canary) claims(a *stage.Attempt, h history) bool {
-	if c == nil || !(h.sentBy(c) || h.waits || h.offered) || h.committed || h.hasLeft(c) {
+	if c == nil || !(h.sentBy(c) || h.waits || h.offered || h.replayed) || h.committed || h.hasLeft(c) {
 		return false
 	}
 	survives := a.Carry.Stalls == 0 || a.Carry.Stalls < a.Policy.MaxStalls // if the canary kills its host
@@ -67,7 +67,7 @@ type reserved struct{ place *place }
 // awaitRoom is the waiting room's rule: a message that must run on the canary waits without a slot until the canary has room.
 func (f feature) awaitRoom(_ context.Context, a *stage.Attempt) (admit.Place, *admit.Wait) {
 	h := historyOf(a)
-	if h.sender == "" && !h.waits && !h.offered {
+	if h.sender == "" && !h.waits && !h.offered && !h.replayed {
 		return nil, nil
 	}
 	c := f.of(a.Job)
@@ -107,7 +107,7 @@ func (f feature) choose(ctx context.Context, a *stage.Attempt, c *Canary, h hist
 	}
 	stays := began == c.Digest && began != a.Digest && !h.committed && !h.hasLeft(c)
 	must := stays || c.claims(a, h)
-	// Only first attempts are drawn, so a canary that kills its host costs a message at most one stall.
+	// Only first attempts are drawn or count as replayed, so a canary that kills its host costs a message at most one stall.
 	if !must && !(began == "" && a.Carry.Attempt() == 1 && c.draws() && c.state(c.Rules) == open) {
 		return nil, nil
 	}

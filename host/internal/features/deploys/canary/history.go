@@ -22,6 +22,7 @@ const (
 	// slowestRepeat is the longest time between two tries of a committed message. Each try may repeat follow-up messages.
 	slowestRepeat = 6 * time.Hour
 
+	waitsPrefix   = "because of a canary, the message waits for another version than "
 	committedNote = "the canary has committed the message, which waits until its follow-up messages and its result are taken"
 )
 
@@ -42,11 +43,11 @@ type history struct {
 	committed      bool
 	waited         time.Duration // since the note that says waits or committed
 	overdue        bool          // it must not wait any longer
+	// replayed is true for the first attempt after the replay of a dead letter. The canary may be the fix for its failure.
+	replayed bool
 }
 
-func (h history) waitsNote() string {
-	return "because of a canary, the message waits for another version than " + h.serving
-}
+func (h history) waitsNote() string { return waitsPrefix + h.serving }
 
 func (h history) offeredNote() string {
 	return "the canary tries the message, because version " + h.serving + " cannot run it"
@@ -83,6 +84,7 @@ func (h history) inheritance(c *Canary) string {
 
 func historyOf(a *stage.Attempt) history {
 	h := history{serving: short(a.Plugin.Digest()), errors: a.Carry.Errors}
+	h.replayed = len(a.Headers[abi.HeaderReplays]) > 0 && a.Carry.Attempt() == a.Carry.Prior+1
 	if values := a.Headers[abi.HeaderCanary]; len(values) > 0 {
 		sender, against, _ := strings.Cut(values[0], " ")
 		h.sender = sender
@@ -91,11 +93,14 @@ func historyOf(a *stage.Attempt) history {
 	for len(h.errors) > 0 && h.errors[0].Attempt <= a.Carry.Prior { // a replayed dead letter begins anew
 		h.errors = h.errors[1:]
 	}
+	superseded := false // the version for which the message has waited has come
 	if len(h.errors) > 0 {
 		_, h.offered = h.find(h.offeredNote())
 		since, committed := h.find(committedNote)
 		if h.committed = committed; !committed {
 			since, h.waits = h.find(h.waitsNote())
+			_, hasWaited := h.find(waitsPrefix)
+			superseded = hasWaited && !h.waits
 		}
 		if !since.IsZero() {
 			h.waited = a.Now.Sub(since)
@@ -106,7 +111,7 @@ func historyOf(a *stage.Attempt) history {
 	if d := a.Handler.Durable; d != nil { // without its journal, the message would begin again
 		longest = min(longest, d.Keep/2)
 	}
-	if h.overdue = expires || h.waited > longest; h.overdue {
+	if h.overdue = expires || superseded || h.waited > longest; h.overdue {
 		h.waits = false
 	}
 	return h
@@ -163,6 +168,7 @@ func stayed(a *stage.Attempt, c *Canary) bool {
 
 // holdBack keeps a message from a serving version that cannot run it, before the message takes anything of the job's limits.
 func (f feature) holdBack(_ context.Context, a *stage.Attempt) *stage.Answer {
+	a.PinNote(waitsPrefix) // the failures on later canaries must not make the wait begin again
 	switch h := historyOf(a); {
 	case h.committed && !h.overdue:
 		f.keepCommitted(a, h)

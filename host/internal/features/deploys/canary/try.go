@@ -18,7 +18,16 @@ type trial struct {
 	version *plugindir.Plugin
 	place   *place
 	stays   bool // a durable message has begun on the canary
+	strayed bool // a durable message has begun on another version, and has gone on there, because the canary makes other calls
 	run     *run
+}
+
+// end counts the canary's run, unless another module has done the work.
+func (t *trial) end(counts record.Counts) {
+	if t.strayed {
+		counts = record.Counts{}
+	}
+	t.c.end(t.run, counts)
 }
 
 // last has what must wait until an attempt has its last End. It is stored in Attempt.Notes.
@@ -36,7 +45,7 @@ func (t *trial) try(ctx context.Context, steps stage.Steps) *stage.Answer {
 	defer t.place.leave()
 	a := t.a
 	if answer := t.runCanary(ctx, steps); answer != nil {
-		t.c.end(t.run, record.Counts{})
+		t.end(record.Counts{})
 		return answer
 	}
 	oldHasFailed := t.h.waits || t.h.offered
@@ -56,11 +65,11 @@ func (t *trial) try(ctx context.Context, steps stage.Steps) *stage.Answer {
 		if dies(a) {
 			spare(a, leftNote(t.c))
 		}
-		t.c.end(t.run, record.Counts{})
+		t.end(record.Counts{})
 		return nil
 	}
 	counts, answer := t.fallBack(ctx, steps)
-	t.c.end(t.run, counts)
+	t.end(counts)
 	return answer
 }
 
@@ -71,6 +80,7 @@ func (t *trial) runCanary(ctx context.Context, steps stage.Steps) *stage.Answer 
 	a.Canary = signature(t.c, a.Plugin.Digest())
 	answer := steps.Run(ctx, t.version)
 	a.Tentative = false
+	t.strayed = answer == nil && a.Digest != t.c.Digest
 	t.c.release(t.run)
 	t.place.charge(a.Result.Duration, a.Result.CPU)
 	switch {
@@ -97,11 +107,11 @@ func (t *trial) finish(committed bool) {
 	stage.Note[last](&a.Notes).settled = func() {
 		switch {
 		case a.Spared():
-			t.c.end(t.run, t.against(a.Decision().Reason))
+			t.end(t.against(a.Decision().Reason))
 		case stage.Succeeded(a.End().End):
-			t.c.end(t.run, record.Counts{Succeeded: 1})
+			t.end(record.Counts{Succeeded: 1})
 		default:
-			t.c.end(t.run, record.Counts{})
+			t.end(record.Counts{})
 		}
 	}
 }
