@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
@@ -139,7 +140,15 @@ func (s *Server) answerQuestion(ctx context.Context, q question) (Fate, error) {
 		}
 	}
 	f, err := s.fate(ctx, q)
-	f.TimedOut = timedOut
+	if h, ok := s.host.(keepingHost); ok && err == nil && f.State == "waiting" && f.Now == nil { // only its last run says so
+		last := f.Runs[0]
+		if len(h.Lookup().Gone(ctx, peers.Sought{Queue: last.Queue, ID: last.ID, Since: last.Finished})) > 0 {
+			if f, err = s.fate(ctx, q); f.State == "waiting" && f.Now == nil { // it may have ended just now
+				f.State, f.Reason = "unknown", peers.ReasonGone
+			}
+		}
+	}
+	f.TimedOut = timedOut && f.Reason == ""
 	return f, err
 }
 
@@ -255,6 +264,8 @@ func (c *Client) Await(ctx context.Context, r host.Ref) (*ledger.Row, error) {
 			return nil, err
 		case f.ended(wait > 0):
 			return &f.Runs[0], nil
+		case f.Reason == peers.ReasonGone:
+			return nil, fmt.Errorf("message %s is gone: %w", r.ID, peers.ErrGone)
 		case wait > 0:
 			continue
 		}

@@ -72,12 +72,6 @@ func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *ke
 		return f, nil // the job's name has belonged to another customer
 	}
 	switch {
-	case end != nil && end.Erased:
-		f.Reason = peers.ReasonErased
-		if !end.Late || q.waits { // released clients go on waiting for a message that is unknown
-			f.State, f.Runs = stateOf(end.Row), []ledger.Row{end.Row}
-		}
-		return f, nil
 	case end != nil:
 		return f, s.describeEnd(ctx, l, q, m, end, &f)
 	case err != nil && q.waits:
@@ -100,6 +94,12 @@ func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *ke
 }
 
 func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m *kept.Label, end *kept.End, f *Fate) error {
+	if end.Erased {
+		if f.State, f.Reason = "unknown", peers.ReasonErased; !end.Late || q.waits { // released clients go on waiting for an unknown message
+			f.State, f.Runs = stateOf(end.Row), []ledger.Row{end.Row}
+		}
+		return nil
+	}
 	if end.Lost && !q.browses {
 		return fmt.Errorf("message %s has succeeded, but %w", q.ID, peers.ErrResultLost)
 	}
@@ -152,6 +152,8 @@ func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q quest
 		// It has just ended, or its host kept no result.
 		f.State, f.TimedOut = stateOf(f.Runs[0]), false
 		return nil
+	case len(f.Silent) == 0 && isGone(ctx, l, m, f.Runs):
+		return s.describeGone(ctx, l, q, m, f)
 	case !m.Sent.IsZero():
 		asSent, err := l.AsSent(m, f.Runs)
 		if err != nil {
@@ -164,6 +166,29 @@ func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q quest
 	if f.State = "waiting"; f.Now.Why == worker.WhyRunning {
 		f.State = "running"
 	}
+	return nil
+}
+
+// isGone reports whether a message that was certainly sent is at no broker and no host.
+func isGone(ctx context.Context, l peers.Lookup, m *kept.Label, runs []ledger.Row) bool {
+	since := m.Sent
+	if len(runs) > 0 && l.IsRunOf(m, runs[0]) {
+		since = runs[0].Finished
+	}
+	return !since.IsZero() && len(l.Gone(ctx, peers.Sought{Queue: m.Queue, ID: m.ID, Since: since})) > 0
+}
+
+// describeGone first looks again for the end of the message, which may have come just now.
+func (s *Server) describeGone(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
+	end, err := l.Ended(ctx, m)
+	if err != nil || (end != nil && end.Into != nil && q.waits) { // the next wait follows the merge
+		return err
+	}
+	if f.TimedOut = false; end != nil {
+		f.Runs = []ledger.Row{}
+		return s.describeEnd(ctx, l, q, m, end, f)
+	}
+	f.State, f.Reason = "unknown", peers.ReasonGone
 	return nil
 }
 

@@ -11,7 +11,11 @@ import (
 )
 
 func TestOnDeadGetsTheDeadLetter(t *testing.T) {
-	const settings = "on_dead = 'other/bury'\nledger.payloads = '4KiB'\nqueues.q.handler = 'job'\nqueues.other = { broker = 'b', handler = 'job' }"
+	const settings = `
+on_dead = "other/bury"
+ledger.payloads = "4KiB"
+queues.q.handler = "job"
+queues.other = { broker = "b", handler = "job" }`
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
 		a, m := s.Start("a"), featuretest.Message("m", "acme", "12;why")
 		m.Job = "routed"

@@ -4,9 +4,9 @@
  * Items of /v1/cohorts, and of the members of one.
  * @typedef {{id: string, name: string, state: string, queue: string, queues: string[], then: string, hold: boolean, total: number,
  *   waiting: number, succeeded: number, dead: number, cancelled: number, opened: string, deadline: string, ended?: string,
- *   closing_id?: string}} Cohort
+ *   closing_id?: string, reason?: string}} Cohort
  * @typedef {{number: number, state: keyof typeof kinds, id?: string, queue?: string, job?: string, result?: string, error?: string,
- *   summary?: string}} CohortMember
+ *   summary?: string, reason?: string}} CohortMember
  */
 
 /** @param {Cohort} c */
@@ -25,7 +25,7 @@ const cohortRow = (c) => el('tr', {key: c.id}, cell(el('a', {href: '#/cohorts/' 
 
 /** @param {CohortMember} m */
 const memberRow = (m) => el('tr', {key: m.number}, num(m.number), cell(badge(m.state, kinds[m.state])), cell(clip(m.job || '')),
-  cell(m.id && messageLink(m.id, m.queue)), prose(m.error ? m.summary || reasonOf(m.error) : firstLine(m.result || '')));
+  cell(m.id && messageLink(m.id, m.queue)), prose(m.error ? m.summary || reasonOf(m.error) : firstLine(m.result || m.reason || '')));
 
 /** @param {Cohort} c */
 async function replayCohort(c) {
@@ -71,7 +71,8 @@ async function cohortPage(id, params) {
       c.ended && act('Delete', () => deleteCohort(c), 'danger')]),
     el('dl', {}, fact('State', cohortState(c)), fact('Progress', cohortBar(c)), fact('Id', el('code', {}, c.id)), fact('Opened', when(c.opened)),
       fact(c.ended ? 'Ended' : 'Expires', when(c.ended || c.deadline)),
-      c.then && fact('Then', c.then, ' ', c.closing_id && messageLink(c.closing_id, c.queue))),
+      c.then && fact('Then', c.then, ' ', c.closing_id && messageLink(c.closing_id, c.queue)),
+      c.reason && fact('Then', 'nothing, because its customer was erased')),
     el('div', {class: 'switch row'}, counts.map(([word, n]) =>
       el('a', {href: address(here, {state: word}), 'aria-current': word === state && 'true'}, `${count(n)} ${word || 'in all'}`))),
     items.length ? table('Members', [['Number', 'number'], ['State'], ['Job'], ['Message'], ['Result or error']], items.map(memberRow), 'list')

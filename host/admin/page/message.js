@@ -2,6 +2,7 @@
 
 const stories = {succeeded: '', merged: 'It was merged: another message with the same key runs in its place.', cancelled: 'An operator cancelled it.', dead: 'It failed and became a dead letter.', rejected: 'Its handler rejected it, and the broker’s own policy applies.',
   gone: 'It failed. Its dead letter was replayed or dropped, or this broker cannot find it by its message.', waiting: 'It will run again.', unknown: 'No host knows this message. It may wait for its first run, or it ended so long ago that the ledgers have deleted it.'};
+const endReasons = {erased: 'Its customer was erased.', gone: 'Its broker no longer has it, and no host knows how it has ended.'};
 
 // callItem shows what a run asked, and what it was answered.
 function callItem(c) {
@@ -50,7 +51,7 @@ async function messageView(show, id, params) {
   const trace = () => f.now || f.runs[0] || f.dead[0];
   const customer = () => f.now?.customer || f.runs.find((r) => r.customer)?.customer;
   const draw = () => show(heading(['Message ', el('span', {class: 'mono'}, id.replace(/^(.{24}).{2,}(.{48})$/su, '$1\u2026$2'))], copy('Copy id', id), copy('Copy link', location.href), f.now && steer(f.now, refresh)),
-    el('p', {}, badge(f.state, kinds[f.state]), ' ', trace() && el('strong', {}, where(trace()), '. '), f.now ? waitText(f.now) : stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state],
+    el('p', {}, badge(f.state, kinds[f.state]), ' ', trace() && el('strong', {}, where(trace()), '. '), f.now ? waitText(f.now) : endReasons[f.reason] || stories[f.state === 'dead' && !f.dead.length ? 'gone' : f.state],
       f.runs[0]?.key && muted(' Key: ', f.runs[0].key),
       customer() && [' Customer: ', customerLink(customer(), '#/runs')]),
     progressOf(f.now), unanswered(f.silent || calls.silent), incomplete(f.missing), treePanel(tree), calls.failed && el('p', {class: 'warn'}, 'Cannot show its requests: ', calls.failed),

@@ -2,7 +2,7 @@
 
 /**
  * The answer of /v1/tree.
- * @typedef {'dead' | 'rejected' | 'running' | 'waiting' | 'cancelled' | 'merged' | 'succeeded'} TreeState
+ * @typedef {'dead' | 'rejected' | 'running' | 'waiting' | 'cancelled' | 'merged' | 'succeeded' | 'unknown'} TreeState
  * @typedef {Record<TreeState | 'total', number>} TreeCounts
  * @typedef {{id: string, queue: string, job: string, state: TreeState, attempts: number, error?: string, began: string, ended?: string}} TreeMessage
  * @typedef {{depth: number, queue: string, job: string, state: TreeState, count: number, began: string, ended?: string,
@@ -12,7 +12,7 @@
  */
 
 /** @type {TreeState[]} */
-const treeStates = ['dead', 'rejected', 'running', 'waiting', 'cancelled', 'merged', 'succeeded'];
+const treeStates = ['dead', 'rejected', 'running', 'waiting', 'cancelled', 'merged', 'succeeded', 'unknown'];
 /** @type {Record<string, string>} */
 const stateKinds = kinds;
 // The type checker takes length for the window's number of frames.

@@ -54,6 +54,7 @@ type Operations struct {
 	owners   whose.Owners
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
 	sharedStates sync.Map
+	censuses     peers.Censuses
 }
 
 // ForCommand returns the operations for a command while no host runs.

@@ -28,6 +28,7 @@ type Cohort struct {
 
 	Ended     time.Time // zero until it has ended
 	ClosingID string    `json:"closing_id"` // the id of Then, once it is sent
+	Reason    string    // erased, if Then is gone with its customer
 }
 
 func (c *Cohort) complete() bool { return c.ID != "" && c.State != "" }
@@ -39,7 +40,8 @@ type Member struct {
 	State    string // waiting, succeeded, dead or cancelled
 	Result   []byte
 	Error    string
-	TooLarge bool // the result was not kept
+	TooLarge bool   // the result was not kept
+	Reason   string // erased, if only Number and State are left
 }
 
 type wireCohort struct {
@@ -125,6 +127,7 @@ type wireMember struct {
 	wireResult
 	Number    int
 	ID, State string
+	Reason    string
 	TooLarge  bool `json:"too_large"`
 }
 
@@ -144,7 +147,7 @@ func (c *Client) Members(ctx context.Context, id, state string, each func(Member
 			return err
 		}
 		for _, m := range page.Items {
-			if !each(Member{m.Number, m.ID, m.State, m.bytes(), m.Error, m.TooLarge}) {
+			if !each(Member{m.Number, m.ID, m.State, m.bytes(), m.Error, m.TooLarge, m.Reason}) {
 				return nil
 			}
 		}

@@ -27,6 +27,7 @@ type Status struct {
 	Progress *Progress // nil unless it runs and has reported some
 	Result   []byte    // after a success
 	Error    string    // of its last run
+	Reason   string    // erased or gone, if no run has made it cancelled or unknown
 }
 
 // wireResult is a result as text or, if it is not UTF-8, as bytes.
@@ -39,8 +40,9 @@ type wireResult struct {
 func (r wireResult) bytes() []byte { return append(r.Binary, r.Text...) }
 
 type fate struct {
-	State string `json:"state"`
-	Now   struct {
+	State  string `json:"state"`
+	Reason string `json:"reason"`
+	Now    struct {
 		Progress *struct {
 			Fraction *float64
 			Text     string
@@ -59,7 +61,7 @@ type fate struct {
 func (f *fate) complete() bool { return f.State != "" && (f.State != "succeeded" || len(f.Runs) > 0) }
 
 func (f *fate) status() Status {
-	s := Status{State: f.State}
+	s := Status{State: f.State, Reason: f.Reason}
 	if len(f.Runs) > 0 {
 		s.Error = f.Runs[0].Error
 	}
@@ -86,7 +88,7 @@ func (f *fate) failed() bool {
 	if f.State == "merged" { // only a wait goes on to the other message
 		return f.waited || f.MergedInto == ""
 	}
-	return f.State == "rejected" || f.State == "cancelled"
+	return f.State == "rejected" || f.State == "cancelled" || f.Reason != ""
 }
 
 // query names the message outside the path, where an id such as ".." would get lost.
@@ -156,7 +158,7 @@ func (c *Client) Wait(ctx context.Context, s Sent, onProgress func(Progress)) ([
 		case now.State == "succeeded":
 			return now.Result, nil
 		case f.failed():
-			return nil, fail(ErrFailed, "message %s is %s: %s", s.ID, now.State, or(now.Error, "it has no result"))
+			return nil, fail(ErrFailed, "message %s is %s: %s", s.ID, now.State, or(now.Error, or(now.Reason, "it has no result")))
 		case onProgress != nil && now.Progress != nil && (last == nil || *last != *now.Progress):
 			last = now.Progress
 			onProgress(*last)

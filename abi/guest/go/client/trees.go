@@ -12,6 +12,9 @@ type Tree struct {
 	Ended bool // no message waits or runs
 
 	Total, Waiting, Running, Succeeded, Dead, Rejected, Cancelled, Merged int
+	// Unknown counts the messages that have ended without a record. Reason is then erased or gone.
+	Unknown int
+	Reason  string
 
 	// Failures are up to 100 messages: the dead and rejected ones, and then the ones that wait for a retry.
 	Failures []TreeFailure

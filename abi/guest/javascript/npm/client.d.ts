@@ -72,12 +72,17 @@ export interface Status {
   result?: Result;
   /** Of its last run. */
   error: string;
+  /** Set if no run has made the message cancelled or unknown. It will not run any more. */
+  reason?: "erased" | "gone";
 }
 
 /** The state of everything that follows from a message. */
 export interface Tree extends Record<MemberState | "total" | "running" | "rejected" | "merged", number> {
   /** It is failed as soon as a message is dead or rejected. */
   state: "running" | "failed" | "cancelled" | "succeeded" | "unknown";
+  /** Counts the messages that have ended without a record. */
+  unknown: number;
+  reason?: "erased" | "gone";
   /** No message waits or runs. */
   ended: boolean;
   /** Up to 100 messages: the dead and rejected ones, and then the ones that wait for a retry. */
@@ -116,6 +121,8 @@ export interface Cohort extends Record<MemberState | "total", number> {
   ended: boolean;
   /** The id of `then`, once it is sent. */
   closingId: string;
+  /** Set if `then` is gone with its customer. */
+  reason?: "erased";
 }
 
 export interface Member {
@@ -127,6 +134,8 @@ export interface Member {
   error: string;
   /** The result was not kept. */
   tooLarge: boolean;
+  /** Set if only the number and the state are left. */
+  reason?: "erased";
 }
 
 /**

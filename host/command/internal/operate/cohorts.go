@@ -197,7 +197,8 @@ func printMembers(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSe
 	err := cli.Table(out, "NUMBER STATE JOB ID RESULT", func(add func(...any)) {
 		failed = each(func(part host.Members) error {
 			for _, m := range part.Items {
-				add(m.Number, m.State, cli.OrDash(m.Job), cli.OrDash(m.ID), cli.FirstLine(cmp.Or(causes.Summary(m.Error), m.Error, m.Result, "-")))
+				add(m.Number, m.State, cli.OrDash(m.Job), cli.OrDash(m.ID),
+					cli.FirstLine(cmp.Or(causes.Summary(m.Error), m.Error, m.Result, m.Reason, "-")))
 			}
 			return nil
 		})
@@ -238,6 +239,9 @@ func awaitCohort(ctx context.Context, g *cli.Globals, out io.Writer, s cohortSer
 			err = errors.New("stopped waiting for the cohort")
 		}
 		return cli.Fail(cli.ExitUnreachable, "it goes on; see: guesthand cohorts "+c.ID, err)
+	}
+	if c.Reason != "" {
+		fmt.Fprintln(os.Stderr, "note: the cohort has no closing message, because its customer was erased")
 	}
 	w, noLedger := closingWaiter(ctx, g, s, c.Queue)
 	if c.ClosingID != "" && noLedger != nil {

@@ -108,7 +108,7 @@ func countsLine(c trees.Counts) string {
 		count int
 		state string
 	}{{c.Dead, trees.Dead}, {c.Rejected, trees.Rejected}, {c.Running, trees.Running}, {c.Waiting, trees.Waiting},
-		{c.Cancelled, trees.Stopped}, {c.Merged, trees.Merged}, {c.Succeeded, trees.Succeeded}} {
+		{c.Cancelled, trees.Stopped}, {c.Merged, trees.Merged}, {c.Succeeded, trees.Succeeded}, {c.Unknown, trees.Unknown}} {
 		if n.count > 0 {
 			parts = append(parts, fmt.Sprint(n.count, " ", n.state))
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations/service"
 )
@@ -177,7 +178,7 @@ func (w *waiter) end(ctx context.Context, id string) (*ledger.Row, error) {
 				return answered(id, a), nil
 			}
 		case e := <-endings:
-			lost := errors.Is(e.err, drivers.ErrTooLarge) // a reply would have come before the end
+			lost := errors.Is(e.err, drivers.ErrTooLarge) || errors.Is(e.err, peers.ErrGone) // a reply would have come before the end
 			if e.err == nil || lost || (w.inbox == nil && ctx.Err() == nil) {
 				return e.row, e.err
 			}

@@ -93,23 +93,26 @@ func TestCohortEndsWithoutAnErasedClosingMessage(t *testing.T) {
 }
 
 func TestErasureKeepsToItsLimitAndItsTime(t *testing.T) {
-	featuretest.Run(t, settings+`team = { token = "env:TEAM", roles = ["operate"], queues = ["other"] }`, func(t *testing.T, s *featuretest.Site) {
-		a := s.Start("a")
-		early := openFor(a, t, "eve", "eve 0")
-		s.Pass(5 * time.Second)
-		a.As("TEAM").Call(eraseEve, nil).OK()
-		stagetest.Equal(t, "the members outside the limit", memberList(a, early), []string{"succeeded ID-of-eve0"})
-		open := open(a.Client, cohorts.OpenRequest{Queue: "q"}).ID
-		erasure := cohort.Erasure{Customer: "eve", Until: time.Now(), Covers: func(string, string) bool { return true }}
-		a.Call(eraseEve, nil).OK()
-		late := openFor(a, t, "eve", "eve sleep 10000")
-		stagetest.Must(a.AddMembers(t.Context(), open, cohorts.NewMembers{Messages: []drivers.Message{featuretest.Message("new", "eve", "0")}}))(t)
-		s.Pass(5 * time.Second)
-		stagetest.Equal(t, "a repeated erasure", stagetest.Must(featuretest.Of[cohorts.Cohorts](a).Erase(t.Context(), erasure))(t), cohort.Found{})
-		s.Pass(time.Minute)
-		stagetest.Equal(t, "what the next eve has", []any{memberList(a, late), memberList(a, open), closings(a, late)},
-			[]any{[]string{"succeeded ID-of-eve0"}, []string{"succeeded new"}, 1})
-	})
+	featuretest.Run(t, settings+`team = { token = "env:TEAM", roles = ["operate"], queues = ["other"] }`,
+		func(t *testing.T, s *featuretest.Site) {
+			a := s.Start("a")
+			early := openFor(a, t, "eve", "eve 0")
+			s.Pass(5 * time.Second)
+			a.As("TEAM").Call(eraseEve, nil).OK()
+			stagetest.Equal(t, "the members outside the limit", memberList(a, early), []string{"succeeded ID-of-eve0"})
+			open := open(a.Client, cohorts.OpenRequest{Queue: "q"}).ID
+			erasure := cohort.Erasure{Customer: "eve", Until: time.Now(), Covers: func(string, string) bool { return true }}
+			a.Call(eraseEve, nil).OK()
+			late := openFor(a, t, "eve", "eve sleep 10000")
+			stagetest.Must(a.AddMembers(t.Context(), open,
+				cohorts.NewMembers{Messages: []drivers.Message{featuretest.Message("new", "eve", "0")}}))(t)
+			s.Pass(5 * time.Second)
+			stagetest.Equal(t, "a repeated erasure",
+				stagetest.Must(featuretest.Of[cohorts.Cohorts](a).Erase(t.Context(), erasure))(t), cohort.Found{})
+			s.Pass(time.Minute)
+			stagetest.Equal(t, "what the next eve has", []any{memberList(a, late), memberList(a, open), closings(a, late)},
+				[]any{[]string{"succeeded ID-of-eve0"}, []string{"succeeded new"}, 1})
+		})
 }
 
 func TestErasureOfAClosingMessageForTheCustomersHandler(t *testing.T) {
@@ -119,7 +122,8 @@ func TestErasureOfAClosingMessageForTheCustomersHandler(t *testing.T) {
 		id := open(a.Client, cohorts.OpenRequest{Queue: "q", Then: &api.Message{Job: "eve-close"}}).ID
 		a.Call(eraseEve, nil).OK()
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the cohort", []any{summary(a.Call("GET /v1/cohorts/"+id, nil)), closings(a, id), strings.Contains(stored(s), "eve")},
+		stagetest.Equal(t, "the cohort",
+			[]any{summary(a.Call("GET /v1/cohorts/"+id, nil)), closings(a, id), strings.Contains(stored(s), "eve")},
 			[]any{"done {0 0 0 0 0}", 0, false})
 	})
 }

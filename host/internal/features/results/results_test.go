@@ -198,7 +198,8 @@ func TestErasureAtAllBrokers(t *testing.T) {
 		s.Fail(nil)
 		stagetest.Equal(t, "the erased ends", stagetest.Must(r.EraseShared(t.Context(), erasure))(t), 2)
 		command := s.Command("b")
-		stagetest.Equal(t, "the outcomes", []string{outcome(t, command, sent[0]), outcome(t, command, sent[1])}, []string{"cancelled", "success"})
+		stagetest.Equal(t, "the outcomes", []string{outcome(t, command, sent[0]), outcome(t, command, sent[1])},
+			[]string{"cancelled", "success"})
 	})
 }
 

@@ -179,17 +179,25 @@ func (t *Trees) Tree(ctx context.Context, q Query) (Tree, error) {
 	if err != nil {
 		return Tree{}, err
 	}
-	if f.mark != "" && !f.isTree {
-		if f.Gathered, err = t.withTree(ctx, q, f); err != nil {
+	all, err := t.read(ctx, q, &f)
+	if err != nil {
+		return Tree{}, err
+	}
+	if gone := t.goneOf(ctx, f.mark, all); len(gone) > 0 { // they may have ended just now
+		if f.isTree = false; f.mark == "" {
+			f, err = t.find(ctx, q)
+		}
+		if err == nil {
+			all, err = t.read(ctx, q, &f)
+		}
+		if err != nil {
 			return Tree{}, err
 		}
-	}
-	all := messagesOf(f.Items)
-	if len(f.Items) < maxRuns {
-		all = withUnrun(all, t.handlerOf)
-		all = append(all, t.ofOpenCohorts(ctx, all, &f.Missing)...)
-	} else {
-		f.Missing = append(f.Missing, fmt.Sprintf("the tree has more than %d runs, and this has only the latest", maxRuns))
+		for _, m := range all {
+			if m.State == Waiting && gone[m.suspect()] {
+				m.endAs(Unknown, peers.ReasonGone)
+			}
+		}
 	}
 	switch {
 	case f.mark != "" || f.Items[0].Settlement == "":
@@ -200,10 +208,39 @@ func (t *Trees) Tree(ctx context.Context, q Query) (Tree, error) {
 	}
 	shown := shape(slices.DeleteFunc(all, func(m *message) bool { return !m.visibleTo(q.Caller) }), f.id)
 	shown.Mark, shown.Silent, shown.Missing = f.mark, f.Silent, f.Missing
+	if shown.Unknown > 0 {
+		shown.Missing = append(shown.Missing, "the unknown messages are at no broker, and no host has their ends: "+
+			"they were erased or removed, or their runs are not kept")
+	}
 	if shown.CancelledAt, err = t.cancelled.when(ctx, f.mark, q.Caller); err != nil {
 		shown.Missing = append(shown.Missing, "the store does not say now whether the tree is cancelled")
 	}
 	return shown, nil
+}
+
+// read returns the messages of a tree, and leaves its rows in f.
+func (t *Trees) read(ctx context.Context, q Query, f *found) (all []*message, err error) {
+	if f.mark != "" && !f.isTree {
+		if f.Gathered, err = t.withTree(ctx, q, *f); err != nil {
+			return nil, err
+		}
+	}
+	all = messagesOf(f.Items)
+	if len(f.Items) >= maxRuns {
+		f.Missing = append(f.Missing, fmt.Sprintf("the tree has more than %d runs, and this has only the latest", maxRuns))
+		return all, nil
+	}
+	if q.Ticket != "" && !slices.ContainsFunc(all, func(m *message) bool { return m.ID == q.ID }) {
+		if first, err := t.firstMessage(ctx, q); err != nil {
+			f.Missing = append(f.Missing, "the store does not say now what has become of the first message")
+		} else if first != nil {
+			all = slices.Insert(all, 0, first)
+		}
+	}
+	all = withUnrun(all, t.handlerOf)
+	all = append(all, t.ofOpenCohorts(ctx, all, &f.Missing)...)
+	t.askCohorts(ctx, all)
+	return all, nil
 }
 
 // withTree returns the rows of a message's tree.
@@ -240,17 +277,17 @@ func (t *Trees) ofOpenCohorts(ctx context.Context, all []*message, missing *[]st
 	}
 	waiting, closed := c.Waiting, false
 	for _, m := range all {
-		closed = closed || m.closes == c.ID
+		closed = closed || m.closes == c.ID || (m.ID != "" && m.ID == c.ClosingID)
 		if m.unfinished() {
 			waiting -= m.count
 		}
 	}
 	if waiting > 0 {
-		more = append(more, &message{Message: Message{Queue: c.Queue, State: Waiting, Began: c.Opened}, count: waiting})
+		more = append(more, &message{Message: Message{Queue: c.Queue, State: Waiting, Began: c.Opened}, count: waiting, unsent: true})
 	}
 	if c.Then != "" && !closed {
 		more = append(more, &message{Message: Message{ID: c.ClosingID, Queue: c.Queue, Job: c.Then, State: Waiting, Began: c.Opened},
-			handler: t.handlerOf(c.Queue, c.Then), count: 1})
+			handler: t.handlerOf(c.Queue, c.Then), count: 1, closes: c.ID})
 	}
 	return more
 }

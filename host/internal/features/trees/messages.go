@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 // This file turns the runs of a tree into its messages.
@@ -22,6 +23,7 @@ const (
 	Rejected  = "rejected"
 	Stopped   = string(abi.Cancelled)
 	Merged    = ledger.Merged
+	Unknown   = "unknown" // it has ended, but no host knows how
 )
 
 // Message is a message of a tree. ID, Queue and Job are "" if it has not run, and its parent's run has only counted it.
@@ -31,7 +33,8 @@ type Message struct {
 	Job      string    `json:"job"` // as the message names it
 	State    string    `json:"state"`
 	Attempts int       `json:"attempts"`
-	Error    string    `json:"error,omitempty"` // of its last run, unless that has succeeded
+	Error    string    `json:"error,omitempty"`  // of its last run, unless that has succeeded
+	Reason   string    `json:"reason,omitempty"` // "erased" or "gone", if no run has made it cancelled or unknown
 	Began    time.Time `json:"began"`
 	Ended    time.Time `json:"ended,omitzero"`
 }
@@ -46,6 +49,7 @@ type message struct {
 	links             []*ledger.Links
 	// sender is set if only its parent's run knows of the message, and has not noted its job.
 	sender *message
+	unsent bool // its cohort still has it, or has not counted it yet
 }
 
 func (m *message) unfinished() bool { return m.State == Waiting || m.State == Running }
@@ -156,8 +160,8 @@ func withUnrun(all []*message, handlerOf func(queue, job string) string) []*mess
 			}
 		}
 		for _, id := range opened {
-			if !closed[id] {
-				unrun(Message{}, 1)
+			if !closed[id] && !ids[cohort.ClosingID(id)] { // a message that a host only holds does not say what it closes
+				unrun(Message{}, 1).closes = id
 			}
 		}
 		if left := len(named) + len(opened) + counted - children[m.ID]; left > 0 {

@@ -87,8 +87,8 @@ func TestCountsAndStatesOfATree(t *testing.T) {
 		}
 		return shape(all, "")
 	}
-	stagetest.Equal(t, "the counts", of(Dead, Rejected, Running, Waiting, Stopped, Merged, Succeeded).Counts,
-		Counts{28, 1, 2, 3, 4, 5, 6, 7})
+	stagetest.Equal(t, "the counts", of(Dead, Rejected, Running, Waiting, Stopped, Merged, Succeeded, Unknown).Counts,
+		Counts{36, 1, 2, 3, 4, 5, 6, 7, 8})
 	for states, want := range map[string]string{
 		"":                   "unknown false 0",
 		"succeeded merged":   "succeeded true 0",

@@ -19,17 +19,16 @@ const (
 	maxInGroup   = 10
 )
 
-// The states of a tree that no message has.
-const (
-	Failed  = "failed"
-	Unknown = "unknown"
-)
+// Failed is the state of a tree that no message has.
+const Failed = "failed"
 
 // Tree is everything that follows from a message, within the caller's limit.
 type Tree struct {
 	Mark string `json:"tree"` // "" for a single message that has none
 	// State is failed as soon as a message is dead or rejected. Otherwise it is running, cancelled, succeeded or unknown.
 	State string `json:"state"`
+	// Reason is that of a message which has one.
+	Reason string `json:"reason,omitempty"`
 	// Ended is true if no message waits or runs.
 	Ended       bool      `json:"ended"`
 	CancelledAt time.Time `json:"cancelled_at,omitzero"`
@@ -42,7 +41,7 @@ type Tree struct {
 	// Groups has each group before those below it. MoreGroups counts the ones that are left out.
 	Groups     []Group `json:"groups"`
 	MoreGroups int     `json:"more_groups,omitempty"`
-	// Silent and Missing are as in a list of runs. A message whose runs are missing looks as if it were waiting.
+	// Silent and Missing are as in a list of runs.
 	Silent  []string `json:"silent,omitempty"`
 	Missing []string `json:"missing,omitempty"`
 }
@@ -57,6 +56,7 @@ type Counts struct {
 	Cancelled int `json:"cancelled"`
 	Merged    int `json:"merged"`
 	Succeeded int `json:"succeeded"`
+	Unknown   int `json:"unknown"`
 }
 
 func (c *Counts) add(m *message) {
@@ -74,6 +74,8 @@ func (c *Counts) add(m *message) {
 		c.Cancelled += m.count
 	case Merged:
 		c.Merged += m.count
+	case Unknown:
+		c.Unknown += m.count
 	default:
 		c.Succeeded += m.count
 	}
@@ -89,6 +91,8 @@ func (c *Counts) state() string {
 		return Running
 	case c.Cancelled > 0:
 		return Stopped
+	case c.Unknown > 0:
+		return Unknown
 	}
 	return Succeeded
 }
@@ -124,6 +128,7 @@ func shape(all []*message, id string) Tree {
 		}
 		t.Jobs[jobs[[2]string{m.Queue, m.Job}]-1].add(m)
 		t.add(m)
+		t.Reason = cmp.Or(t.Reason, m.Reason)
 		if m.failed() {
 			t.Failures = append(t.Failures, m.Message)
 		}

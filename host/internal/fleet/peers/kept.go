@@ -132,8 +132,8 @@ func (l Lookup) isAbout(m *kept.Label, queue, handler string, at time.Time) bool
 	return queue == m.Queue && handler == l.handlerOf(m) && (m.Unique() || sinceItsSend)
 }
 
-// Unfinished returns where a message runs or waits, according to the hosts. It does not search the broker,
-// so it costs the same behind any backlog.
+// Unfinished returns where a message runs or waits, according to the hosts. It does not search the broker for a
+// message that no host knows.
 func (l Lookup) Unfinished(ctx context.Context, m *kept.Label) (ask.Gathered[worker.Waiting], error) {
 	all, err := l.allKnown(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID})
 	if err != nil && !errors.Is(err, ErrNoLedger) {

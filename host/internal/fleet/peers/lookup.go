@@ -24,6 +24,8 @@ type Lookup struct {
 	Pauses func() (*worker.Pauses, error)
 	Owners whose.Owners
 	Ends   *Ends // nil if no host runs
+	// Censuses may be nil. No message then counts as gone.
+	Censuses *Censuses
 	// Kept returns the store that has the results of a queue, or nil.
 	Kept func(queue string) *kept.Store
 	// Older reports whether a host of an older version, which keeps no results, takes messages of the queue.

@@ -25,7 +25,7 @@ const defaultWaiting = 100
 // Waiting asks the brokers.
 func (l Lookup) Waiting(ctx context.Context, f ledger.Filter) ([]worker.Waiting, error) {
 	all, err := l.known(ctx, f)
-	if err != nil || f.ID == "" || len(all) > 0 {
+	if all = l.withoutGone(ctx, all); err != nil || f.ID == "" || len(all) > 0 {
 		return all, err
 	}
 	last, err := l.last(ctx, f.Queue, f.Job, []string{f.ID}, 1)
@@ -51,6 +51,7 @@ func (l Lookup) allKnown(ctx context.Context, f ledger.Filter) (ask.Gathered[wor
 		return all, err
 	}
 	all.Items, err = l.latest(ctx, append(all.Items, own...))
+	all.Items = l.withoutGone(ctx, all.Items)
 	return all, err
 }
 

@@ -27,7 +27,8 @@ type Erasure struct {
 	StoreOf func(queue string) *Store
 }
 
-// erasedEnd stands in for the end of an erased message, so that its sender stops waiting. Only its key, which is a digest, tells whose it is.
+// erasedEnd stands in for the end of an erased message, so that its sender stops waiting. Only its key, which is a digest, tells
+// whose it is.
 func erasedEnd(r Ref, late bool) End {
 	return End{Ref: r, Erased: true, Late: late, Row: ledger.Row{Outcome: string(abi.Cancelled), Code: -1, Settlement: ledger.Acked,
 		Error: "its customer was erased", Finished: time.Now()}}

@@ -155,7 +155,7 @@ func (q *queue) held(f ledger.Filter, ids map[string]bool) (here, back []Waiting
 // describe describes a message that this host holds.
 func (q *queue) describe(d *delivery) Waiting {
 	w := Waiting{ID: d.ID, Queue: q.Name, Job: q.route(d.Job), Attempt: d.Carry.Attempt() - 1, Failures: d.Carry.Failures,
-		Delays: d.Carry.Delays, Here: true, Worker: q.worker.Name, Since: waitsSince(d.Delivery), Ticket: ticketOf(d.Delivery)}
+		Delays: d.Carry.Delays, Here: true, Worker: q.worker.Name, Since: waitsSince(d.Delivery), Ticket: TicketOf(d.Delivery)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.running != nil {
@@ -241,7 +241,8 @@ func UnfinishedRow(w Waiting, d *drivers.Delivery) ledger.Row {
 	return row
 }
 
-func ticketOf(d *drivers.Delivery) string {
+// TicketOf returns the ticket of a message, or "".
+func TicketOf(d *drivers.Delivery) string {
 	ticket, _ := d.Headers.Get(abi.HeaderTicket)
 	return ticket
 }
@@ -250,7 +251,7 @@ func ticketOf(d *drivers.Delivery) string {
 func AtBroker(c config.Queue, d *drivers.Delivery) Waiting {
 	w := Waiting{ID: d.ID, Queue: c.Name, Job: c.Route(d.Job), Attempt: d.Carry.Attempt() - 1,
 		Failures: d.Carry.Failures, Delays: d.Carry.Delays, Why: WhyTurn, Until: d.NotBefore.UTC(), Since: waitsSince(d),
-		Ticket: ticketOf(d)}
+		Ticket: TicketOf(d)}
 	if n := len(d.Carry.Errors); n > 0 {
 		w.Error = d.Carry.Errors[n-1].Text
 	}

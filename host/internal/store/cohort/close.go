@@ -24,7 +24,10 @@ type ending struct {
 	Sent    bool      `json:"sent,omitempty"`
 }
 
-func (h *head) closingID() string { return h.ID + ".end" }
+// ClosingID returns the id of a cohort's closing message.
+func ClosingID(cohort string) string { return cohort + ".end" }
+
+func (h *head) closingID() string { return ClosingID(h.ID) }
 
 // ticket tells the closing message from that of a cohort that has had the same id, and was deleted.
 func (l life) ticket() string { return l.key("end", "1") }

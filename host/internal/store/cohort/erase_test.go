@@ -49,7 +49,8 @@ func TestErasureOfLargeResultsSurvivesAKillAtEachWrite(t *testing.T) {
 				want := make([]cohort.Member, 2)
 				for i, size := range []int{10, 100_000} { // both are in one blob, of which the second fills several parts
 					name := customers[i]
-					d := cohort.Details{ID: "ID-of-" + name, Result: []byte(strings.Repeat(name[:3], size)), Customer: name, Sent: now.UnixMilli()}
+					d := cohort.Details{ID: "ID-of-" + name, Result: []byte(strings.Repeat(name[:3], size)),
+						Customer: name, Sent: now.UnixMilli()}
 					ends = append(ends, cohort.End{Ref: w.ref(i, 0), State: cohort.Succeeded, Details: d})
 					if want[i] = (cohort.Member{Number: i, State: "succeeded", Reason: "erased"}); name == "acme" {
 						want[i] = cohort.Member{Number: i, State: "succeeded", ID: d.ID, Result: string(d.Result)}
@@ -78,9 +79,11 @@ func TestErasureOfWhatOlderHostsHaveCounted(t *testing.T) {
 		h := w.erasing(now)
 		h.start(cohort.Settings{}, 2)
 		for i, job := range []string{"eve", "work"} {
-			must(0, h.Count(t.Context(), []cohort.End{{Ref: w.ref(i, 0), State: cohort.Dead, Details: cohort.Details{Job: job, Error: "of-" + job}}})[0])
+			must(0, h.Count(t.Context(), []cohort.End{{Ref: w.ref(i, 0), State: cohort.Dead,
+				Details: cohort.Details{Job: job, Error: "of-" + job}}})[0])
 		}
-		if got, want := must(h.eraseEve(now)), (cohort.Found{Results: 1, Unowned: true}); got != want || w.has("of-eve") || !w.has("of-work") {
+		got, want := must(h.eraseEve(now)), cohort.Found{Results: 1, Unowned: true}
+		if got != want || w.has("of-eve") || !w.has("of-work") {
 			t.Errorf("Erase() = %+v, want %+v, and only the error of eve's handler gone", got, want)
 		}
 	})
@@ -92,7 +95,8 @@ func TestErasedMembersThatWereNotSentAreHeldBack(t *testing.T) {
 		h := w.host()
 		h.open(cohort.Settings{})
 		h.writes.Store(2) // the messages and the head
-		if _, err := h.Add(t.Context(), id, cohort.Addition{Seal: true, Messages: append(messages(1), &cohort.Message{Queue: "q", Job: "eve"})}); err == nil {
+		if _, err := h.Add(t.Context(), id, cohort.Addition{Seal: true,
+			Messages: append(messages(1), &cohort.Message{Queue: "q", Job: "eve"})}); err == nil {
 			t.Fatal("the host has sent the members before its kill")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

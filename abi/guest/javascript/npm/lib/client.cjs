@@ -106,10 +106,10 @@ class Client extends Backend {
     for (;;) {
       const asked = performance.now();
       const wait = Math.min(onProgress ? shortPoll : longPoll, deadline - asked);
-      const { state, result, error, progress } = await this.#status(message, wait, deadline, true);
+      const { state, result, error, progress, reason } = await this.#status(message, wait, deadline, true);
       if (result) return result;
-      if (["dead", "rejected", "cancelled", "merged"].includes(state)) {
-        throw new ClientError("failed", `message ${message.id} is ${state}: ${error || "it has no result"}`);
+      if (["dead", "rejected", "cancelled", "merged"].includes(state) || reason) {
+        throw new ClientError("failed", `message ${message.id} is ${state}: ${error || reason || "it has no result"}`);
       }
       if (progress && JSON.stringify(progress) !== last) {
         last = JSON.stringify(progress);

@@ -149,6 +149,7 @@ function readStatus(fate, waitsLater) {
     progress: progress && { fraction: progress.fraction ?? null, text: progress.text ?? "" },
     result: fate.state === "succeeded" ? readResult(fate.runs[0]) : undefined,
     error: fate.runs[0]?.error || fate.dead[0]?.reason || "",
+    reason: fate.reason,
   };
 }
 
@@ -159,7 +160,7 @@ function readStatus(fate, waitsLater) {
 function readCohort(answer) {
   const { id, queue, total, waiting, succeeded, dead, cancelled, closing_id: closingId = "" } = answer;
   const state = required(answer, "state");
-  return { id, queue, state, total, waiting, succeeded, dead, cancelled, closingId, ended: "ended" in answer };
+  return { id, queue, state, total, waiting, succeeded, dead, cancelled, closingId, ended: "ended" in answer, reason: answer.reason };
 }
 
 /**
@@ -168,7 +169,7 @@ function readCohort(answer) {
  */
 function readMember(answer) {
   const { number, id = "", state, error = "", too_large: tooLarge = false } = answer;
-  return { number, id, state, error, tooLarge, result: readResult(answer) };
+  return { number, id, state, error, tooLarge, result: readResult(answer), reason: answer.reason };
 }
 
 /**
@@ -178,7 +179,8 @@ function readMember(answer) {
 function readTree(answer) {
   const { ended, total, waiting = 0, running = 0, succeeded = 0, dead = 0, rejected = 0, cancelled = 0, merged = 0, silent = [], missing = [] } = answer;
   const failures = required(answer, "failures").map((/** @type {Answer} */ { queue, job, id, state, error = "" }) => ({ queue, job, id, state, error }));
-  return { state: required(answer, "state"), ended, total, waiting, running, succeeded, dead, rejected, cancelled, merged, failures, silent, missing };
+  const counts = { total, waiting, running, succeeded, dead, rejected, cancelled, merged, unknown: answer.unknown ?? 0 };
+  return { state: required(answer, "state"), reason: answer.reason, ended, ...counts, failures, silent, missing };
 }
 
 module.exports = {

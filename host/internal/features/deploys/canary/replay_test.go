@@ -12,7 +12,8 @@ import (
 )
 
 func (tr *trial) replayed() *journey {
-	return &journey{tr, drivers.Delivery{Headers: drivers.Header{abi.HeaderReplays: {"1"}}, Carry: drivers.Carry{Tally: drivers.Tally{Prior: 3}}}}
+	return &journey{tr, drivers.Delivery{Headers: drivers.Header{abi.HeaderReplays: {"1"}},
+		Carry: drivers.Carry{Tally: drivers.Tally{Prior: 3}}}}
 }
 
 func TestReplayGoesToTheCanary(t *testing.T) {

@@ -135,8 +135,8 @@ class Client(Backend):
             now = self._status(sent, min(SHORT_POLL if on_progress else LONG_POLL, deadline - asked), deadline, True)
             if now.result is not None:
                 return now.result
-            if now.state in ("dead", "rejected", "cancelled", "merged"):
-                raise Failed(f"message {sent.id} is {now.state}: {now.error or 'it has no result'}")
+            if now.state in ("dead", "rejected", "cancelled", "merged") or now.reason:
+                raise Failed(f"message {sent.id} is {now.state}: {now.error or now.reason or 'it has no result'}")
             if on_progress and now.progress and now.progress != last:
                 last = now.progress
                 on_progress(last)

@@ -82,6 +82,7 @@ class Status:
     progress: Progress | None
     result: Result | None  # after a success
     error: str  # of its last run
+    reason: str = ""  # erased or gone, if no run has made it cancelled or unknown
 
 
 @dataclass
@@ -98,6 +99,7 @@ class Cohort:
     cancelled: int
     ended: bool
     closing_id: str  # the id of the message `then`, once it is sent
+    reason: str = ""  # erased, if `then` is gone with its customer
 
 
 @dataclass
@@ -110,6 +112,7 @@ class Member:
     result: Result
     error: str
     too_large: bool  # the result was not kept
+    reason: str = ""  # erased, if only the number and the state are left
 
 
 @dataclass
@@ -140,14 +143,16 @@ class Tree:
     failures: list[TreeFailure]  # up to 100: the dead and rejected ones, and then the ones that wait for a retry
     silent: list[str]  # the hosts that did not answer
     missing: list[str]  # other reasons why the counts may be wrong
+    unknown: int = 0  # the messages that have ended without a record
+    reason: str = ""  # why: erased or gone
 
 
 def read_tree(wire: Wire) -> Tree:
-    counts = ("total", "waiting", "running", "succeeded", "dead", "rejected", "cancelled", "merged")
+    counts = ("total", "waiting", "running", "succeeded", "dead", "rejected", "cancelled", "merged", "unknown")
     return Tree(
         state=wire["state"], ended=wire["ended"], **{name: wire.get(name, 0) for name in counts},
         failures=[TreeFailure(m["queue"], m["job"], m["id"], m["state"], m.get("error", "")) for m in wire["failures"]],
-        silent=wire.get("silent", []), missing=wire.get("missing", []),
+        silent=wire.get("silent", []), missing=wire.get("missing", []), reason=wire.get("reason", ""),
     )
 
 
@@ -241,18 +246,21 @@ def read_status(wire: Wire) -> Status:
         progress=None if progress is None else Progress(progress.get("fraction"), progress.get("text", "")),
         result=_result(runs[0]) if state == "succeeded" else None,
         error=(runs and runs[0]["error"]) or (dead and dead[0]["reason"]) or "",
+        reason=wire.get("reason", ""),
     )
 
 
 def read_cohort(wire: Wire) -> Cohort:
     names = "id", "queue", "state", "total", "waiting", "succeeded", "dead", "cancelled"
-    return Cohort(**{name: wire[name] for name in names}, ended="ended" in wire, closing_id=wire.get("closing_id", ""))
+    texts = {name: wire.get(name, "") for name in ("closing_id", "reason")}
+    return Cohort(**{name: wire[name] for name in names}, ended="ended" in wire, **texts)
 
 
 def read_members(wire: Wire) -> tuple[list[Member], int]:
     """Returns a page of members, and the number at which the next page begins, or 0."""
     members = [
-        Member(m["number"], m.get("id", ""), m["state"], _result(m), m.get("error", ""), m.get("too_large", False))
+        Member(m["number"], m.get("id", ""), m["state"], _result(m), m.get("error", ""), m.get("too_large", False),
+               m.get("reason", ""))
         for m in wire["items"]
     ]
     return members, wire.get("next", 0)

@@ -1,0 +1,77 @@
+package trees_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/features/trees"
+	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+)
+
+func endOf(h *featuretest.Host, query string) string {
+	got := treeOf(h.Client, query)
+	return fmt.Sprint(got.State, " ", got.Reason, " ", got.Ended, " ", got.Unknown, "/", got.Total)
+}
+
+func TestErasedMessagesDoNotKeepATreeRunning(t *testing.T) {
+	for _, tc := range []struct {
+		head, payload string
+		n             int // over 50 are only counted
+	}{{"", succeeds, 1}, {"", dies, 1}, {"", sleeps, 1}, {"\nDelay: 1h", succeeds, 1}, {"", succeeds, 60}} {
+		featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+			s.Restless("the other tree goes on")
+			a, m := s.Start("a"), sending("m", succeeds)
+			for range tc.n {
+				m.Payload = append(m.Payload, hosttest.Op('s', "q job\nCustomer: eve"+tc.head, 0, tc.payload)...)
+			}
+			a.Put(m, sending("another", sleeps, "later")) // the queue is never empty
+			s.Pass(5 * time.Second)
+			a.Call("DELETE /v1/customers/eve", nil).OK()
+			stagetest.Equal(t, fmt.Sprint("the tree with ", tc), endOf(a, "id=m"), fmt.Sprint("unknown gone true ", tc.n, "/", tc.n+2))
+			stagetest.Equal(t, "the other tree", endOf(a, "id=another"), "running  false 0/3")
+		})
+	}
+}
+
+func TestTreeOfAnErasedFirstMessageEnds(t *testing.T) {
+	for payload, want := range map[string]string{sleeps: "cancelled erased true 0/1", succeeds: "unknown erased true 1/1"} {
+		featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+			a := s.Start("a")
+			q := trees.Query{ID: "m", Queue: "q", Job: "job", Ticket: a.Put(featuretest.Message("m", "eve", payload))[0].Ticket}
+			s.Pass(5 * time.Second)
+			a.Call("DELETE /v1/customers/eve", nil).OK()
+			stagetest.Equal(t, "the tree", endOf(a, q.Values().Encode()), want)
+		})
+	}
+}
+
+func TestTreeEndsWhenTheHostOfItsLastRunHasLeft(t *testing.T) {
+	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		a.Put(sending("m", "later"))
+		s.Pass(5 * time.Second)
+		a.Stop()
+		b := s.Start("b")
+		s.Pass(61 * time.Minute)
+		b.Stop()
+		stagetest.Equal(t, "the tree", endOf(s.Start("a"), "id=m"), "unknown gone true 1/2")
+	})
+}
+
+func TestClosingMessageWaitsInItsCohortUntilItIsErased(t *testing.T) {
+	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		id := stagetest.Must(a.OpenCohort(t.Context(), host.NewCohort{Queue: "q", Then: featuretest.Message("", "eve", succeeds)}))(t).ID
+		stagetest.Must(a.AddMembers(t.Context(), id,
+			host.NewMembers{Messages: []drivers.Message{featuretest.Message("m", "", succeeds)}}))(t)
+		s.Pass(5 * time.Minute)
+		stagetest.Equal(t, "the tree of the open cohort", endOf(a, "id=m"), "running  false 0/2")
+		a.Call("DELETE /v1/customers/eve", nil).OK()
+		stagetest.Equal(t, "the tree has ended", treeOf(a.Client, "id=m").Ended, true)
+	})
+}
