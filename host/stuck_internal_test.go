@@ -21,7 +21,6 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
-	"github.com/guesthand/guesthand/host/internal/features/trees"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -204,9 +203,13 @@ func newWard(t *testing.T, more string, f fault) *ward {
 	// Run would also watch the plug-in directory, and that keeps the clock of a bubble from moving.
 	var running sync.WaitGroup
 	running.Go(func() { h.ops.Worker.Run(t.Context()) })
+	// Messages wait until the host has read what is cancelled or erased.
+	running.Go(func() {
+		_ = h.ops.Lists.Refresh(t.Context()) // as in Run: a list that fails has its last copy
+		h.ops.Lists.Run(t.Context())
+	})
 	for _, p := range h.Features() {
-		switch p.Value.(type) {
-		case *trees.Trees, *customers.Customers: // messages wait until these have read what is cancelled or erased
+		if _, ok := p.Value.(*customers.Customers); ok {
 			running.Go(func() {
 				if err := p.Run(t.Context()); err != nil {
 					t.Error(err)
