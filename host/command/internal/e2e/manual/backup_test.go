@@ -24,8 +24,8 @@ func TestDocumentedBackup(t *testing.T) {
 	}
 	local := strings.NewReplacer("/var/lib/guesthand", "data")
 	shop := sitetest.NewShop(t, "charge sleep=72h mail", nil)
-	shop.ExpectError("plugin refused")
 	s := sitetest.NewDurableSite(t, sitetest.Embedded, shop, `key = "file:store.key"`, "", "[store]", "")
+	s.ExpectError("journal.key is missing")
 	p := s.Start()
 	id := s.SendTo("q", "order", "7")
 	hosttest.Eventually(t, 5*sitetest.Patience, "the message to sleep", func() bool { return len(s.Runs("--id", id)) == 1 })
