@@ -39,6 +39,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 )
@@ -140,7 +141,7 @@ type Directory struct {
 
 	// report is held from a change of state until the change is logged and OnChange has returned,
 	// so that changes are reported in order. Lock it before mu.
-	report sync.Mutex
+	report chans.Mutex
 
 	mu       sync.Mutex
 	jobs     map[string]*job

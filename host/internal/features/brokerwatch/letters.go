@@ -2,11 +2,11 @@ package brokerwatch
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
@@ -20,7 +20,7 @@ type letters struct {
 	gauge *fill.Gauge
 	died  atomic.Int64 // on this host, since the last count
 
-	mu      sync.Mutex // held while the broker counts
+	mu      chans.Mutex // held while the broker counts
 	size    drivers.BucketSize
 	counted time.Time
 }

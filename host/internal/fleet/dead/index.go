@@ -2,12 +2,12 @@ package dead
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/limit"
 )
 
@@ -18,7 +18,7 @@ type Index struct {
 	queue string
 	known atomic.Pointer[Known]
 
-	mu      sync.Mutex
+	mu      chans.Mutex
 	by      limit.Key      // the configured key that names a message's customer, as groups uses it
 	groups  *causes.Groups // the causes of all letters up to the entry in the field after
 	after   string         // the entry that was read last

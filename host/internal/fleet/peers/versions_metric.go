@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 )
 
@@ -49,7 +49,7 @@ type splitCount struct {
 	others ask.Peers
 	own    func() Report
 
-	mu             sync.Mutex // guards what follows
+	mu             chans.Mutex // guards what follows
 	hashes         []string
 	changed, asked time.Time
 	jobs           int

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/operations"
@@ -76,7 +77,7 @@ type HandlerOverview struct {
 // stateCache keeps the brokers' answers for a moment, so that many open pages and scrapers cost brokers no more
 // than one.
 type stateCache struct {
-	mu     sync.Mutex
+	mu     chans.Mutex
 	asked  time.Time
 	queues []operations.QueueStatus
 	away   map[string]error // brokers that did not answer

@@ -8,11 +8,11 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
@@ -49,7 +49,7 @@ type Counters struct {
 
 // shard has this host's copies of some counters. They count in place of a store that is missing, full or away.
 type shard struct {
-	mu             sync.Mutex // held during requests too, so that the runs of one host do not compete at the store
+	mu             chans.Mutex // held during requests too, so that the runs of one host do not compete at the store
 	recent, former map[string]counter
 }
 

@@ -6,8 +6,9 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
@@ -42,10 +43,13 @@ type counting struct {
 	own     counter  // on the disk
 	shared  *counter // in the store; nil without [store] handlers
 
-	// storing is held for writing while usage is on its way from the meter to its bucket, so that no reader misses it.
-	storing     sync.RWMutex
+	// storing is held whole while usage is on its way from the meter to its bucket, so that no reader misses it. A reader takes one part.
+	storing     *semaphore.Weighted
 	lastCounted string // the job whose counts were stored last; only storeSomeUsage uses it
 }
+
+// maxReaders is the size of counting.storing.
+const maxReaders = 1 << 20
 
 func (cs *counting) counter(deployed bool) counter {
 	if deployed {
@@ -124,13 +128,12 @@ func (cs *counting) storeSomeUsage(ctx context.Context, most int) error {
 	next, _ := slices.BinarySearch(others, cs.lastCounted+"\x00")
 	others = slices.Concat(others[next:], others[:next])[:min(most, len(others))]
 	for _, job := range append(durable, others...) {
-		if ctx.Err() != nil { // the disk does not look at it
-			return ctx.Err()
+		if err := cs.storing.Acquire(ctx, maxReaders); err != nil {
+			return err
 		}
 		cs.lastCounted = job
-		cs.storing.Lock()
 		err := cs.storeUsage(ctx, job)
-		cs.storing.Unlock()
+		cs.storing.Release(maxReaders)
 		if err != nil {
 			return err
 		}
@@ -140,8 +143,10 @@ func (cs *counting) storeSomeUsage(ctx context.Context, most int) error {
 
 // usageOf returns the usage of a job's modules: from the store, from this host's files, and what is not stored yet.
 func (cs *counting) usageOf(ctx context.Context, job string) (usage.Modules, error) {
-	cs.storing.RLock()
-	defer cs.storing.RUnlock()
+	if err := cs.storing.Acquire(ctx, 1); err != nil {
+		return usage.Modules{}, err
+	}
+	defer cs.storing.Release(1)
 	all, _, err := cs.own.read(ctx, job)
 	all.Modules.AddAll(cs.usage.Peek(job))
 	if cs.shared != nil {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
@@ -29,7 +31,8 @@ func TestDurableMessagesKeepTheirVersions(t *testing.T) {
 		"a dead letter can still be resumed": {ago(100 * day), usage.Usage{Runs: 1, Wakes: ago(6 * day)}, true},
 	} {
 		cs := &counting{config: func() *config.Config { return c }, log: slog.New(slog.DiscardHandler), usage: new(usage.Meter),
-			own: counter{bucket: &shippingtest.Bucket{}, keys: seal.Keys{nil}}}
+			storing: semaphore.NewWeighted(maxReaders),
+			own:     counter{bucket: &shippingtest.Bucket{}, keys: seal.Keys{nil}}}
 		cs.usage.GiveBack("job", usage.Modules{"digest": tc.used})
 		r := record.Record{Job: "job", Versions: []record.Version{{Number: 1, Digest: "digest", Left: tc.left}}}
 		cs.trim(t.Context(), &r, 0)

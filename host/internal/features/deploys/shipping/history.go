@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/store/filebucket"
@@ -18,8 +19,8 @@ type history struct {
 	files   *filebucket.Bucket
 	changed func(job string)
 
-	writing sync.Mutex // is held for a whole change
-	mu      sync.Mutex // guards records
+	writing chans.Mutex // is held for a whole change
+	mu      sync.Mutex  // guards records
 	records map[string]record.Record
 }
 

@@ -45,6 +45,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
@@ -192,7 +194,7 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 	s.publisher = publisher{log: s.log, store: s.store, history: &s.history, contents: s.contents, gauges: &s.gauges,
 		clearValues: o.ClearValues, lost: map[string]bool{}}
 	s.counts = counting{config: s.config, log: s.log, usage: &s.Usage, records: &s.records, gauges: &s.gauges,
-		own: counter{bucket: bucketIn(c, "counts"), keys: seal.Keys{nil}}, shared: sharedCounts}
+		storing: semaphore.NewWeighted(maxReaders), own: counter{bucket: bucketIn(c, "counts"), keys: seal.Keys{nil}}, shared: sharedCounts}
 	s.jobs = following{log: s.log, plugins: s.Plugins, canaries: s.canaries, table: &s.Canaries, contents: s.contents, records: &s.records,
 		notes: bucketIn(c, "served"), wake: make(chan struct{}, 1), marked: map[string]bool{}, all: map[string]*job{},
 		watched: map[string]bool{}, served: map[string]record.Version{}, editions: map[string]int{}, opened: time.Now()}

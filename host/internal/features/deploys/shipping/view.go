@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -159,7 +159,7 @@ func (s *Shipper) Troubles() (all []Trouble) {
 
 // audit limits how often Audit reads the store.
 type audit struct {
-	sync.Mutex
+	chans.Mutex
 	last time.Time
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -50,9 +51,9 @@ type Book struct {
 	last    entry
 	lastSum *Use
 
-	writing sync.Mutex // guards what follows
-	draft   *draft     // nil until something is used on a day
-	outlets []*outlet  // the directory first, so that a slow store cannot delay it
+	writing chans.Mutex // guards what follows
+	draft   *draft      // nil until something is used on a day
+	outlets []*outlet   // the directory first, so that a slow store cannot delay it
 
 	restored atomic.Bool // a store has lost something since tend last compared it with the directory
 }

@@ -15,10 +15,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/limit"
@@ -84,7 +84,7 @@ type Store struct {
 // shard is the lock and the cache for the keys whose digest has the same first byte.
 type shard struct {
 	// mu keeps the slots of one host from making each other's compare-and-set fail.
-	mu sync.Mutex
+	mu chans.Mutex
 	// key and value cache the entry that the last update read and did not change. value is nil if nothing is cached.
 	key, value []byte
 }
