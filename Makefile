@@ -196,6 +196,12 @@ soak-merge: ## unique messages on every broker, debounced ones while hosts are k
 soak-model: ## compare random sends, cancels, replays and kills with a model of the guarantees; GUESTHAND_TEST_SEED repeats a run
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestGuarantees$$' -v $(E2E)/fleet
 
+soak-swarm: ## try new combinations of features, acts and faults for T=30m, in simulated time and on NATS, Redis and PostgreSQL
+	@found=$$(.make/brokers nats postgres redis); eval "$$found"; export GUESTHAND_SWARM_FOR=$(or $(T),30m); \
+		go test -count=1 -timeout 0 -run '^TestNewSeeds$$/memory' -v $(E2E)/swarm & simulated=$$!; \
+		go test -count=1 -timeout 0 -parallel 3 -run '^TestNewSeeds$$/(nats|redis|postgres)' -v $(E2E)/swarm; real=$$?; \
+		wait $$simulated && exit $$real
+
 soak-cohorts: ## 20,000 members of a cohort on three hosts through 30 kills, on four brokers
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestCohortUnderKills$$' -v $(E2E)/fleet
 

@@ -97,6 +97,12 @@ type pipes struct {
 	once   sync.Once
 }
 
+// Listen returns a listener that works in a bubble, and a client whose requests all arrive there.
+func Listen() (net.Listener, *http.Client) {
+	p := newPipes()
+	return p, p.client()
+}
+
 func newPipes() *pipes { return &pipes{conns: make(chan net.Conn), closed: make(chan struct{})} }
 
 func (p *pipes) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7070} }

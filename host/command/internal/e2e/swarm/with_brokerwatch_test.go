@@ -1,0 +1,65 @@
+package swarm_test
+
+import (
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/store/problems"
+)
+
+// problem is an item of GET /v1/problems.
+type problem struct {
+	Kind problems.ProblemKind
+	Text string
+}
+
+func (w *world) problemsOf(kind problems.ProblemKind) []problem {
+	return where(read[list[problem]](w.call("GET /v1/problems", nil)).Items, func(p problem) bool { return p.Kind == kind })
+}
+
+// twoBeats is a time in which each host has raised the broker's pulse, or seen that another host has.
+const twoBeats = 11 * time.Second
+
+// withRestores takes the broker back to a backup. The manual promises little unless running hosts notice that, so some run,
+// without other faults, from shortly before a restore until shortly after it. The bans stay, and so the other features check that the
+// restore has not undone them.
+func withRestores(w *world) feature {
+	var restore func()
+	var backedUp time.Time
+	next := func() {
+		if restore == nil {
+			if w.broker.backUp != nil {
+				w.note("a backup is taken")
+				backedUp, restore = time.Now(), w.broker.backUp()
+			}
+			return
+		}
+		w.awaitQuiet()
+		time.Sleep(twoBeats)
+		w.note("the broker is restored to %s", w.clock(backedUp))
+		for _, b := range where(w.bans, func(b *ban) bool { return b.why == cancellation }) {
+			b.lift() // a message that was dropped at the broker has left no mark
+		}
+		if w.broker.outage {
+			for _, m := range w.hosts {
+				m.lose(0, 5*time.Second)
+			}
+		}
+		restore()
+		w.restores, restore = append(w.restores, span{backedUp, time.Now()}), nil
+		w.send(w.newMessage(nil)) // before the hosts have noticed
+		time.Sleep(twoBeats)
+		w.awaitQuiet()
+	}
+	isReported := func() {
+		if len(w.restores) > 0 && len(w.problemsOf(problems.Restored)) == 0 {
+			w.broken("status does not report the restore")
+		}
+	}
+	return feature{name: "brokerwatch", fault: true, acts: []act{{2, next}}, promises: []func(){isReported},
+		begin: func() {
+			w.rest.ExpectError("the broker has lost data", "the store had an older record than before")
+			if w.broker.outage {
+				w.rest.ExpectOutage()
+			}
+		}}
+}

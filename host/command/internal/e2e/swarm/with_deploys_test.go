@@ -1,0 +1,108 @@
+package swarm_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+)
+
+// versions is the answer of GET /v1/handlers/JOB/versions.
+type versions struct {
+	Hosts []struct{ State string }
+}
+
+func (w *world) versionsOf(job string) versions {
+	return read[versions](w.call("GET /v1/handlers/"+job+"/versions", nil))
+}
+
+// change is call for a change of a handler. It repeats one that a change of a host has overtaken.
+func (w *world) change(request string, body any) (a answer) {
+	w.until(request+" has no conflict", func() bool {
+		a = w.call(request, body)
+		return a.status != http.StatusConflict
+	})
+	return a
+}
+
+// awaitHosts waits as the command deploy does.
+func (w *world) awaitHosts(job string) {
+	w.until("all hosts have applied the change of "+job, func() bool {
+		return !slices.ContainsFunc(w.versionsOf(job).Hosts, func(h struct{ State string }) bool { return h.State != "ready" })
+	})
+}
+
+// withDeploys changes the versions of a job, also by canaries that fail each run. The other promises show that this costs no message.
+func withDeploys(w *world) feature {
+	const why = "a change of its handler's version"
+	var job string
+	var deployed []string
+	var others *ban
+	// serve says that one of these versions gets each run from now on. A durable message may stay on an earlier one.
+	serve := func(allowed ...string) {
+		w.awaitHosts(job)
+		others = w.forbid(why, nextReading, func(m *message, e event) bool {
+			return m.job == job && job != "durable" && !slices.Contains(allowed, e.version)
+		})
+	}
+	var serving []string // two after a canary that the hosts may have accepted
+	endCanary := func(verb string) {
+		others.lift()
+		w.call("POST /v1/handlers/"+job+"/canary/"+verb, nil).or(http.StatusConflict, http.StatusNotFound)
+	}
+	upload := func(version, query string) {
+		others.lift()
+		w.until("no canary is in the way of "+version, func() bool {
+			a := w.call("POST /v1/handlers/"+job+"/versions?label="+version+query, form{"module", string(actor(version))})
+			if !a.or(http.StatusConflict) {
+				endCanary("reject")
+			}
+			return a.ok()
+		})
+	}
+	made := 0
+	newVersion := func() string {
+		made++
+		return fmt.Sprint("v", made)
+	}
+	deploy := func() {
+		version := newVersion()
+		upload(version, "")
+		deployed, serving = append(deployed, version), []string{version}
+		serve(version)
+	}
+	rollBack := func() {
+		version := pick(w, deployed[max(0, len(deployed)-3):]...)
+		endCanary("reject")
+		if w.call("POST /v1/handlers/"+job+"/rollback", object{"label": version}).or(http.StatusConflict) {
+			serving = []string{version}
+		}
+		serve(append(serving, version)...)
+	}
+	canary := func() {
+		if w.oneIn(2) {
+			upload("bad", "&canary=50&successes=0&failures="+pick(w, "0", "2"))
+			serve(append(serving, "bad")...)
+			return
+		}
+		version := newVersion()
+		upload(version, "&canary=50&failures=0&successes="+pick(w, "0", "3"))
+		serving = append(serving, version)
+		if w.oneIn(3) {
+			endCanary("accept")
+		}
+		serve(serving...)
+	}
+	reject := func() {
+		endCanary("reject")
+		serve(serving...)
+	}
+	return feature{name: "deploys", acts: []act{{1, deploy}, {1, rollBack}, {2, canary}, {1, reject}},
+		begin: func() {
+			if job = "work"; w.has("signals") && w.oneIn(3) {
+				job = "durable"
+			}
+			deploy()
+		},
+		windDown: deploy, // what a rejected canary has left waits for the next version
+		promises: []func(){w.bansHold(why)}}
+}

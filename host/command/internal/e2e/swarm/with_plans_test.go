@@ -1,0 +1,80 @@
+package swarm_test
+
+import (
+	"net/http"
+	"strings"
+)
+
+const planSettings = `
+plans.basic.kv = {}
+plans.basic.send = ["q", "r"]
+plans.basic.customer.limits = [{ running = 3 }]
+`
+
+func jobOf(customer string) string { return customer + "-sync" }
+
+func (m *message) hasPlan() bool { return m.job == jobOf(m.customer) }
+
+func (m *message) givePlan(customer string) { m.customer, m.job = customer, jobOf(customer) }
+
+// inheritPlan keeps a follow-up message within what a customer's handler may send.
+func inheritPlan(m *message) {
+	if m.parent.hasPlan() {
+		m.givePlan(m.parent.customer)
+	}
+}
+
+// deployPlan deploys the handler of a customer. Its secret has a length by which the actor tells it from others.
+func (w *world) deployPlan(customer string) {
+	job := jobOf(customer)
+	w.liftSecret(customer)
+	w.change("POST /v1/handlers/"+job+"/versions?plan=basic&customer="+customer,
+		form{"secrets", `{"TOKEN": "first-secret"}`, "module", string(actor("plan"))}).must()
+	w.awaitHosts(job)
+}
+
+// secretChange is the reason of a ban, and the customer follows it.
+const secretChange = "a new secret of "
+
+func (w *world) liftSecret(customer string) {
+	for _, b := range where(w.bans, func(b *ban) bool { return b.why == secretChange+customer }) {
+		b.lift()
+	}
+}
+
+// withPlans gives each customer a handler of its own, with stored values and a secret.
+func withPlans(w *world) feature {
+	setSecret := func() {
+		customer, secret := pick(w, customerNames...), "later-secret-"+strings.Repeat("s", w.IntN(50))
+		w.liftSecret(customer)
+		w.change("POST /v1/handlers/"+jobOf(customer)+"/secrets", object{"set": object{"TOKEN": secret}}).must()
+		w.awaitHosts(jobOf(customer))
+		w.forbid(secretChange+customer, nextReading, func(m *message, e event) bool {
+			return m.job == jobOf(customer) && e.secret != len(secret)
+		})
+	}
+	f := feature{name: "plans", settings: func() string { return planSettings }, acts: []act{{1, setSecret}},
+		begin: func() {
+			for _, customer := range customerNames {
+				w.deployPlan(customer)
+			}
+		},
+		shape: func(m *message) {
+			// A follow-up message of another job could arrive between an erasure and the next deploy, and die for lack of a handler.
+			if m.parent == nil && m.cohort == nil && m.customer != "" && w.oneIn(2) {
+				m.givePlan(m.customer)
+			}
+			if m.hasPlan() {
+				m.steps += step('k', 0, m.name, "stored")
+			}
+		}}
+	for _, customer := range customerNames {
+		f.promises = append(f.promises, w.bansHold(secretChange+customer))
+	}
+	return f
+}
+
+// hasValue reports whether the handler of a message has the value that the message stores.
+func (w *world) hasValue(m *message) bool {
+	return w.call("GET /v1/handlers/"+m.job+"/value?key="+m.name, nil).or(http.StatusNotFound)
+}
