@@ -123,7 +123,7 @@ func (e *Events) OnDead(d *drivers.Delivery, queue, job string, carry drivers.Ca
 		return
 	}
 	headers := e.customerHeader(c, queue, to, d)
-	e.send(e.letters, to, toJob, d.ID, d, headers, drivers.DeadLetter{ID: d.ID, Job: d.Job, Subject: d.Subject, Queue: queue,
+	e.send(e.letters, to, toJob, d.ID, d, headers, drivers.DeadLetter{ID: d.ID, Job: cmp.Or(d.Job, job), Subject: d.Subject, Queue: queue,
 		Reason: death.Reason, Outcome: death.Outcome, Cause: death.Cause, Tally: carry.Tally,
 		Replays: d.Headers.Count(abi.HeaderReplays), Enqueued: d.EnqueuedAt, Died: death.Time,
 		Digest: death.Digest, Worker: death.Worker, Headers: d.Headers, Payload: d.Payload, Errors: carry.Errors})
