@@ -20,8 +20,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	feature "github.com/guesthand/guesthand/host/internal/features/customers"
+	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
