@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features"
+	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/features/results"
@@ -50,6 +51,7 @@ type Operations struct {
 
 	features feature.Site
 	results  *results.Results
+	cohorts  *cohorts.Cohorts
 	quota    *quota.Quota
 	owners   whose.Owners
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
@@ -82,6 +84,7 @@ func (o *Operations) OpenFeatures(ctx context.Context, running *feature.Host) er
 		Send:   o.SendMetered, Publish: o.publish, Lookup: o.Lookup, Owners: o.owners, Stores: o.Stores, Host: running}
 	err := features.All.Open(ctx, &o.features)
 	o.results = feature.Of[results.Results](o.Features())
+	o.cohorts = feature.Of[cohorts.Cohorts](o.Features())
 	o.quota = feature.Of[quota.Quota](o.Features())
 	return err
 }

@@ -91,6 +91,12 @@ func (c *Cohorts) storeOf(queue string) *cohort.Store {
 	return c.stores[c.site.Config().BucketBroker(queue)]
 }
 
+// Unsent is cohort.Store.Unsent for a message of a queue.
+func (c *Cohorts) Unsent(ctx context.Context, queue, id string) bool {
+	store := c.storeOf(queue)
+	return store != nil && store.Unsent(ctx, id)
+}
+
 // send sends members or a closing message.
 func (c *Cohorts) send(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
 	if len(ms) == 1 && ms[0].Headers[abi.HeaderCohortEnd] != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
@@ -125,5 +126,17 @@ func TestErasureOfAClosingMessageForTheCustomersHandler(t *testing.T) {
 		stagetest.Equal(t, "the cohort",
 			[]any{summary(a.Call("GET /v1/cohorts/"+id, nil)), closings(a, id), strings.Contains(stored(s), "eve")},
 			[]any{"done {0 0 0 0 0}", 0, false})
+	})
+}
+
+func TestClosingMessageOfAnOpenCohortIsNotGone(t *testing.T) {
+	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		id := openFor(a, t, "acme", "acme later")
+		s.Pass(time.Minute)
+		fate := featuretest.Read[admin.Fate](a.Call("GET /v1/messages/"+id+".end?queue=q&job=job&wait=5s", nil))
+		stagetest.Equal(t, "the reason, and whether the wait has timed out", []any{fate.Reason, fate.TimedOut}, []any{"", true})
+		s.Pass(time.Hour)
+		stagetest.Equal(t, "the runs of the closing message", closings(a, id), 1)
 	})
 }

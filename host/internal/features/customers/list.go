@@ -54,6 +54,8 @@ type mark struct {
 	Customer string `json:"customer"`
 	At       int64  `json:"at"` // in Unix milliseconds
 	limit
+	// Imported is true for an erasure that a single host has carried out. The cluster's hosts have run none of its messages.
+	Imported bool `json:"imported,omitempty"`
 }
 
 func (m mark) time() time.Time { return time.UnixMilli(m.At).UTC() }

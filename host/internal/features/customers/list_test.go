@@ -39,7 +39,7 @@ func TestFullListForgetsOnlyOldErasures(t *testing.T) {
 	filled := func(age time.Duration, n int) *list {
 		l := &list{}
 		for i := range n {
-			l.Erased = append(l.Erased, mark{fmt.Sprintf("customer-%031d", i), time.Now().Add(-age).UnixMilli(), backend})
+			l.Erased = append(l.Erased, mark{Customer: fmt.Sprintf("customer-%031d", i), At: time.Now().Add(-age).UnixMilli(), limit: backend})
 		}
 		return l
 	}

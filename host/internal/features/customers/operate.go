@@ -115,7 +115,7 @@ func (c *Customers) setPause(ctx context.Context, customer string, by api.Caller
 			return Changed{}, err
 		}
 	}
-	m := mark{customer, time.Now().UnixMilli(), limitOf(by)}
+	m := mark{Customer: customer, At: time.Now().UnixMilli(), limit: limitOf(by)}
 	err := c.list.change(ctx, m.limit, func(l *list) {
 		if !pause {
 			l.Paused = without(l.Paused, m)

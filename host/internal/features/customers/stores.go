@@ -27,17 +27,34 @@ var stores = []feature.Store{{
 	Remedy:  "resume some customers, or wait until erasures are 30 days old",
 	Erasure: feature.Erasing{Says: "the customer's pause ends, and its name stays with the time"},
 	Restore: feature.Restoring{Says: "running hosts write back the later changes, and repeat the later erasures", Repair: eraseAgain},
-	Import:  feature.Importing{Says: "join the cluster's", Join: feature.Joining(listKind)},
+	Import:  feature.Importing{Says: "join the cluster's", Join: join},
 	NewKey:  feature.Unencrypted, Older: older,
 }}
 
 // newErasure returns the mark for all that a customer has now.
-func newErasure(customer string, l limit) mark { return mark{customer, time.Now().UnixMilli() + 1, l} }
+func newErasure(customer string, l limit) mark {
+	return mark{Customer: customer, At: time.Now().UnixMilli() + 1, limit: l}
+}
 
 // erasureOf returns what a mark means for the stores, if this host learns of it now.
 func (c *Customers) erasureOf(m mark) *feature.Erasure {
-	return &feature.Erasure{Customer: m.Customer, At: m.time(), Limit: c.callerOf(m.limit), Learnt: time.Now(), Workers: map[string]bool{},
+	e := &feature.Erasure{Customer: m.Customer, At: m.time(), Limit: c.callerOf(m.limit), Learnt: time.Now(), Workers: map[string]bool{},
 		Dropped: map[[2]string]bool{}}
+	if m.Imported { // the customer may have returned, and have runs here
+		e.Learnt = e.At
+	}
+	return e
+}
+
+func join(ctx context.Context, m feature.Move) error {
+	importing := listKind
+	importing.Merge = func(l *list, moved list, until time.Time) {
+		for i := range moved.Erased {
+			moved.Erased[i].Imported = true
+		}
+		listKind.Merge(l, moved, until)
+	}
+	return feature.Joining(importing)(ctx, m)
 }
 
 // eraseFirst and eraseShared go on after a failure, so that as little as possible stays.

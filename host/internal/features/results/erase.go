@@ -74,7 +74,8 @@ func selection(s *feature.Site, own bool, all ...*feature.Erasure) kept.Erasure 
 		},
 		Label: func(l kept.Label, ended bool) bool {
 			return slices.ContainsFunc(all, func(e *feature.Erasure) bool {
-				return !l.Sent.After(e.At) && (ended || hasLabel(s, e, l) || e.Dropped[[2]string{l.Job, l.ID}])
+				sameID := ended || e.Dropped[[2]string{l.Job, l.ID}] // another customer may use it too
+				return !l.Sent.After(e.At) && (hasLabel(s, e, l) || (sameID && cmp.Or(l.Customer, e.Customer) == e.Customer))
 			})
 		}}
 }

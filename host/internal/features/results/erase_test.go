@@ -96,3 +96,13 @@ func TestWhichResultsAndLabelsAnErasureMeans(t *testing.T) {
 		}
 	})
 }
+
+func TestErasureSparesAnotherCustomersMessageWithTheSameID(t *testing.T) {
+	featuretest.Run(t, "", func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		sent := a.Put(featuretest.Message("order-1", "eve", "0"), featuretest.Message("order-1", "acme", "0"))
+		s.Pass(5 * time.Second)
+		a.Call("DELETE /v1/customers/eve", nil).OK()
+		stagetest.Equal(t, "the states", []string{fateOf(a, sent[0], ""), fateOf(a, sent[1], "")}, []string{"unknown erased", "succeeded"})
+	})
+}

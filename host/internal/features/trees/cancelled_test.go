@@ -120,3 +120,15 @@ func TestLimitsAreEqualOnlyInAllParts(t *testing.T) {
 		}
 	}
 }
+
+func TestSearchForRoomSkipsWhatItHasSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var trees Trees // which could not look at a tree
+		stagetest.Equal(t, "has() at first", trees.staying.has("seen"), false)
+		trees.staying.add("seen")
+		time.Sleep(searchAgain)
+		stagetest.Equal(t, "isOver()", trees.isOver(t.Context(), "seen"), false)
+		time.Sleep(time.Second)
+		stagetest.Equal(t, "has() later", trees.staying.has("seen"), false)
+	})
+}

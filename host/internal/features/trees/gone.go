@@ -3,7 +3,6 @@ package trees
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
@@ -14,12 +13,8 @@ import (
 
 // This file finds the messages of a tree that only seem to wait, because no end of them is recorded.
 
-const (
-	// maxCohorts is how many cohorts one answer reads.
-	maxCohorts = 100
-	// closingTime is how long a closing message may still be unsent after the end of its cohort.
-	closingTime = time.Minute
-)
+// maxCohorts is how many cohorts one answer reads.
+const maxCohorts = 100
 
 // suspect names a waiting message in two readings of a tree.
 type suspect struct {
@@ -72,7 +67,7 @@ func (t *Trees) askCohorts(ctx context.Context, all []*message) {
 		if c.Reason == cohort.ReasonErased && !c.Ended.IsZero() {
 			m.endAs(Stopped, peers.ReasonErased)
 		}
-		m.unsent = !errors.Is(err, drivers.ErrNotFound) && (c.Ended.IsZero() || time.Since(c.Ended) < closingTime)
+		m.unsent = !errors.Is(err, drivers.ErrNotFound) && (err != nil || t.cohorts.Unsent(ctx, c.Queue, cohort.ClosingID(m.closes)))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -19,9 +20,10 @@ const (
 	maxOfLimit = 1000
 	// A full list looks for searchTime for its oldest trees that have ended without dead letters, and drops up to dropAtOnce. If it finds
 	// none, it drops trees that were cancelled more than leastLife ago.
-	searchTime = 5 * time.Second
-	dropAtOnce = 8
-	leastLife  = 30 * 24 * time.Hour
+	searchTime  = 5 * time.Second
+	dropAtOnce  = 8
+	searchAgain = 10 * time.Minute
+	leastLife   = 30 * 24 * time.Hour
 )
 
 // add stores a cancellation at each broker, and applies it here.
@@ -40,8 +42,38 @@ func (t *Trees) add(ctx context.Context, mark string, caller api.Caller) error {
 
 // isOver reports whether a tree is known to have no message that could still run, not even after a replay.
 func (t *Trees) isOver(ctx context.Context, mark string) bool {
+	if t.staying.has(mark) {
+		return false
+	}
 	found, err := t.Tree(ctx, Query{ID: mark})
-	return err == nil && found.Ended && found.Dead == 0 && len(found.Silent)+len(found.Missing) == 0
+	over := err == nil && found.Ended && found.Dead == 0 && len(found.Silent)+len(found.Missing) == 0
+	if !over && ctx.Err() == nil {
+		t.staying.add(mark)
+	}
+	return over
+}
+
+// staying has the trees that were found not to be over, so that the next search gets beyond them. It forgets all of them after searchAgain.
+type staying struct {
+	mu    sync.Mutex
+	marks map[string]bool
+	since time.Time
+}
+
+func (s *staying) has(mark string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.since) > searchAgain {
+		s.marks, s.since = map[string]bool{}, time.Now()
+	}
+	return s.marks[mark]
+}
+
+// add must follow a call of has.
+func (s *staying) add(mark string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.marks[mark] = true
 }
 
 func addTo(ctx context.Context, stored *sharedlist.List[list], one cancellation, isOver func(context.Context, string) bool) error {

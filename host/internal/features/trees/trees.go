@@ -52,6 +52,7 @@ type Trees struct {
 	history   *history.History
 	cohorts   *cohorts.Cohorts
 	cancelled *cancelled
+	staying   staying
 }
 
 // entry is what a host announces.

@@ -236,3 +236,16 @@ func TestFullListOfPausesShows(t *testing.T) {
 			[]string{"guesthand_store_fill_ratio" + labels + " 1", "guesthand_store_refused_total" + labels + " 1"})
 	})
 }
+
+func TestImportedErasureSparesACustomerWhoHasReturned(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.h.Call(eraseEve, nil).OK()
+		to := &world{Site: featuretest.New(t, settings)}
+		to.h = to.Start("a")
+		to.h.Put(message("second-life", "job", "0", 0))
+		to.Pass(time.Minute)
+		stagetest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), w.Broker, to.Broker, nil, slog.Default()))
+		to.Pass(time.Minute)
+		stagetest.Equal(t, "whether the run stays", shows("GET /v1/runs", "second-life")(to, feature.Store{}), true)
+	})
+}

@@ -100,16 +100,19 @@ func (l Lookup) count(ctx context.Context, queue string, c *census) error {
 		c.seemsEmpty = n.Depth == 0
 		return nil
 	}
-	seen := map[heldName]bool{}
+	// Only the messages that the broker has counted are noted in seen. Later ones would make up for those that nobody lists.
+	seen, counted, listed := map[heldName]bool{}, time.Now(), 0
 	visit := func(m *drivers.Listed) bool {
-		seen[heldName{m.ID, worker.TicketOf(&m.Delivery)}] = true
+		if listed++; !m.EnqueuedAt.After(counted) {
+			seen[heldName{m.ID, worker.TicketOf(&m.Delivery)}] = true
+		}
 		if !l.Erased(queue, &m.Delivery) {
 			c.ids[m.ID], c.trees[tree.Root(queue, &m.Delivery)] = true, true
 		}
-		return len(seen) <= maxCensus
+		return listed <= maxCensus
 	}
 	err = errors.Join(Scan(ctx, q, true, visit), Scan(ctx, q, false, visit)) // in the order in which messages move
-	if err != nil || len(seen) > maxCensus {
+	if err != nil || listed > maxCensus {
 		return err
 	}
 	f := ledger.Filter{Queue: queue, Limit: worker.MaxWaiting}
@@ -123,7 +126,9 @@ func (l Lookup) count(ctx context.Context, queue string, c *census) error {
 	}
 	for _, w := range held.Items {
 		if w.Worker != "" && w.Queue == queue {
-			seen[heldName{w.ID, w.Ticket}], c.ids[w.ID] = true, true
+			if c.ids[w.ID] = true; !w.Since.After(counted) {
+				seen[heldName{w.ID, w.Ticket}] = true
+			}
 		}
 	}
 	c.complete = err == nil && len(seen) >= n.Depth // a host that has died still has its messages, until their leases end
@@ -148,7 +153,7 @@ func (c census) lacks(m Sought) bool {
 // Gone returns those of the messages that are certainly unfinished no longer. They may have ended just now, so look for their ends
 // afterwards. On a busy queue, one census can miss a message that moves, and still add up. So two more must confirm it.
 func (l Lookup) Gone(ctx context.Context, all ...Sought) []Sought {
-	gone := slices.Clone(all)
+	gone := slices.DeleteFunc(slices.Clone(all), func(m Sought) bool { return l.Unsent != nil && l.Unsent(ctx, m.Queue, m.ID) })
 	for round := 0; round < 3 && len(gone) > 0; round++ {
 		if round == 2 && !clock.Sleep(ctx, transitTime) {
 			return nil

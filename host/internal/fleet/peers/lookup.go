@@ -26,6 +26,8 @@ type Lookup struct {
 	Ends   *Ends // nil if no host runs
 	// Censuses may be nil. No message then counts as gone.
 	Censuses *Censuses
+	// Unsent reports whether a message that has a label already may still be on its way to the broker. It may be nil.
+	Unsent func(ctx context.Context, queue, id string) bool
 	// Kept returns the store that has the results of a queue, or nil.
 	Kept func(queue string) *kept.Store
 	// Older reports whether a host of an older version, which keeps no results, takes messages of the queue.

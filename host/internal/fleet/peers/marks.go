@@ -96,10 +96,9 @@ func (s *State) Cancel(queue string, w worker.Mark, t Terms) error {
 		room = maxDoubtful
 	}
 	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(old mark) bool { return old.Place == m.Place && old.ID == m.ID })
-	for len(s.Cancelled) >= room && s.Cancelled[0].isOld() {
+	if n := len(s.Cancelled); n >= room && s.Cancelled[0].isOld() {
 		s.Cancelled = s.Cancelled[1:]
-	}
-	if n := len(s.Cancelled); n >= room {
+	} else if n >= room {
 		return fmt.Errorf("%d cancelled messages are still waiting for their next delivery: %w", n, drivers.ErrQuota)
 	}
 	s.Cancelled = append(s.Cancelled, m)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -26,6 +27,16 @@ type ending struct {
 
 // ClosingID returns the id of a cohort's closing message.
 func ClosingID(cohort string) string { return cohort + ".end" }
+
+// Unsent reports whether an id is that of a closing message which has not been sent yet. It is also true if the store does not say.
+func (s *Store) Unsent(ctx context.Context, message string) bool {
+	id, closes := strings.CutSuffix(message, ClosingID(""))
+	if !closes || !ValidID(id) {
+		return false
+	}
+	h, err := s.heads.read(ctx, id, time.Now())
+	return err != nil || (h.ID != "" && (h.End == nil || !h.End.Sent))
+}
 
 func (h *head) closingID() string { return ClosingID(h.ID) }
 

@@ -5,6 +5,7 @@
 package pulse
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -117,7 +118,8 @@ func (p *Pulse) check(ctx context.Context) error {
 		last := p.last.Load()
 		same := found.Born.Equal(last.Born)
 		noted := found.Gap != nil && (last.Gap == nil || found.Gap.Noticed.After(last.Gap.Noticed)) // by another host
-		if last.text == nil || noted || (same && found.Beats >= last.Beats) {
+		goesOn := (same && found.Beats > last.Beats) || bytes.Equal(found.text, last.text)          // another host may have repeated a lost beat
+		if last.text == nil || noted || goesOn {
 			p.saw(found)
 			return nil
 		}

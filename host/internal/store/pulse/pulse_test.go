@@ -99,3 +99,17 @@ func TestCheckWritesOnlyAfterALoss(t *testing.T) {
 	stagetest.OK(t, "Check()", other.Check(t.Context()))
 	stagetest.Equal(t, "whether another host finds the gap", other.Gap().Recent() && other.Gap().Equal(p.Gap()), true)
 }
+
+func TestLostBeatThatAnotherHostHasRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var bucket shippingtest.Bucket
+		a, b := New(&bucket, slog.New(slog.DiscardHandler)), New(&bucket, nil)
+		stagetest.OK(t, "Beat()", errors.Join(b.Beat(t.Context()), a.Check(t.Context())))
+		backup := bucket.Snapshot()
+		stagetest.OK(t, "Beat()", a.Beat(t.Context()))
+		bucket.Restore(backup)
+		time.Sleep(time.Second)
+		stagetest.OK(t, "Beat()", errors.Join(b.Beat(t.Context()), a.Check(t.Context())))
+		stagetest.Equal(t, "whether the loss is noticed", a.Gap().Recent(), true)
+	})
+}
