@@ -24,6 +24,7 @@ import (
 const (
 	codeNoMessage           = 10037
 	codeSequenceNotFound    = 10043
+	codeDeleteFailed        = 10057
 	codeStreamNotFound      = 10059
 	codeDuplicateInProgress = 10158
 	codeWrongLastSequence   = 10071
@@ -275,7 +276,8 @@ func (d *Driver) deleteMessage(ctx context.Context, stream string, seq uint64) e
 		NoErase bool   `json:"no_erase"`
 	}{seq, true}
 	err := d.api(ctx, "STREAM.MSG.DELETE."+stream, in, nil)
-	if isAPIError(err, codeNoMessage) || isAPIError(err, codeSequenceNotFound) {
+	deletedBefore := isAPIError(err, codeDeleteFailed) && strings.Contains(err.Error(), "no message found") // others are still there
+	if deletedBefore || isAPIError(err, codeNoMessage) || isAPIError(err, codeSequenceNotFound) {
 		return nil
 	}
 	return err

@@ -25,6 +25,9 @@ var Feature = feature.Feature{Open: open}
 const (
 	// lookEvery is the time between two looks at a queue in which messages die slowly.
 	lookEvery = time.Second
+	// idleLook is the time between two looks without a death. A host may have been killed before it made room, or a restore may have
+	// brought letters back.
+	idleLook = 30 * time.Second
 	// admitTime is how long a batch of settlements waits for room. Then its dead letters step aside, and come again later.
 	admitTime = 250 * time.Millisecond
 )
@@ -95,6 +98,13 @@ func (rs *rooms) settled(a *stage.Attempt) {
 func (rs *rooms) run(ctx context.Context) error {
 	var running sync.WaitGroup
 	for name, r := range rs.byQueue {
+		running.Go(func() {
+			for clock.Sleep(ctx, idleLook) {
+				if len(rs.site.Config().Plans) > 0 {
+					chans.Ring(r.died)
+				}
+			}
+		})
 		running.Go(func() {
 			for r.await(ctx) {
 				if err := rs.look(ctx, name, r); err != nil && ctx.Err() == nil {

@@ -158,3 +158,13 @@ func TestRoomsNeedAHostWithHandlersInTheStore(t *testing.T) {
 	r.Config.Store.Handlers, r.site.Host = true, nil
 	stagetest.Equal(t, "the part of a command", stagetest.Must(open(t.Context(), r.site))(t), feature.Part{})
 }
+
+func TestHostMakesTheRoomThatAKilledHostHasNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFaulty(t, 110)
+		newRig(t, b).run()
+		time.Sleep(idleLook + lookEvery)
+		synctest.Wait()
+		b.want("eve", 100, 100)
+	})
+}

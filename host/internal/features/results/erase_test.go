@@ -29,6 +29,7 @@ func TestTicketsOfAnErasedCustomer(t *testing.T) {
 	for _, driver := range []string{"memory", "alone"} {
 		featuretest.Run(t, "handlers.job.timeout = '1h'\nbrokers.b.driver = '"+driver+"'", func(t *testing.T, s *featuretest.Site) {
 			a := s.Start("a")
+			s.Restless("the other customer's message hangs")
 			delayed := featuretest.Message("ID-of-eve-1", "eve", "0")
 			delayed.NotBefore = time.Now().Add(time.Hour)
 			sent := a.Put(featuretest.Message("ID-of-eve-0", "eve", "hang"), delayed, featuretest.Message("ID-of-eve-2", "eve", "0"),
