@@ -132,11 +132,11 @@ func TestErasureOfAClosingMessageForTheCustomersHandler(t *testing.T) {
 func TestClosingMessageOfAnOpenCohortIsNotGone(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
-		id := openFor(a, t, "acme", "acme later")
+		id := openFor(a, t, "acme", "acme sleep 120000")
 		s.Pass(time.Minute)
 		fate := featuretest.Read[admin.Fate](a.Call("GET /v1/messages/"+id+".end?queue=q&job=job&wait=5s", nil))
 		stagetest.Equal(t, "the reason, and whether the wait has timed out", []any{fate.Reason, fate.TimedOut}, []any{"", true})
-		s.Pass(time.Hour)
+		s.Pass(time.Minute)
 		stagetest.Equal(t, "the runs of the closing message", closings(a, id), 1)
 	})
 }
