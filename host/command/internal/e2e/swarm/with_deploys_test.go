@@ -39,6 +39,7 @@ func withDeploys(w *world) feature {
 	var others *ban
 	// serve says that one of these versions gets each run from now on. A durable message may stay on an earlier one.
 	serve := func(allowed ...string) {
+		allowed = slices.Clone(allowed) // a later append to serving must not change it
 		w.awaitHosts(job)
 		others = w.forbid(why, nextReading, func(m *message, e event) bool {
 			return m.job == job && job != "durable" && !slices.Contains(allowed, e.version)
