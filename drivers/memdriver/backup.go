@@ -7,7 +7,7 @@ import (
 
 // BackupBroker copies all that the broker has, for tests of hosts. Each call of restore puts the copy back, as the restore of a
 // server does: open queues and buckets go on working, and all deliveries lose their leases. The method is on a type that other
-// programs cannot name, because it is no part of the driver's interface.
+// programs cannot name, because it is not a part of the driver's interface.
 func (h *bucketHandle) BackupBroker() (restore func()) {
 	live := h.d.b
 	saved := &broker{o: live.o, stores: map[string]*store{}, buckets: map[string]*bucket{}}

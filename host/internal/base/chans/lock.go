@@ -5,7 +5,7 @@ import "context"
 // Lock is a mutex for work that calls a broker. A caller can give up waiting for it, and the clock of package synctest goes on meanwhile.
 type Lock chan struct{}
 
-// NewLock returns a Lock that nobody holds.
+// NewLock returns a free Lock.
 func NewLock() Lock { return make(Lock, 1) }
 
 // Take waits for the lock, or returns the error of ctx.

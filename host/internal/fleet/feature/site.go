@@ -30,7 +30,7 @@ type Site struct {
 	Peers ask.Peers
 	// Bucket returns a bucket at a broker, which is opened when it is first used.
 	Bucket func(broker string, o drivers.BucketOptions) Bucket
-	// Lists has the lists of which each host has a copy. The host reads and follows those that a feature opens.
+	// Lists has the lists of which each host has a copy. The host reads and follows each list that a feature opens.
 	Lists *sharedlist.Set
 	// Known returns an error if the configuration has no such queue. Queue returns one, and opens it first if necessary.
 	Known func(queue string) error

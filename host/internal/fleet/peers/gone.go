@@ -100,7 +100,7 @@ func (l Lookup) count(ctx context.Context, queue string, c *census) error {
 		c.seemsEmpty = n.Depth == 0
 		return nil
 	}
-	// Only the messages that the broker has counted are noted in seen. Later ones would make up for those that nobody lists.
+	// Only the messages that the broker has counted are noted in seen. Later ones would make up for messages that no host lists.
 	seen, counted, listed := map[heldName]bool{}, time.Now(), 0
 	visit := func(m *drivers.Listed) bool {
 		if listed++; !m.EnqueuedAt.After(counted) {

@@ -46,7 +46,7 @@ func TestRetryThatHasEndedOnAHostThatHasLeft(t *testing.T) {
 		b.Ended("m")
 		b.Stop()
 		a = s.Start("a")
-		s.Restless("other messages keep the queue from being empty")
+		s.Restless("other messages stay in the queue")
 		a.Put(featuretest.Message("runs", "", "hang"))
 		s.Pass(time.Second)
 		stagetest.Equal(t, "the list", unfinished(t, a), []string{"runs", "later"})

@@ -120,7 +120,7 @@ func (h *Host) ownProblems(away map[string]error) []problems.Problem {
 	return all
 }
 
-// ofBrokers lists the brokers that do not answer, and those whose lists cannot be read.
+// ofBrokers lists the brokers that do not answer, and the brokers whose lists cannot be read.
 func ofBrokers(away map[string]error, unread map[string]sharedlist.Failure) (all []problems.Problem) {
 	usesCopy := func(f sharedlist.Failure) string {
 		return "the host uses its last copy of these lists: " + strings.Join(f.Lists, "; ")

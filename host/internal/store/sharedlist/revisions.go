@@ -40,7 +40,7 @@ type value[T any] struct {
 
 // follows reports whether the value has surely come from an earlier one with these revisions, and so has lost nothing of it.
 func (v *value[T]) follows(earlier revisions) bool {
-	if len(earlier) == 0 { // an older host has written it, or nobody
+	if len(earlier) == 0 { // an older host has written it
 		return false
 	}
 	last := earlier[len(earlier)-1]

@@ -134,7 +134,7 @@ func TestWhatHostsWriteBack(t *testing.T) {
 			s.a.read()
 			stagetest.Equal(t, "the new host's copy", c.read(), "kept later last latest new")
 		}, "kept later last latest new"},
-		"an older host's resume is no loss": {func(t *testing.T, s site) { writeAsOlder(t, s.bucket, "{}") }, ""},
+		"an older host's resume is not a loss": {func(t *testing.T, s site) { writeAsOlder(t, s.bucket, "{}") }, ""},
 		"nor is it after a restore": {func(t *testing.T, s site) {
 			stagetest.OK(t, "Beat()", s.a.pulse.Beat(t.Context()))
 			stagetest.OK(t, "Beat()", s.a.pulse.Beat(t.Context()))

@@ -75,7 +75,7 @@ func TrioPeers(t testing.TB) []string {
 func NewTrio(t testing.TB) *trio {
 	t.Helper()
 	c := &trio{t: t, Peers: TrioPeers(t), Hosts: make([]*Process, 3)}
-	resttest.Of(t).Restless("nobody takes the messages of the queue done")
+	resttest.Of(t).Restless("no handler takes the messages of the queue done")
 	for i := range c.Peers {
 		s := New(t, c.Config(i))
 		s.Write("cluster.key", TrioSecret+"\n")

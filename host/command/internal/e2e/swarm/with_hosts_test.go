@@ -25,7 +25,7 @@ func (w *world) spareAll() {
 	}
 }
 
-// withLostAnswers lets the calls of a host become slow and fail for a while. Most of those that fail have taken effect.
+// withLostAnswers lets the calls of a host become slow and fail for a while. Most failed calls have taken effect.
 func withLostAnswers(w *world) feature {
 	storm := func() {
 		m, share, d := w.anyHost(), pick(w, 0.05, 0.3, 1), time.Duration(1+w.IntN(15))*time.Second

@@ -60,7 +60,7 @@ func (w *world) nothingSucceedsTwice() {
 		for i, e := range successes {
 			again := slices.ContainsFunc(successes[:i], func(earlier event) bool { return earlier.due == e.due })
 			if again && w.calm() {
-				w.broken("%s has succeeded again at %s, although there was no fault", m, w.clock(e.at))
+				w.broken("%s has succeeded again at %s, without any fault", m, w.clock(e.at))
 			}
 		}
 	}

@@ -25,7 +25,7 @@ type feature struct {
 	begin    func()        // when the hosts have started
 	shape    func(*message)
 	acts     []act
-	// windDown ends what would keep the hosts from coming to rest.
+	// windDown ends whatever stops the hosts from coming to rest.
 	windDown func()
 	// promises call world.broken. They only read, because they are asked again while a view may be catching up.
 	promises []func()
@@ -197,7 +197,7 @@ func (w *world) report(broker string) {
 // oneIn is true once in n times.
 func (w *world) oneIn(n int) bool { return w.IntN(n) == 0 }
 
-// pick returns the zero value if there is no choice.
+// pick returns the zero value for an empty list.
 func pick[T any](w *world, choices ...T) (chosen T) {
 	n := w.Int() // also without a choice, so that the later choices of a seed depend less on what the hosts have done
 	if len(choices) > 0 {
