@@ -31,6 +31,10 @@ var dividedStructs = map[string][]string{
 	// Each feature asks with its own struct. Released hosts read "now" only in the questions of package ask.
 	"host/internal/peers/ask.Question": {"host/internal/fleet/peers/ask.Question", "host/internal/features/customers.question",
 		"host/internal/features/trees.question", "host/internal/features/usage.question"},
+	// The host adds its name to the entry of each feature.
+	"host/internal/cohort/cohorts.entry": {"host/internal/features/cohorts.entry", "host/internal/fleet/peers.HostStatus"},
+	"host/internal/customers.entry":      {"host/internal/features/customers.entry", "host/internal/fleet/peers.HostStatus"},
+	"host/internal/followup/trees.entry": {"host/internal/features/trees.entry", "host/internal/fleet/peers.HostStatus"},
 }
 
 // No run fills every field that is left out while it is empty. So this test compares the sources: each struct with
