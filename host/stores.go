@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
@@ -42,7 +43,7 @@ func (h *Host) gaugeBoard(broker string) {
 		if err != nil {
 			return drivers.BucketSize{}, err
 		}
-		return pauses.Size(broker), nil
+		return worker.SizeOfPauses(pauses, broker), nil
 	}})
 }
 

@@ -120,11 +120,11 @@ func (p *Pauses) Of(queue string) (some []Pause) {
 	return some
 }
 
-// Own lists the pauses in the file.
-func (p *Pauses) Own() []Pause { return slices.Clone(*p.all.Load()) }
+// OwnPauses lists the pauses in the file. It is not a method, because a frozen package has an alias of Pauses.
+func OwnPauses(p *Pauses) []Pause { return slices.Clone(*p.all.Load()) }
 
-// Size returns the size of the longer list: this host's, or that of all hosts at a broker.
-func (p *Pauses) Size(broker string) drivers.BucketSize {
+// SizeOfPauses returns the size of the longer list: this host's, or that of all hosts at a broker.
+func SizeOfPauses(p *Pauses, broker string) drivers.BucketSize {
 	p.sharing.Lock()
 	defer p.sharing.Unlock()
 	return drivers.BucketSize{Keys: max(len(*p.all.Load()), len(p.byBroker[broker])), MaxKeys: maxPauses}

@@ -136,10 +136,10 @@ func (p *Process) Signal(s syscall.Signal) {
 		p.t.Fatal(err)
 	}
 	switch s {
-	case syscall.SIGSTOP:
+	case suspend:
 		p.suspended.Store(true)
 		p.cutOff()
-	case syscall.SIGCONT:
+	case goOn:
 		p.suspended.Store(false)
 	case syscall.SIGTERM, syscall.SIGINT, syscall.SIGKILL:
 		p.stopping.Store(true)

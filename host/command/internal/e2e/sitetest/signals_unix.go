@@ -1,0 +1,7 @@
+//go:build unix
+
+package sitetest
+
+import "syscall"
+
+const suspend, goOn = syscall.SIGSTOP, syscall.SIGCONT
