@@ -33,7 +33,7 @@ func TestModulesThatTakeTooMuch(t *testing.T) {
 	// Not in parallel: compiler processes have a low priority, and would starve beside the other tests.
 	s := sitetest.New(t, sitetest.PlainConfig+"[limits]\ncompile_memory = \"256MiB\"\noptimize = false\n"+ // or each is tried twice
 		"[handlers.small]\ncompile_time = \"300ms\"\ncompile_memory = \"1GiB\"\noptimize = true\n")
-	s.ExpectError("plugin refused")
+	s.ExpectError("reload: could not apply a change", "plugin refused")
 	for i := range 4 {
 		hosttest.Install(t, s.Plugin(""), fmt.Sprint("bomb", i), tooMuch(4000+i))
 	}
