@@ -74,6 +74,8 @@ def preload() -> None:
             if exists("_prepare_" + name):
                 prepare(name, "_prepare_" + name)
     prepare("Python's library", "_first_use")
+    if any(map(_authored.is_installed, seen)):
+        prepare("the calls of packages", "_rehearsal_calls")
     attempt("the packages", lambda: _rehearsal.quietly(repeat))
     _authored.functions.cache_clear()
     if any(map(may_call_sql, list(sys.modules.items()))):

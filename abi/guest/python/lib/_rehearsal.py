@@ -8,6 +8,8 @@ import gc
 import os
 import sys
 from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
 from types import CodeType, FrameType
 from typing import Any
 
@@ -20,7 +22,8 @@ URL = "https://rehearsal.invalid/a"  # for `answered`
 ROUNDS = 8  # Python has specialised a function by then
 BLOCKS = 150_000  # allocations, or about 8 MiB
 TOOL = 3  # an id that Python reserves for nobody
-DEBUG = -4
+DEBUG, INFO = -4, 0
+SPARE = 8  # the part of the memory that preparations leave to messages
 
 # Python asks everybody's finders and abstract classes. They learn nothing of the case.
 QUESTIONS = {"find_spec", "__subclasscheck__", "__subclasshook__", "__instancecheck__"}
@@ -40,7 +43,15 @@ def budget() -> int:
 
 
 def has_room() -> bool:
-    return sys.getallocatedblocks() < last_block
+    top = id(bytes(1 << 18))  # a large block lies near the end of the memory that is in use
+    most = int(host.attribute("start.memory"))
+    if most and top > most - most // SPARE:
+        left_out("its packages", "the handler's memory is nearly full; raise memory")
+        return False
+    if sys.getallocatedblocks() >= last_block:
+        left_out("some packages", "the preparations have used up their share of memory; a warm image has no such bound")
+        return False
+    return not monitoring.get_tool(TOOL) or monitoring.get_tool(TOOL) == "rehearsal"
 
 
 def quietly(step: Step) -> None:
@@ -86,23 +97,37 @@ def guarded(step: Step, packages: str) -> bool:
         strangers.append(f"{code.co_qualname} of {file}")
         raise Stranger
 
-    if not has_room() or monitoring.get_tool(TOOL):
+    if not has_room():
         return False
+    with suppress(Stranger):
+        monitored(step, {monitoring.events.PY_START: check})
+    if strangers:
+        left_out(packages.partition(" ")[0] or "Python's library", f"it would run {strangers[0]}")
+    return not strangers
+
+
+def monitored(step: Step, callbacks: dict[int, Any]) -> None:
+    """Runs a step with a callback for each of these events."""
     collects = gc.isenabled()
     gc.disable()  # the guard would stop other people's finalizers
     monitoring.use_tool_id(TOOL, "rehearsal")
-    monitoring.register_callback(TOOL, monitoring.events.PY_START, check)
-    monitoring.set_events(TOOL, monitoring.events.PY_START)
+    for event, callback in callbacks.items():
+        monitoring.register_callback(TOOL, event, callback)
+    monitoring.restart_events()  # an earlier guard may have allowed more
+    monitoring.set_events(TOOL, sum(callbacks))
     try:
         quietly(step)
-    except Stranger:
-        host.log(DEBUG, f"a preparation is left out, because it would run {strangers[0]}")
     finally:
         monitoring.set_events(TOOL, 0)
         monitoring.free_tool_id(TOOL)
         if collects:
             gc.enable()
-    return not strangers
+
+
+@cache
+def left_out(name: str, why: str) -> None:
+    """The command build shows the lines that begin like this."""
+    host.log(INFO, f"a preparation is left out, so each message repeats the first use of {name}: {why}")
 
 
 def guess(step: Step, packages: str = "") -> bool:
@@ -121,18 +146,19 @@ def rehearse(step: Step, packages: str = "", rounds: int = ROUNDS) -> None:
         repeats.extend([step] * rounds)
 
 
-def answered(step: Step, body: bytes = b"{}") -> Step:
-    """Returns a step whose requests all get this JSON, without the host. It sees no environment, and so no proxy."""
+def answered(step: Step, answer: Callable[[], bytes] = lambda: b"{}", environment: Any = None) -> Step:
+    """Returns a step whose requests all get this JSON, without the host. By default it sees no environment, and so no proxy."""
     import _exchange
     import _tcp
 
     async def respond(exchange: Any, timeout: float | None) -> tuple[int, bytes, list[_exchange.Header]]:
-        exchange.first = body
+        body = exchange.first = answer()
         return 200, b"OK", [(b"Content-Type", b"application/json"), (b"Content-Length", b"%d" % len(body))]
 
     def run() -> None:
         changes: list[tuple[Any, str, Any]] = [
-            (_exchange.Exchange, "respond", respond), (_tcp, "ask", lambda *_: ""), (os.environ, "_data", {})]
+            (_exchange.Exchange, "respond", respond), (_tcp, "ask", lambda *_: ""),
+            (os.environ, "_data", {} if environment is None else environment)]
         real = [(owner, name, getattr(owner, name)) for owner, name, _ in changes]
         try:
             for change in changes:

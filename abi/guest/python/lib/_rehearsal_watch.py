@@ -1,0 +1,236 @@
+"""Watches the rehearsal of a package that nobody has read for that purpose. What can be undone is undone afterwards, and
+anything else stops the rehearsal before it happens."""
+
+import errno
+import io
+import os
+import sys
+import time
+import warnings
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import redirect_stderr, redirect_stdout
+from functools import partial
+from importlib import import_module
+from types import BuiltinFunctionType, CodeType, FrameType, MethodDescriptorType
+from typing import Any
+
+import _authored
+import _environ
+import _guesthand as host
+import _rehearsal
+from _rehearsal import Step, Stranger, monitoring
+from _undo import OURS, TYPING, TooLarge, Undo
+from guesthand._unfinished import is_own
+
+MAX_IMPORTS = 64
+MAX_REQUESTS = 4
+MAX_READS = 1000  # of the clock, in a loop that waits
+
+# They would report a call that never was.
+OBSERVERS = "aws_xray_sdk", "ddtrace", "newrelic", "opentelemetry.instrumentation", "opentelemetry.sdk", "sentry_sdk"
+# The libraries in machine code that keep nothing.
+STATELESS = {"_pydantic_core", "jiter", "orjson", "pydantic_core"}
+
+# Functions in C by their class or module, and functions of the platform by their file.
+VARYING = {"Random.random", "Random.getrandbits", "datetime.now", "datetime.utcnow", "datetime.today", "date.today",
+           "/_draws.py:urandom", "/_fork.py:<lambda>"}  # the last is getpid
+CLOCKS = "time", "monotonic", "perf_counter", "process_time", "gmtime", "localtime", "strftime", "ctime", "clock_gettime"
+LASTING = {"/_threads.py:start", "/_threads.py:sleep", "_guesthand.call_start", "_guesthand.http_start",
+           "_guesthand.message_send", "_sqlite3.connect", "Connection.cursor", "Connection.execute", "Cursor.execute"}
+WRITING = {"posix." + name for name in "chdir ftruncate mkdir open remove rename replace rmdir unlink write".split()}
+# An import may do these, because it stays too.
+SETTING_UP = {"atexit.register", "_signal.signal", "/_fork.py:register_at_fork", "/logging/__init__.py:addHandler",
+              "/logging/__init__.py:setLevel"}
+
+
+class LateImport(BaseException):
+    """Ends a round. What an import registers with other modules must not be undone, so it is made between two rounds."""
+
+
+class Environment(_environ.Variables):  # type: ignore[misc]
+    """Has a made-up value for each secret that only messages get."""
+
+    def __init__(self, changed: Any, defaults: Any, varies: Callable[[str], None]) -> None:
+        self.changed, self.defaults = changed, defaults
+        self.withheld, self.varies = _environ.names("start.withheld"), varies
+
+    def __getitem__(self, name: bytes) -> Any:
+        if name not in self.withheld:
+            return super().__getitem__(name)
+        self.varies("a secret")
+        return b"a"
+
+    def __iter__(self) -> Any:
+        if self.withheld:
+            self.varies("a secret")
+        return super().__iter__()
+
+
+def callers() -> Iterator[FrameType]:
+    frame: FrameType | None = sys._getframe(1)
+    while frame and frame.f_code is not Watch.guard.__code__:
+        yield frame
+        frame = frame.f_back
+
+
+class Watch:
+    def __init__(self, answer: Callable[[], bytes]) -> None:
+        self.answer = answer
+        self.undo = Undo(set())
+        self.ran: dict[CodeType, dict[str, Any]] = {}  # with their globals
+        self.imported: set[str] = set()
+        self.importing = self.has_asked = self.has_written = False
+        self.stop: BaseException | None = None  # also if the package has caught it
+        self.reads = self.requests = 0
+
+    def run(self, step: Step, name: str) -> bool:
+        """Reports whether the step has run to its end or to an error, which a made-up argument or answer may well cause."""
+        while _rehearsal.has_room():
+            self.rehearse(partial(self.guard, step))
+            if type(self.stop) is LateImport and len(self.imported) < MAX_IMPORTS:
+                self.load(self.stop.args[0])
+                if not self.stop:
+                    continue
+            if self.stop:
+                _rehearsal.left_out(name, str(self.stop))
+            return not self.stop
+        return False
+
+    def repeat(self, step: Step, rounds: int) -> None:
+        """Lets Python specialise the code, which it does not under the guard. The guard has seen all that will run."""
+        if not self.has_written:  # only the guard keeps it from that
+            self.rehearse(step, rounds, self.ran)
+
+    def rehearse(self, step: Step, rounds: int = 1, known: Mapping[CodeType, dict[str, Any]] | None = None) -> None:
+        def undone() -> None:  # within the changes of `answered`, or it would put those back too
+            self.undo = Undo(self.undo.impure)
+            for code, shared in (known or {}).items():
+                self.undo.note(code, shared)
+            for _ in range(rounds):
+                try:
+                    self.attempt(step)
+                finally:
+                    self.undo.restore()
+            self.undo = Undo(self.undo.impure)
+
+        real = vars(os.environ)["_data"]
+        with warnings.catch_warnings(action="ignore"), redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
+            _rehearsal.answered(undone, self.respond, Environment(dict(real.changed), dict(real.defaults), self.varies))()
+
+    def load(self, module: str) -> None:
+        real = vars(os.environ)["_data"]
+        self.imported.add(module)
+        self.importing = True
+        try:
+            step = partial(self.attempt, partial(self.guard, partial(import_module, module)))
+            _rehearsal.answered(step, self.respond, Environment(real.changed, real.defaults, self.varies))()
+        finally:
+            self.importing = False
+
+    def attempt(self, step: Step) -> None:
+        self.stop, self.reads, self.requests = None, 0, 0
+        try:
+            step()
+        except (Stranger, LateImport):
+            pass  # it is in self.stop
+        except TooLarge:
+            self.stop = Stranger("its objects are too many")
+        except MemoryError:
+            raise
+        except (Exception, SystemExit) as e:
+            host.log(_rehearsal.DEBUG, f"a rehearsal has ended early: {e!r}")
+
+    def guard(self, step: Step) -> None:
+        _rehearsal.monitored(step, {monitoring.events.PY_START: self.enter, monitoring.events.CALL: self.call})
+
+    def end(self, stop: BaseException) -> None:
+        self.undo.impure.update(frame.f_code for frame in callers())
+        self.stop = self.stop or stop
+        raise stop
+
+    def enter(self, code: CodeType, offset: int) -> Any:
+        file, frame = code.co_filename, sys._getframe(1)
+        module = str(frame.f_globals.get("__name__"))
+        if is_own(file) or (module.startswith(OBSERVERS) and not self.importing):
+            if code.co_name not in _rehearsal.QUESTIONS:
+                self.end(Stranger(f"it would run {code.co_qualname} of {file}"))
+            return None
+        if file == "/_files.py" and code.co_name == "open_file":
+            return self.check("posix.open" if set(frame.f_locals["mode"]) & set("wax+") else "") and None
+        package = module.partition(".")[0]
+        if self.importing or package in sys.stdlib_module_names or package in TYPING or module.startswith(OURS):
+            pass
+        elif code.co_name != "<module>":
+            self.ran[code] = frame.f_globals
+            self.undo.note(code, frame.f_globals)
+        elif module not in self.imported and _authored.is_installed(module) and file[0] == "/":
+            self.end(LateImport(module))
+        return self.check(f"{file}:{code.co_name}")
+
+    def call(self, code: CodeType, offset: int, function: Any, first: Any) -> Any:
+        kind = type(function)
+        if kind is MethodDescriptorType:
+            owner = function.__objclass__
+        elif kind is BuiltinFunctionType:
+            owner = function.__self__
+        else:
+            return monitoring.DISABLE
+        if function is host.call_start and first in ("compute", "file"):
+            return self.check("posix.write" if first == "file" else "")
+        if owner is time and function.__name__.startswith(CLOCKS):
+            return self.varies("the clock")
+        if isinstance(owner, type(time)):
+            module = name = owner.__name__
+        else:
+            owner = owner if isinstance(owner, type) else type(owner)
+            module, name = owner.__module__, function.__qualname__.partition(".")[0].replace("SystemRandom", "Random")
+        if _authored.is_installed(module) and module.partition(".")[0] not in STATELESS and owner_is_native(function):
+            self.end(Stranger(f"it would run {module}, which is machine code"))
+        return self.check(f"{name}.{function.__name__}")
+
+    def check(self, function: str) -> Any:
+        if function in WRITING and not self.importing:  # most packages do without their cache on a disk
+            self.varies("a file")
+            self.has_written = True
+            raise OSError(errno.EROFS, "a rehearsal writes no file")
+        if function in LASTING or function in (WRITING if self.importing else SETTING_UP):
+            self.end(Stranger(f"it would call {function.rpartition(':')[2]}"))
+        if function in VARYING:
+            return self.varies("the clock" if "date" in function else "random numbers")
+        return None if function in SETTING_UP else monitoring.DISABLE
+
+    def varies(self, what: str) -> None:
+        """An import would keep such a value for all messages. Python's library may, and what a package.toml lists."""
+        frames = list(callers())
+        self.reads += 1
+        if not self.importing:
+            self.undo.impure.update(frame.f_code for frame in frames)
+            if self.reads > MAX_READS:
+                self.end(Stranger("it waits"))
+            return
+        section = host.attribute("section.guesthand.shares")
+        shares = tuple(section.decode().split("\n")) if isinstance(section, bytes) else ()
+        for frame in frames:
+            module = str(frame.f_globals.get("__name__"))
+            if f"{module}:{frame.f_code.co_qualname}".startswith(shares):
+                return
+            if frame.f_code.co_name == "<module>" and frame.f_code.co_filename[0] != "<":
+                if _authored.is_installed(module):
+                    self.end(Stranger(f"the import of {module} reads {what}"))
+                return
+
+    def respond(self) -> bytes:
+        self.has_asked = True
+        self.requests += 1
+        self.varies("an answer")
+        if self.requests > MAX_REQUESTS:
+            self.end(Stranger("it makes too many requests"))
+        return self.answer()
+
+
+def owner_is_native(function: Any) -> bool:
+    """A class in Python inherits methods in C from dict, str and others."""
+    owner = getattr(function, "__objclass__", None) or function.__self__
+    kind = owner if isinstance(owner, type) else type(owner)
+    bases = [base for base in kind.__mro__ if function.__name__ in vars(base)]
+    return isinstance(owner, type(time)) or bool(bases and _authored.is_installed(bases[-1].__module__))
