@@ -24,6 +24,7 @@ from guesthand._unfinished import is_own
 
 MAX_IMPORTS = 64
 MAX_REQUESTS = 4
+MAX_REPEATED = 20_000  # objects; to put back more would slow the start
 MAX_READS = 1000  # of the clock, in a loop that waits
 
 # They would report a call that never was.
@@ -81,7 +82,7 @@ class Watch:
         self.imported: set[str] = set()
         self.importing = self.has_asked = self.has_written = False
         self.stop: BaseException | None = None  # also if the package has caught it
-        self.reads = self.requests = 0
+        self.reads = self.requests = self.size = 0
 
     def run(self, step: Step, name: str) -> bool:
         """Reports whether the step has run to its end or to an error, which a made-up argument or answer may well cause."""
@@ -98,7 +99,7 @@ class Watch:
 
     def repeat(self, step: Step, rounds: int) -> None:
         """Lets Python specialise the code, which it does not under the guard. The guard has seen all that will run."""
-        if not self.has_written:  # only the guard keeps it from that
+        if not self.has_written and self.size < MAX_REPEATED:  # only the guard keeps it from writing
             self.rehearse(step, rounds, self.ran)
 
     def rehearse(self, step: Step, rounds: int = 1, known: Mapping[CodeType, dict[str, Any]] | None = None) -> None:
@@ -111,7 +112,7 @@ class Watch:
                     self.attempt(step)
                 finally:
                     self.undo.restore()
-            self.undo = Undo(self.undo.impure)
+            self.size, self.undo = len(self.undo.seen), Undo(self.undo.impure)
 
         real = vars(os.environ)["_data"]
         with warnings.catch_warnings(action="ignore"), redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):

@@ -7,18 +7,21 @@ import gc
 import sys
 from _thread import _local
 from _weakref import ref
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Iterable
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
+from itertools import chain
 from operator import is_
 from types import (BuiltinFunctionType, CellType, CodeType, FrameType, FunctionType, GeneratorType, MemberDescriptorType,
                    ModuleType, NoneType)
 from typing import Any
 
-MAX_OBJECTS = 100_000
+MAX_OBJECTS = 200_000
+BATCH = 64
 
 PLAIN = {str, bytes, int, float, bool, NoneType}
+DATA = {dict, list, OrderedDict}
 SKIPPED = PLAIN | {BuiltinFunctionType, CodeType, FrameType, GeneratorType}
 # They know types, and nothing of a call.
 TYPING = {"abc", "annotated_types", "enum", "pydantic", "pydantic_core", "typing", "typing_extensions", "typing_inspection"}
@@ -46,12 +49,28 @@ def same(now: Any, then: Any) -> bool:
     return len(now) == len(then) and all(map(is_, now, then))
 
 
+class Batch:
+    """Plain dicts and lists. A service's description has thousands, so they are copied and compared in C."""
+
+    def __init__(self, values: list[Any]) -> None:
+        self.values, self.copies = values, [value.copy() for value in values]
+        self.items = self.flat()
+
+    def flat(self) -> list[Any]:
+        return [*chain.from_iterable(self.values), *gc.get_referents(*self.values), *map(len, self.values)]
+
+    def restore(self) -> None:
+        if not same(self.flat(), self.items):
+            for value, copy in zip(self.values, self.copies, strict=True):
+                restore_collection(value, copy)
+
+
 class Undo:
     def __init__(self, impure: set[CodeType]) -> None:
         self.seen: dict[int, Any] = {}
         self.namespaces: dict[int, tuple[Any, dict[str, Any]]] = {}  # of modules and classes, each with its owner
-        self.dicts: list[tuple[Any, dict[Any, Any]]] = []
-        self.collections: list[tuple[Any, list[Any]]] = []
+        self.batches: list[Batch] = []
+        self.collections: list[tuple[Any, Any]] = []  # of other classes, each with a copy
         self.slots: list[tuple[Any, Any, Any]] = []  # the descriptor, the object and the value
         self.caches: list[tuple[Any, int]] = []  # those of functools, with their sizes
         self.impure = impure  # what has depended on the clock, random numbers, a secret or an answer
@@ -74,18 +93,22 @@ class Undo:
 
     def keep(self, root: Any) -> None:
         """Remembers an object, and all that it refers to."""
-        pending = [root]
-        while pending:
-            value = pending.pop()
-            if type(value) not in SKIPPED and id(value) not in self.seen:
-                self.seen[id(value)] = value
-                pending += self.remember(value)
-                if len(self.seen) > MAX_OBJECTS:
-                    raise TooLarge
+        level = [root]
+        while level:
+            new = {id(value): value for value in level if type(value) not in SKIPPED and id(value) not in self.seen}
+            self.seen.update(new)
+            if len(self.seen) > MAX_OBJECTS:
+                raise TooLarge
+            data = [value for value in new.values() if type(value) in DATA]
+            self.batches += [Batch(data[at:at + BATCH]) for at in range(0, len(data), BATCH)]
+            level = gc.get_referents(*data)
+            level += [inner for value in new.values() if type(value) not in DATA for inner in self.remember(value)]
 
     def remember(self, value: Any) -> Iterable[Any]:
         """Returns what the value refers to."""
         kind = type(value)
+        if kind is tuple:
+            return tuple(value)
         if kind is FunctionType:
             return value.__closure__, value.__defaults__, value.__kwdefaults__
         if issubclass(kind, type):
@@ -104,9 +127,9 @@ class Undo:
         if kind is CellType:
             self.slots.append((CellType.cell_contents, value, next(iter(gc.get_referents(value)), ABSENT)))
         elif issubclass(kind, dict):
-            self.dicts.append((value, dict(base_of(value).items(value))))
+            self.collections.append((value, dict(base_of(kind).items(value))))
         elif issubclass(kind, (list, set, deque, bytearray)):
-            self.collections.append((value, list(base_of(value).__iter__(value))))
+            self.collections.append((value, list(base_of(kind).__iter__(value))))
         return [*gc.get_referents(value), *self.remember_attributes(value)]
 
     def remember_attributes(self, value: Any) -> list[Any]:
@@ -134,13 +157,10 @@ class Undo:
         """May be called again, after another round."""
         for owner, then in self.namespaces.values():
             restore_names(owner, then)
-        for value, then in self.dicts:
-            restore_dict(value, then)
-        for value, items in self.collections:
-            base = base_of(value)
-            if not same(list(base.__iter__(value)), items):
-                base.clear(value)
-                (base.update if base is set else base.extend)(value, items)
+        for batch in self.batches:
+            batch.restore()
+        for value, copy in self.collections:
+            restore_collection(value, copy)
         for slot, value, old in self.slots:
             if slot_value(slot, value) is not old:
                 slot.__delete__(value) if old is ABSENT else slot.__set__(value, old)
@@ -160,9 +180,9 @@ def takes_nothing(cache: Any) -> bool:
     return code is not None and not code.co_argcount + code.co_kwonlyargcount and not code.co_flags & (4 | 8)
 
 
-def base_of(value: Any) -> Any:
+def base_of(kind: type) -> Any:
     """Returns the class in C whose methods change a collection, without those of a subclass."""
-    return next(base for base in type(value).__mro__ if base.__flags__ & 256)  # it is immutable
+    return next(base for base in kind.__mro__ if base.__flags__ & 256)  # it is immutable
 
 
 def slot_value(slot: Any, owner: Any) -> Any:
@@ -188,9 +208,17 @@ def restore_names(owner: Any, then: dict[str, Any]) -> None:
             type.__setattr__(owner, name, old) if is_class else now.update({name: old})
 
 
-def restore_dict(now: Any, then: dict[Any, Any]) -> None:
+def restore_collection(now: Any, then: Any) -> None:
+    base = base_of(type(now))
+    if isinstance(then, dict):
+        restore_dict(base, now, then)
+    elif not same(list(base.__iter__(now)), then):
+        base.clear(now)
+        (base.update if base is set else base.extend)(now, then)
+
+
+def restore_dict(base: Any, now: Any, then: dict[Any, Any]) -> None:
     """Keeps what has been learned about a type."""
-    base = base_of(now)
     if same(base.values(now), then.values()) and same(base.keys(now), then):
         return
     learned = {key: value for key, value in base.items(now)
