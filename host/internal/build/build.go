@@ -130,7 +130,9 @@ func startAndReport(ctx context.Context, t *trial, findings report.Report) ([]by
 	failedWithinLimits := err != nil && startfail.CauseOf(err) == startfail.Other
 	if t.canStart() && (t.module.NeedsDryRun || failedWithinLimits) {
 		more, dryRunErr := t.builder.DryRun(ctx, withDatabase(t.Config))
-		if dryRunErr != nil && ctx.Err() == nil {
+		if err == nil && outcome.measured != nil && AtLimit(dryRunErr) {
+			err = t.fail(dryRunErr, "")
+		} else if dryRunErr != nil && ctx.Err() == nil {
 			t.Log.Warn("the list of jobs and obstacles is not complete: " + dryRunErr.Error())
 		}
 		findings.Merge(more)
@@ -142,6 +144,6 @@ func startAndReport(ctx context.Context, t *trial, findings report.Report) ([]by
 	if t.module.ForLambda {
 		findings.SuggestLambda(t.Config.Job)
 	}
-	wasm, err := findings.Lacking().AppendTo(outcome.wasm)
+	wasm, err := findings.Lacking().AppendTo(t.module.Wasm)
 	return wasm, findings, err
 }

@@ -58,8 +58,6 @@ type Module struct {
 	// NeedsDryRun is true if only Builder.DryRun can list the module's jobs. Other modules get a dry run only after a
 	// failed start.
 	NeedsDryRun bool
-	// SkipSections names the custom sections that each make the start skip one optional step, the least useful step first.
-	SkipSections []string
 }
 
 // lambdaSection tells a host to give the module the environment variables of AWS Lambda.

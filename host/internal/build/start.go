@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
-	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
@@ -37,7 +35,6 @@ type trial struct {
 
 // trialOutcome is what a trial has found. After an error, only its field measured is valid.
 type trialOutcome struct {
-	wasm      []byte            // the module to write, which may skip optional steps of its start
 	measured  *engine.StartInfo // the time and memory of a complete start, or nil if no such start has succeeded
 	obstacles []report.Obstacle
 }
@@ -64,7 +61,7 @@ func (t *trial) hasSettings() bool { return len(t.Config.Values)+len(t.Config.Se
 
 func (t *trial) run(ctx context.Context) (trialOutcome, error) {
 	if !t.canStart() {
-		return trialOutcome{wasm: t.module.Wasm}, nil
+		return trialOutcome{}, nil
 	}
 	t.Progress.Step("starting the module")
 	if t.module.IsApplication && !t.hasSettings() {
@@ -72,14 +69,13 @@ func (t *trial) run(ctx context.Context) (trialOutcome, error) {
 	}
 	measured, err := t.start(ctx, t.module.Wasm, t.Config)
 	if err == nil {
-		return trialOutcome{wasm: t.module.Wasm, measured: measured}, nil
+		return trialOutcome{measured: measured}, nil
 	}
 	measured = limits.Measure(t.Config, err, func(raised engine.Config) (*engine.StartInfo, error) {
 		t.Progress.Step("starting the module with higher limits")
 		return t.start(ctx, t.module.Wasm, raised)
 	})
-	wasm, err := t.judgeFailure(ctx, err, measured)
-	return trialOutcome{wasm: wasm, measured: measured}, err
+	return trialOutcome{measured: measured}, t.judgeFailure(ctx, err, measured)
 }
 
 // startNewApplication starts an application whose handler has no settings yet, with generous limits. Most applications
@@ -90,7 +86,7 @@ func (t *trial) startNewApplication(ctx context.Context) (trialOutcome, error) {
 	raised.StartTimeout = max(raised.StartTimeout, 5*time.Minute)
 	measured, err := t.start(ctx, t.module.Wasm, raised)
 	if err == nil {
-		return trialOutcome{wasm: t.module.Wasm, measured: measured}, nil
+		return trialOutcome{measured: measured}, nil
 	}
 	_, loaded := errors.AsType[*engine.StartError](err)
 	diagnosis := t.diagnose(ctx, raised, err)
@@ -99,55 +95,31 @@ func (t *trial) startNewApplication(ctx context.Context) (trialOutcome, error) {
 	}
 	obstacle := report.Obstacle{What: "without settings and servers, " + err.Error(),
 		Remedy: "complete the configuration below, and run guesthand check"}
-	return trialOutcome{wasm: t.module.Wasm, obstacles: []report.Obstacle{obstacle}}, nil
+	return trialOutcome{obstacles: []report.Obstacle{obstacle}}, nil
 }
 
-// judgeFailure returns the module to write in spite of a failed start, or the error that ends the build. measured describes
-// a start that has succeeded with higher limits, or is nil.
-func (t *trial) judgeFailure(ctx context.Context, err error, measured *engine.StartInfo) ([]byte, error) {
-	if limits.Reached(err) {
-		lighter := t.withLighterStart(ctx, measured)
-		if lighter != nil {
-			return lighter, nil
-		}
-	}
+// judgeFailure returns the error that ends the build, or nil if the module is written in spite of a failed start. measured
+// describes a start that has succeeded with higher limits, or is nil.
+func (t *trial) judgeFailure(ctx context.Context, err error, measured *engine.StartInfo) error {
 	mayDifferOnHost := t.module.OpaqueStart && !t.hasSettings()
 	if measured != nil {
 		if mayDifferOnHost { // the report has the limits, in case the host's configuration lacks them too
-			return t.module.Wasm, nil
+			return nil
 		}
-		return nil, t.fail(err, "set the limits above, or use --no-start")
+		return t.fail(err, "set the limits above, or use --no-start")
 	}
 	diagnosis := t.diagnose(ctx, t.Config, err)
 	failure, loaded := errors.AsType[*engine.StartError](err)
 	if loaded && (mayDifferOnHost || t.lacksSettings(ctx, failure, diagnosis)) {
 		t.Log.Warn(fmt.Sprintf("the module is built, but did not start without its environment: %s\n"+
 			"on the host, give it config and secrets under [handlers.%s], with secrets_at_start = true", err, t.Config.Job))
-		return t.module.Wasm, nil
+		return nil
 	}
-	return nil, t.fail(err, cmp.Or(diagnosis.Hint, t.ConfigHint))
+	return t.fail(err, cmp.Or(diagnosis.Hint, t.ConfigHint))
 }
 
 func (t *trial) fail(err error, hint string) error {
 	return &Error{fmt.Errorf("%s: %w", t.File, err), hint}
-}
-
-// withLighterStart returns a copy of the module that fits the handler's limits because it skips optional steps of its start,
-// or nil if skipping does not help. measured describes the complete start with higher limits, or is nil.
-func (t *trial) withLighterStart(ctx context.Context, measured *engine.StartInfo) []byte {
-	// Each section holds the memory limit from which the step runs after all, or "none" if more memory is not enough.
-	enough := "none"
-	if measured != nil && measured.Memory > t.Config.Memory && measured.Took < t.Config.StartTimeout {
-		enough = fmt.Sprint(measured.Memory * 5 / 4)
-	}
-	wasm := t.module.Wasm
-	for _, section := range t.module.SkipSections {
-		wasm = wasmsection.Append(slices.Clip(wasm), section, []byte(enough))
-		if _, err := t.start(ctx, wasm, t.Config); err == nil {
-			return wasm
-		}
-	}
-	return nil
 }
 
 // diagnose asks the interpreter about the exception with which a start under cfg has failed. It returns the zero Diagnosis
@@ -226,6 +198,13 @@ const (
 	probeResult = 64 << 20
 )
 
+// ErrTooSlow is the error of a step of the build that has run out of time.
+var ErrTooSlow = errors.New("this machine is too slow or too busy for the build")
+
+// AtLimit reports whether a step has failed for lack of time or memory. The build must then fail, because a module without
+// that step's result would depend on the machine.
+func AtLimit(err error) bool { return limits.Reached(err) || errors.Is(err, ErrTooSlow) }
+
 // Probe runs a variant of a module that examines its own start, for Builder.Diagnose and Builder.DryRun. It starts the
 // variant with generous limits, sends it one empty message, and decodes the message's result as JSON into answer.
 func Probe(ctx context.Context, e *engine.Engine, variant Module, cfg engine.Config, answer any) (*engine.StartInfo, error) {
@@ -266,6 +245,9 @@ func runOnce(ctx context.Context, e *engine.Engine, wasm []byte, cfg engine.Conf
 	call := &engine.Call{Input: engine.Input{Logger: slog.New(slog.DiscardHandler)}}
 	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
 	result := m.Run(call)
+	if result.End.Cause == abi.Timeout {
+		return nil, nil, fmt.Errorf("%w: %s", ErrTooSlow, result.End.Text)
+	}
 	if result.End.Word() != abi.Success.String() {
 		return nil, nil, errors.New(result.End.Text)
 	}

@@ -51,16 +51,13 @@ func (tc trialCase) check(t *testing.T) {
 		tc.config(&r.Config)
 	}
 	tc.module.Wasm = []byte(wasm)
-	start := func(_ context.Context, started []byte, cfg engine.Config) (*engine.StartInfo, error) {
+	start := func(_ context.Context, _ []byte, cfg engine.Config) (*engine.StartInfo, error) {
 		call := "start"
 		if cfg.Memory != r.Config.Memory {
 			call += fmt.Sprintf(" %dMiB %s", cfg.Memory>>20, cfg.StartTimeout)
 		}
 		if value, ok := cfg.Values["A"]; ok {
 			call += " A=" + value
-		}
-		if len(started) > len(wasm) {
-			call += " lighter"
 		}
 		b.calls = append(b.calls, call)
 		if len(tc.starts) == 0 {
@@ -106,7 +103,6 @@ func TestTrial(t *testing.T) {
 	other := exception("other")
 	application := Module{IsApplication: true}
 	opaque := Module{OpaqueStart: true}
-	steps := Module{SkipSections: []string{"a", "b"}}
 	onDisk := Diagnosis{FileSystem: true}
 	for name, tc := range map[string]trialCase{
 		"it starts":            {starts: []error{nil}, calls: "start", want: `"wasm" +limits`},
@@ -123,15 +119,8 @@ func TestTrial(t *testing.T) {
 
 		"limits":             {starts: []error{memory, nil}, calls: raised, want: "h: limit [set the limits above, or use --no-start] +limits"},
 		"no limit is enough": {starts: []error{timeout, timeout}, calls: raised, want: "h: limit [no config]"},
-		"a lighter start for want of memory": {module: steps, starts: []error{memory, nil, memory, nil},
-			calls: raised + ", start lighter, start lighter", want: `"wasm\x00\v\x01a104857600\x00\v\x01b104857600" +limits`},
-		"a lighter start for want of time": {module: steps, starts: []error{timeout, nil, nil}, took: 10 * time.Second,
-			calls: raised + ", start lighter", want: `"wasm\x00\x06\x01anone" +limits`},
-		"a lighter start after a slow moment": {module: steps, config: func(cfg *engine.Config) { cfg.Memory = 80 << 20 },
-			starts: []error{timeout, nil, nil}, calls: raised + ", start lighter", want: `"wasm\x00\x06\x01anone" +limits`},
-		"only a lighter start": {module: steps, starts: []error{memory, memory, nil}, calls: raised + ", start lighter", want: `"wasm\x00\x06\x01anone"`},
-		"no lighter start after an exception": {module: steps, starts: []error{exception("out of memory")},
-			calls: "start, diagnose, dry run", want: "h: out of memory [no config] +jobs"},
+		"limits of time": {starts: []error{timeout, nil}, took: 10 * time.Second, calls: raised,
+			want: "h: limit [set the limits above, or use --no-start] +limits"},
 
 		"opaque":               {module: opaque, starts: []error{other}, calls: "start, diagnose", want: `"wasm" +warning`},
 		"opaque with settings": {module: opaque, config: withValue, starts: []error{other}, calls: "start, diagnose, dry run", want: "h: other [no config] +jobs"},

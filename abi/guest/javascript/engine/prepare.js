@@ -16,10 +16,51 @@
 
   /** @param {() => unknown} step @param {number} ms about how long it takes */
   shared.prepare = (step, ms) => {
-    if (!steps || ms > budget) return;
+    if (!steps) return;
+    if (ms > budget) return leftOut("some packages", "the preparations have used up their share of time");
     budget -= ms;
     steps.push(step);
   };
+
+  /** @type {Set<string>} */
+  const said = new Set();
+  /** The command build shows the lines that begin like this. @param {string} name @param {string} why */
+  function leftOut(name, why) {
+    const line = `a preparation is left out, so each message repeats the first use of ${name}: ${why}`;
+    if (!said.has(line)) host.log(0, line);
+    said.add(line);
+  }
+
+  /**
+   * Loads a file of a package. It stops a file that would keep the time, a random number or the lack of a secret for all
+   * messages. Each message then loads that file by itself.
+   * @param {() => unknown} load @param {string} name @param {number} ms
+   */
+  shared.prepareImport = (load, name, ms) => shared.prepare(() => {
+    const secrets = setting("withheld").split("\0").slice(0, -1);
+    const isSecret = (/** @type {string} */ key) => secrets.some((secret) => key === `env.${secret}` || key === `secret.${secret}`);
+    /** @type {[any, string, string, (args: any[]) => boolean][]} */
+    const watched = [
+      [Math, "random", "random numbers", () => true], [host, "random", "random numbers", () => true],
+      [Date, "now", "the clock", () => true], [globalThis, "Date", "the clock", (args) => !args.length],
+      [host, "attribute", "a secret", ([key]) => isSecret(key) || (key === "env" && secrets.length > 0)],
+    ];
+    let loading = true; // the file may keep what it has found in their places
+    const real = watched.map(([owner, key]) => owner[key]);
+    watched.forEach(([owner, key, what, applies], i) => {
+      const stopping = (/** @type {Function} */ call) => (/** @type {any[]} */ ...all) => {
+        if (loading && applies(call === Reflect.apply ? all[2] : all[1])) throw new Error(`${name} reads ${what} when it loads`);
+        return call(...all);
+      };
+      owner[key] = new Proxy(real[i], { apply: stopping(Reflect.apply), construct: stopping(Reflect.construct) });
+    });
+    try {
+      load();
+    } finally {
+      loading = false;
+      watched.forEach(([owner, key], i) => (owner[key] = real[i]));
+    }
+  }, ms);
 
   /** Runs the steps, which may add more. Returns false if there are none. */
   shared.runPreparations = () => {
@@ -28,8 +69,9 @@
     for (const step of due) {
       try {
         if (host.memory(false) < mostMemory) step();
+        else leftOut("some packages", "the preparations have used up their share of memory; raise memory");
       } catch (e) {
-        host.log(-4, `a preparation is left to each message: ${shared.describe(e)}`); // which gets the same error
+        leftOut("a package", shared.describe(e)); // each message gets the same error, or has what the start lacks
       }
     }
     steps = undefined;

@@ -36,7 +36,7 @@ class Adapter(Importer):  # type: ignore[misc]
 def attempt(name: str, step: Callable[[], object]) -> None:
     try:
         step()
-    except MemoryError:  # build then leaves the preparations out
+    except MemoryError:  # build then names a higher limit
         raise
     except Exception as e:  # only speed is lost, and a real fault shows again in the handler
         host.log(4, f"could not prepare {name}, so messages take longer: {e!r}")
@@ -51,19 +51,9 @@ def repeat() -> None:
         _rehearsal.repeats.pop(0)()
 
 
-def skips(section: str) -> bool:
-    """Reports whether build has left out a step of the start. The section can name the memory with which it fits."""
-    enough = guesthand.section(section)
-    return enough is not None and not (enough.isdigit() and int(host.attribute("start.memory")) >= int(enough))
-
-
 def preload() -> None:
     """Runs after the script's top level. What a message imports or learns is lost with its instance."""
     if host.attribute("start.instances") == b"worker":  # it has no image, and its start reaches real servers
-        return
-    if skips("python.skip_preparations"):
-        host.log(4, "preparing the packages did not fit the handler's limits when it was built, so messages take "
-                    "longer; raise its memory and start_timeout, and build it again")
         return
     attempt("the packages", _authored.functions)  # first, so that the code that it reads does not use up the budget
     _rehearsal.last_block = sys.getallocatedblocks() + _rehearsal.budget()
@@ -71,7 +61,7 @@ def preload() -> None:
     while names := sorted(sys.modules.keys() - seen):  # to prepare one package may import another
         seen.update(names)
         for name in names:
-            if exists("_prepare_" + name):
+            if exists("_prepare_" + name) and _rehearsal.has_memory():
                 prepare(name, "_prepare_" + name)
     prepare("Python's library", "_first_use")
     if any(map(_authored.is_installed, seen)):

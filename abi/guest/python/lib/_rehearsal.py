@@ -42,16 +42,20 @@ def budget() -> int:
     return max(BLOCKS, sys.getallocatedblocks() // 2)
 
 
-def has_room() -> bool:
+def has_memory() -> bool:
     top = id(bytes(1 << 18))  # a large block lies near the end of the memory that is in use
     most = int(host.attribute("start.memory"))
     if most and top > most - most // SPARE:
         left_out("its packages", "the handler's memory is nearly full; raise memory")
         return False
+    return True
+
+
+def has_room() -> bool:
     if sys.getallocatedblocks() >= last_block:
         left_out("some packages", "the preparations have used up their share of memory; a warm image has no such bound")
         return False
-    return not monitoring.get_tool(TOOL) or monitoring.get_tool(TOOL) == "rehearsal"
+    return monitoring.get_tool(TOOL) in (None, "rehearsal") and has_memory()
 
 
 def quietly(step: Step) -> None:
@@ -97,7 +101,7 @@ def guarded(step: Step, packages: str) -> bool:
         strangers.append(f"{code.co_qualname} of {file}")
         raise Stranger
 
-    if not has_room():
+    if not has_room() or monitoring.get_tool(TOOL):
         return False
     with suppress(Stranger):
         monitored(step, {monitoring.events.PY_START: check})

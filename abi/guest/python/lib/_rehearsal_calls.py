@@ -16,7 +16,9 @@ from typing import Any
 import _authored
 import _examples
 import _rehearsal
+from _bytecode import imported
 from _expressions import Call, Expression, Reader
+from _importer import Importer
 from _rehearsal_watch import OBSERVERS, Watch
 from _undo import PLAIN, TYPING
 
@@ -25,7 +27,7 @@ MAX_CLIENTS = 8
 MAX_TYPES = 1000
 ROUNDS = 3
 
-HTTP = "aiohttp", "botocore", "http.client", "httpx", "httpx2", "requests", "urllib.request", "urllib3"
+HTTP = "aiohttp.", "botocore.", "http.client.", "httpx.", "httpx2.", "requests.", "urllib.request.", "urllib3."
 
 
 def module_of(value: Any) -> str:
@@ -38,9 +40,14 @@ def module_of(value: Any) -> str:
 @cache
 def speaks_http(package: str) -> bool:
     """Only such a package is called. Others, like a queue in a file, could have effects that cannot be undone."""
-    used = (module_of(value) + "." for name, module in list(sys.modules.items()) if name.partition(".")[0] == package
-            for value in list(vars(module).values()))
-    return any(module.startswith(tuple(name + "." for name in HTTP)) for module in used)
+    return any(names_http(name, module) for name, module in list(sys.modules.items()) if name.partition(".")[0] == package)
+
+
+def names_http(name: str, module: Any) -> bool:
+    used = {module_of(value) for value in list(vars(module).values())}
+    if not used.isdisjoint(("http", "urllib")) and type(module.__loader__).__name__ in ("Importer", "Adapter"):
+        used.update(imported(Importer().get_code(name), module.__package__))  # import urllib.request binds only urllib
+    return any(f"{one}.".startswith(HTTP) for one in used)
 
 
 def is_installed(value: Any) -> bool:

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -95,7 +96,7 @@ func buildModule(g *cli.Globals, c *cobra.Command, request build.Request, module
 	if request.Root != "" { // untrusted source could bring a configuration, or get the secrets of the job that has its name
 		settings = nil
 	}
-	request.Log = slog.New(plainLog{w: os.Stderr, level: slog.LevelWarn})
+	request.Log = slog.New(buildLog{plainLog{w: os.Stderr}, new(sync.Map)})
 	if request.Engine, err = userEngine(settings, request.Log); err != nil {
 		return nil, built{}, err
 	}

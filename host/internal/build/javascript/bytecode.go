@@ -3,6 +3,7 @@ package javascript
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"maps"
 
 	"github.com/guesthand/guesthand/abi/guest"
@@ -17,9 +18,12 @@ const (
 )
 
 // withBytecode returns the script with its bytecode, which the runtime compiles inside the sandbox without running any of it. If
-// that fails, the script stays as it is. Its start then parses the text, and reports a mistake in it.
+// that fails, and not at a limit, the script stays as it is. Its start then parses the text, and reports a mistake.
 func withBytecode(ctx context.Context, s guest.Script, r build.Request) (guest.Script, error) {
 	code, err := build.Ask(ctx, r.Engine, withSection(s, compileSection, nil).Module(), r.Config)
+	if build.AtLimit(err) {
+		return s, fmt.Errorf("compile %s: %w", r.File, err)
+	}
 	if err != nil {
 		r.Log.Debug("the module gets no bytecode", logkey.Error, err)
 		return s, ctx.Err()

@@ -35,18 +35,27 @@ var textKinds = []struct {
 	{"templates", lazy.Regexp(`\{[{%]`), 200 << 10, `ownTexts("templates")`},
 }
 
+// bytesPerMillisecond estimates how fast the runtime evaluates the top level of files.
+const bytesPerMillisecond = 50_000
+
 // preparations returns the lines to append to a bundle.
 func preparations(code string) string {
 	var lines strings.Builder
-	var texts []string
+	var texts, own, packages []string
 	for _, part := range strings.Split(code, "\n\n// ") { // esbuild begins each file with a comment that names it
 		file, _, _ := strings.Cut(part, "\n")
 		if !strings.Contains(file, "guesthand:") && !strings.Contains(file, "node_modules/") {
-			texts = append(texts, literal.FindAllString(part, -1)...)
+			texts, own = append(texts, literal.FindAllString(part, -1)...), append(own, part)
+		} else if !strings.Contains(file, "guesthand:") {
+			packages = append(packages, part)
 			// Without this, a module that a function requires would load in each message.
 		} else if m := moduleLoader.FindStringSubmatch(part); m != nil {
 			fmt.Fprintf(&lines, "%s.prepare(() => %s(), 0);\n", sharedByRuntime, m[1])
 		}
+	}
+	for _, file := range lateFiles(own, packages) {
+		fmt.Fprintf(&lines, "%s.prepareImport(() => %s(), %q, %d);\n", sharedByRuntime, file.loader,
+			strings.TrimPrefix(file.loader, "require_"), file.bytes/bytesPerMillisecond)
 	}
 	texts = slices.DeleteFunc(texts, func(text string) bool { return text[0] == '`' && hasSubstitution.MatchString(text) })
 	for _, kind := range textKinds {

@@ -36,19 +36,13 @@ func (p *searchPath) hasCelery() bool {
 // usesCelery reports whether the project is an application of Celery, as far as the loader has seen.
 func (g *importGraph) usesCelery() bool { return g.byName && g.reached["celery"] }
 
-// withOneCelery adjusts the SDK to the Celery that the handler uses. Without an installed Celery, it removes the SDK's
-// patches for the real Celery. With an installed Celery, it moves the SDK's stand-in below _celery, where the start can
-// still fall back to the stand-in if the handler's limits are too low for the real Celery.
+// withOneCelery adjusts the SDK to the Celery that the handler uses: it removes either the patches for an installed Celery, or
+// the stand-in.
 func withOneCelery(sdk []guest.PythonModule, hasInstalled bool) []guest.PythonModule {
-	if !hasInstalled {
-		return slices.DeleteFunc(sdk, func(m guest.PythonModule) bool {
-			return isWithin(m.Name, "_celery.installed") || m.Name == "_patch_celery" || m.Name == "_prepare_celery"
-		})
-	}
-	for i, m := range sdk {
-		if isWithin(m.Name, "celery") {
-			sdk[i].Name = "_celery." + m.Name
+	return slices.DeleteFunc(sdk, func(m guest.PythonModule) bool {
+		if hasInstalled {
+			return isWithin(m.Name, "celery")
 		}
-	}
-	return sdk
+		return isWithin(m.Name, "_celery.installed") || m.Name == "_patch_celery" || m.Name == "_prepare_celery"
+	})
 }

@@ -88,7 +88,9 @@ func (c *compiler) compileAll(ctx context.Context, modules []guest.PythonModule,
 			switch {
 			case ctx.Err() != nil || m.Binary:
 			case m.Name != "":
-				results[i] = c.compileModule(ctx, m, installed)
+				if results[i] = c.compileModule(ctx, m, installed); build.AtLimit(results[i].err) {
+					return results[i].err
+				}
 			case shrinks:
 				return c.shrink(ctx, m)
 			}
@@ -139,6 +141,8 @@ func (c *compiler) compile(ctx context.Context, name string, source []byte, inst
 		defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
 		r := module.Run(call)
 		switch {
+		case r.End.Cause == abi.Timeout:
+			return nil, fmt.Errorf("compile %s: %w", name, build.ErrTooSlow)
 		case r.End.Cause != abi.Returned:
 			return nil, fmt.Errorf("compile %s: %s", name, r.End.Text)
 		case r.End.Word() != "success":

@@ -42,21 +42,3 @@ func (l *loader) leaveOut(code []string) {
 		})
 	}
 }
-
-// optionalSteps are the parts of a start that can be too much for the handler's limits, the least useful part first. A start has
-// a step if the handler has the Python module. The custom section makes the start skip the step, with a warning.
-var optionalSteps = []struct{ module, section string }{
-	{"_rehearsal", "python.skip_preparations"},
-	{"django.core.checks", "celery.skip_checks"}, // the checks import all views
-	{"_patch_celery", "celery.stand_in"},         // the stand-in then replaces the installed Celery
-}
-
-// skipSections returns the value for build.Module.SkipSections.
-func (l *loader) skipSections() (sections []string) {
-	for _, step := range optionalSteps {
-		if l.contains(step.module) {
-			sections = append(sections, step.section)
-		}
-	}
-	return sections
-}

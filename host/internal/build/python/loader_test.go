@@ -94,7 +94,7 @@ func TestLoad(t *testing.T) {
 			}
 			fmt.Fprintln(&got, "script:", l.script, "own:", filesOf(l.ownModules()), "sources:", len(l.authored))
 			fmt.Fprintln(&got, "installed:", slices.Sorted(maps.Keys(l.graph.installed)), "importers:", l.graph.firstImporter)
-			fmt.Fprintln(&got, "uses Celery:", l.graph.usesCelery(), "optional steps:", l.skipSections())
+			fmt.Fprintln(&got, "uses Celery:", l.graph.usesCelery())
 			buildtest.Golden(t, got.String()+log.String())
 		})
 	}
@@ -186,7 +186,7 @@ func TestCollectProjectFiles(t *testing.T) {
 	}
 	b, m := linked(t, r)
 	own := slices.DeleteFunc(filesOf(b.code.modules), filepath.IsAbs)
-	equal(t, "ForLambda, NeedsDryRun and SkipSections", fmt.Sprint(m.ForLambda, m.NeedsDryRun, m.SkipSections), "true false [python.skip_preparations]")
+	equal(t, "ForLambda and NeedsDryRun", fmt.Sprint(m.ForLambda, m.NeedsDryRun), "true false")
 	equal(t, "whether the code for another SQLAlchemy is in the module", b.code.contains("_prepare_sqlalchemy"), false)
 	equal(t, "the dry run's script and sources", fmt.Sprint(b.linked.script, filesOf(b.linked.sources)), "h[h.py late.py]")
 	warnings, _, warned := strings.Cut(log.String(), "sqlalchemy 0.1 was not tried")

@@ -110,23 +110,22 @@ def handle(m): pass`})
 
 func TestKindOfModule(t *testing.T) {
 	buildtest.SkipIfShort(t)
-	const always = "python.skip_preparations"
 	django := tree{"packages/django/__init__.py": "", "packages/django/core/checks.py": ""}
 	for _, tc := range []struct {
 		script, handler string
 		packages        []tree
-		want            string // ForLambda, NeedsDryRun and SkipSections
+		want            string // ForLambda and NeedsDryRun
 	}{
-		{"def handle(m): pass # lambda_handler", "", nil, "false false [" + always + "]"},
-		{"def handler(event, context): pass", "", nil, "true false [" + always + "]"},
-		{"def main(e, c): pass", "main", nil, "true false [" + always + "]"},
-		{"import celery", "", nil, "false true [" + always + "]"},
-		{"import django", "", []tree{django}, "false false [" + always + " celery.skip_checks]"},
-		{"import celery", "", []tree{installed("celery", "5.4.0"), installed("kombu", "5.4.0")}, "false true [" + always + " celery.stand_in]"},
+		{"def handle(m): pass # lambda_handler", "", nil, "false false"},
+		{"def handler(event, context): pass", "", nil, "true false"},
+		{"def main(e, c): pass", "main", nil, "true false"},
+		{"import celery", "", nil, "false true"},
+		{"import django", "", []tree{django}, "false false"},
+		{"import celery", "", []tree{installed("celery", "5.4.0"), installed("kombu", "5.4.0")}, "false true"},
 	} {
 		dir := buildtest.Plant(t, append(tc.packages, tree{"h.py": tc.script})...)
 		_, m := linked(t, build.Request{File: filepath.Join(dir, "h.py"), Handler: tc.handler})
-		equal(t, "the module of "+tc.script, fmt.Sprint(m.ForLambda, m.NeedsDryRun, m.SkipSections), tc.want)
+		equal(t, "the module of "+tc.script, fmt.Sprint(m.ForLambda, m.NeedsDryRun), tc.want)
 	}
 }
 
@@ -248,7 +247,7 @@ func TestWhichCelery(t *testing.T) {
 		equal(t, fmt.Sprint("isCeleryExtra", pair), l.graph.isCeleryExtra(pair[0], pair[1]), want)
 	}
 
-	for hasInstalled, want := range map[bool]string{true: "_celery.celery.app _celery.installed.a _prepare_celery _main ", false: "celery.app _main "} {
+	for hasInstalled, want := range map[bool]string{true: "_celery.installed.a _prepare_celery _main ", false: "celery.app _main "} {
 		var got string
 		for _, m := range withOneCelery([]guest.PythonModule{{Name: "celery.app"}, {Name: "_celery.installed.a"}, {Name: "_prepare_celery"}, {Name: "_main"}}, hasInstalled) {
 			got += m.Name + " "

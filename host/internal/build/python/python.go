@@ -112,8 +112,7 @@ func (b *builder) newDryRun(wasm []byte) dryRun {
 func (b *builder) Link(context.Context) (build.Module, error) {
 	wasm, err := b.code.link()
 	b.linked = b.newDryRun(wasm)
-	b.linked.module = build.Module{Wasm: wasm, ForLambda: b.forLambda, NeedsDryRun: b.code.graph.usesCelery() || b.code.mayLackPackages(),
-		SkipSections: b.code.skipSections()}
+	b.linked.module = build.Module{Wasm: wasm, ForLambda: b.forLambda, NeedsDryRun: b.code.graph.usesCelery() || b.code.mayLackPackages()}
 	return b.linked.module, err
 }
 

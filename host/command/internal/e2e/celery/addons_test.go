@@ -2,6 +2,9 @@ package celery_test
 
 import (
 	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
@@ -39,10 +42,17 @@ func TestAddOns(t *testing.T) {
 	}
 }
 
-// A handler whose memory is too small for the installed Celery runs on the stand-in.
+// No limit changes a module: the stand-in never replaces an installed Celery.
 func TestSmallMemory(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Quiet+"[handlers.tasks]\nmemory = '13MiB'\nstart_timeout = '3m'\n")
-	build(t, s, "small")
-	s.Says("invoke plugins/tasks.wasm", 0, "a stand-in runs plain tasks", "pong")
+	if err := os.CopyFS(s.Dir, os.DirFS(filepath.Join("testdata", "celery", "small"))); err != nil {
+		t.Fatal(err)
+	}
+	c := s.Command("build", "tasks.py")
+	c.Env = append(c.Env, "VIRTUAL_ENV="+sitetest.Provided(t, "GUESTHAND_TEST_CELERY"))
+	out, err := c.CombinedOutput()
+	if _, missing := os.Stat(filepath.Join(s.Dir, "tasks.wasm")); err == nil || missing == nil || !strings.Contains(string(out), "\nmemory = ") {
+		t.Errorf("build ends with %v and says %s, want a failure that names a higher limit, and no module", err, out)
+	}
 }

@@ -11,7 +11,6 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-import _packages
 from guesthand import _run
 
 from . import named
@@ -39,10 +38,6 @@ def folders() -> list[str]:
 def run_checks() -> None:
     """Celery ignores what the checks find. Here, even one that crashes does not stop the tasks."""
     if os.environ.get("CELERY_SKIP_CHECKS"):
-        return
-    if _packages.skips("celery.skip_checks"):
-        logging.warning("Django's checks did not fit the handler's limits when it was built, so %s; "
-                        "raise its memory and start_timeout, and build it again", SKIPPED)
         return
     lenient = LenientImport()
     vars(builtins)["__import__"] = lenient

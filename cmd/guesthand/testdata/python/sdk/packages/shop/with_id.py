@@ -1,0 +1,3 @@
+import uuid
+
+VALUE = uuid.uuid4().hex

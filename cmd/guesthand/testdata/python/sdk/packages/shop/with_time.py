@@ -1,0 +1,3 @@
+import datetime
+
+VALUE = datetime.datetime.now().isoformat()
