@@ -27,6 +27,8 @@ const (
 	spareShare = 8
 	// unlistedWaits is how often a host waits for the next page of other hosts, if they seem to have filled the bucket just now.
 	unlistedWaits = 10
+	// fewPages is how many pages a round reads first.
+	fewPages = 4
 )
 
 // keepSpare frees the spare part of the bucket. After a failure, a write that does not fit makes its own room.
@@ -35,13 +37,12 @@ func (b *shared) keepSpare() {
 	defer cancel()
 	for freed := true; freed; {
 		size, err := b.size(ctx)
-		over := size.Bytes - (size.MaxBytes - size.MaxBytes/spareShare)
-		if err == nil && over <= 0 {
+		if err == nil && missingSpare(size) == 0 {
 			return
 		}
 		if err == nil {
 			b.changing <- struct{}{}
-			freed, err = b.giveWay(ctx, over+size.MaxBytes/leastShare) // the sizes are estimates, and new pages need room too
+			freed, err = b.giveWay(ctx, missingSpare)
 			<-b.changing
 		}
 		if err != nil {
@@ -51,28 +52,40 @@ func (b *shared) keepSpare() {
 	}
 }
 
-// giveWay frees about bytes, or less if the holders must first be compared again. The caller holds changing.
-func (b *shared) giveWay(ctx context.Context, bytes int64) (freed bool, err error) {
-	size, err := b.size(ctx)
-	if err != nil {
-		return false, err
+// missingSpare returns how many bytes must go for the spare part to be free.
+func missingSpare(size drivers.BucketSize) int64 {
+	over := size.Bytes - (size.MaxBytes - size.MaxBytes/spareShare)
+	if over <= 0 {
+		return 0
 	}
-	page, held, err := b.holdings(ctx)
-	for waits := 0; err == nil && waits < unlistedWaits && mayMissLargest(held, size); waits++ {
-		clock.Sleep(ctx, pageEvery)
-		if size, err = b.size(ctx); err == nil {
-			page, held, err = b.holdings(ctx)
+	return over + size.MaxBytes/leastShare // the sizes are estimates, and new pages need room too
+}
+
+// giveWay frees about the bytes that need returns, or less if the holders must first be compared again. The caller holds changing.
+func (b *shared) giveWay(ctx context.Context, need func(drivers.BucketSize) int64) (freed bool, err error) {
+	var page uint64
+	var held map[holder]int64
+	var size drivers.BucketSize
+	for waits := 0; ; waits++ {
+		if page, held, err = b.holdings(ctx); err != nil {
+			return false, err
 		}
+		// The size is read last. If another host has made the room meanwhile, the pages that are left have the newer entries.
+		if size, err = b.size(ctx); err != nil || need(size) == 0 {
+			return false, err
+		}
+		if waits == unlistedWaits || !mayMissLargest(held, size) {
+			break
+		}
+		clock.Sleep(ctx, pageEvery)
 	}
-	if err != nil {
-		return false, err
-	}
+	bytes := need(size)
 	unknown := spreadUnknown(held, size)
 	_, first, second := largest.Sum(held)
 	// A large write takes room in steps, so that its own holder counts for what it has got so far.
 	owed := max(size.MaxBytes/cutShare, min(bytes, (first-second)/2))
 	s := sorting{cut: largest.NewCut(held, owed), wanted: min(owed, max(bytes, size.MaxBytes/leastShare)), unknown: unknown,
-		seen: map[listed]bool{}}
+		seen: map[listed]bool{}, whole: held[0] == 0 && b.next-page <= fewPages}
 	defer func() {
 		b.listLater(s.stay)
 		chans.Ring(b.written)
@@ -115,6 +128,7 @@ type sorting struct {
 	cut     *largest.Cut[holder]
 	wanted  int64 // bytes that are still to be freed
 	unknown int64 // the size of an entry without a holder
+	whole   bool  // all pages are taken apart, so that the entries that stay do not end up behind newer ones
 	freed   bool
 	pages   uint64 // taken apart so far
 	stay    []listed
@@ -152,12 +166,12 @@ func (b *shared) sortPages(ctx context.Context, s *sorting, first uint64) (next 
 	}
 	var goes []listed
 	var stay [][]listed // by page
-	for ; len(stay) < len(pages) && s.wanted > 0; s.pages++ {
+	for ; len(stay) < len(pages) && (s.wanted > 0 || s.whole); s.pages++ {
 		entries := pages[len(stay)]
 		own, others := s.sort(entries)
 		goes, stay = append(goes, own...), append(stay, others)
 		if entries == nil { // another host is making room, and has taken the page
-			s.wanted, s.freed = 0, true
+			s.wanted, s.whole, s.freed = 0, false, true
 		}
 	}
 	if err := b.dropAll(ctx, goes); err != nil {
@@ -184,7 +198,7 @@ func (b *shared) sortPages(ctx context.Context, s *sorting, first uint64) (next 
 }
 
 // step returns how many pages to read next. The first few are usually enough.
-func (s *sorting) step() uint64 { return min(stepPages, 4+s.pages) }
+func (s *sorting) step() uint64 { return min(stepPages, fewPages+s.pages) }
 
 // dropAll drops entries in steps, because their values are read first.
 func (b *shared) dropAll(ctx context.Context, entries []listed) error {

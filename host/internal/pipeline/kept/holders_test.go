@@ -78,6 +78,63 @@ func TestLargestHolderLosesItsOldestResults(t *testing.T) {
 	}
 }
 
+// fill writes results of eve in one batch, so that one page lists them.
+func (h host) fill(n int, result []byte) {
+	var ends []kept.End
+	for i := range n {
+		ends = append(ends, kept.End{Ref: refOf("eve", i), Row: ledger.Row{Result: result}})
+	}
+	h.Keep(ends)
+	for _, e := range ends {
+		h.Settled(e.Ref)
+	}
+	time.Sleep(time.Second)
+}
+
+func TestRestOfABatchGoesBeforeNewerResults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared, result := newStore(t), make([]byte, most/32)
+		h := start(t, t.TempDir(), shared, withPlans)
+		h.fill(27, result)
+		for i := range 8 {
+			h.finish(refOf("eve", 100+i), result)
+			time.Sleep(time.Minute)
+		}
+		for i := range 8 {
+			h.wantResult(refOf("eve", 100+i), result)
+		}
+	})
+}
+
+func TestHostsMakeTheSpareRoomOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared, result := newStore(t), make([]byte, most/32)
+		start(t, t.TempDir(), shared, withPlans, func(o *kept.Options) { o.Existing = slowSize{shared} })
+		time.Sleep(1500 * time.Millisecond) // so the second host makes room while the first one waits for the size
+		h := start(t, t.TempDir(), shared, withPlans)
+		h.fill(27, result)
+		h.finish(refOf("eve", 27), result)
+		time.Sleep(time.Minute)
+		lost := 0
+		for i := range 28 {
+			if end := h.end(refOf("eve", i)); end == nil || end.Lost {
+				lost++
+			}
+		}
+		if lost != 1 {
+			t.Errorf("%d results are lost, want 1", lost)
+		}
+	})
+}
+
+// slowSize tells the size that the bucket had a moment ago.
+type slowSize struct{ *store }
+
+func (s slowSize) Size(ctx context.Context) (drivers.BucketSize, error) {
+	defer time.Sleep(time.Second)
+	return s.store.Size(ctx)
+}
+
 func TestResultsFromBeforeThePlansMakeRoom(t *testing.T) {
 	inBothPlaces(t, func(t *testing.T, shared *store) {
 		dir, result := t.TempDir(), make([]byte, most/16)

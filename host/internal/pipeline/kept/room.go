@@ -15,7 +15,7 @@ func (b *shared) makeRoom(ctx context.Context, bytes int) error {
 	var freed bool
 	var err error
 	if b.hasPlans() {
-		freed, err = b.giveWay(ctx, int64(2*bytes))
+		freed, err = b.giveWay(ctx, func(drivers.BucketSize) int64 { return int64(2 * bytes) })
 	} else if freed, err = b.shed(ctx, 2*bytes); errors.Is(err, drivers.ErrUnsupported) {
 		freed, err = b.dropPages(ctx, 2*bytes)
 	}
