@@ -96,7 +96,7 @@ func TestPythonScript(t *testing.T) {
 		{"again", "success", "", "405"}, // the server accepts only GET
 		{"refused", "retry", "HTTPError: HTTP Error 404: Not Found at refused (h.py:", ""},
 		{"down", "retry", "ConnectionError: GET https://down.example/: not available at down (h.py:", ""},
-		{"slow", "retry", "TimeoutError: GET https://example.com/first: timed out", ""},
+		{"slow", "retry", "TimeoutError: GET https://example.com/...: timed out", ""},
 		{"slower", "retry", "GET https://example.com/first: timed out", ""},
 		{"patient", "success", "", "body"},
 		{"never", "retry", "RuntimeError: the handler waits for something that never happens", ""},

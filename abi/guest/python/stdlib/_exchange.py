@@ -3,6 +3,7 @@
 The methods are coroutines, so that they serve both kinds of callers. Those of a blocking Exchange never yield: `now`
 returns their result."""
 
+import time
 from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, TypeVar
 
@@ -30,6 +31,13 @@ def now(coroutine: Coroutine[Any, Any, T]) -> T:
     raise RuntimeError("a blocking request cannot await")
 
 
+def without_secrets(url: str) -> str:
+    """Returns a URL for an error's text. Its user, its path and its query may be secret."""
+    scheme, _, rest = url.partition("://")
+    server, _, path = rest.partition("/")
+    return f"{scheme}://{server.rpartition('@')[2]}/{path and '...'}"
+
+
 class Exchange:
     number = b""  # the host's name for the body that is open: first the request's, then the response's
     length = b""  # the request's Content-Length
@@ -38,8 +46,8 @@ class Exchange:
     first = b""  # what has come with the response
 
     def __init__(self, method: str, url: str, headers: Iterable[Header]) -> None:
-        self.method, self.doing = method, f"{method} {url}"
-        lines = [self.doing.encode()]
+        self.method, self.line, self.doing = method, f"{method} {url}", f"{method} {without_secrets(url)}"
+        lines = [self.line.encode()]
         for name, value in headers:
             if b":" in name or not name:
                 raise HostError(self.doing, MALFORMED)
@@ -67,6 +75,9 @@ class Exchange:
             host.cancel(call)
             raise HostError(self.doing, TIMED_OUT)
         return take(call)
+
+    async def pause(self, seconds: float) -> None:
+        time.sleep(seconds)
 
     async def call(self, name: str, target: bytes, body: Any, timeout: float | None) -> bytes:
         answer: bytes = await self.wait(lambda: host.call_start(name, target, body, 0), host.call_wait, timeout)
@@ -104,7 +115,7 @@ class Exchange:
 
     def take_response(self, call: int) -> tuple[int, bytes, list[Header]]:
         status = host.http_wait(call)
-        _unfinished.answered(self.doing, status)
+        _unfinished.answered(self.line, status)
         if status < 0 and isinstance(code := host.http_header(":error"), bytes):
             self.unreached = code
         self.checked(status)
@@ -148,3 +159,7 @@ class AsyncExchange(Exchange):
             except TimeoutError:
                 raise HostError(self.doing, TIMED_OUT) from None
             return take(call)
+
+    async def pause(self, seconds: float) -> None:
+        import asyncio
+        await asyncio.sleep(seconds)

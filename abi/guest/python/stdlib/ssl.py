@@ -32,7 +32,7 @@ def refuse(*args, **named):
     raise _refusals.watched(SSLError("this part of ssl is not available: the host does TLS, and shows no certificate"))
 
 
-get_server_certificate = get_default_verify_paths = get_protocol_name = cert_time_to_seconds = refuse
+get_server_certificate = get_protocol_name = cert_time_to_seconds = refuse
 DER_cert_to_PEM_cert = PEM_cert_to_DER_cert = RAND_add = RAND_bytes = RAND_status = refuse
 refuse.absent = "a function of ssl, but the host does TLS"  # for the report of build
 
@@ -58,6 +58,13 @@ OPENSSL_VERSION = "OpenSSL 3.0.0, by the host"
 OPENSSL_VERSION_NUMBER = 0x30000000
 OPENSSL_VERSION_INFO = 3, 0, 0, 0, 0
 HAS_SNI = True
+
+
+def get_default_verify_paths() -> "tuple[str | None, ...]":
+    """Answers as on a system without certificate files. Packages ask in order to load those into a context."""
+    from collections import namedtuple
+    paths = namedtuple("paths", "cafile capath openssl_cafile_env openssl_cafile openssl_capath_env openssl_capath")
+    return paths(None, None, "SSL_CERT_FILE", "/etc/ssl/cert.pem", "SSL_CERT_DIR", "/etc/ssl/certs")
 
 
 def create_default_context(*args, **named):

@@ -48,6 +48,7 @@ def adapt(httpx: Any) -> None:
                 if value:
                     raise counted(ValueError(f"HTTPX cannot use {name}, because the host makes the connections; "
                                              "proxies and certificates belong in the handler's http table"))
+            self._retries = named.get("retries", 0)
 
     class HTTPTransport(Transport, httpx.BaseTransport):  # type: ignore[misc]
         def handle_request(self, request: Any) -> Any:
@@ -55,7 +56,7 @@ def adapt(httpx: Any) -> None:
             with failing(exchange, httpx.WriteError, httpx.WriteTimeout):
                 for piece in request.stream:
                     now(exchange.write(piece, limit(request, "write")))
-            return now(respond(exchange, limit(request, "read")))
+            return now(respond(exchange, limit(request, "read"), self._retries))
 
     class AsyncHTTPTransport(Transport, httpx.AsyncBaseTransport):  # type: ignore[misc]
         async def handle_async_request(self, request: Any) -> Any:
@@ -63,18 +64,32 @@ def adapt(httpx: Any) -> None:
             with failing(exchange, httpx.WriteError, httpx.WriteTimeout):
                 async for piece in request.stream:
                     await exchange.write(piece, limit(request, "write"))
-            return await respond(exchange, limit(request, "read"))
+            return await respond(exchange, limit(request, "read"), self._retries)
 
-    async def respond(exchange: Exchange, timeout: float | None) -> Any:
+    async def respond(exchange: Exchange, timeout: float | None, retries: int) -> Any:
         try:
             with failing(exchange, httpx.ReadError, httpx.ReadTimeout):
-                status, reason, headers = await exchange.respond(timeout)
+                status, reason, headers = await respond_or_retry(exchange, timeout, retries)
         except httpx.ReadError as e:  # callers take a ConnectError for a request that was never sent
             raise (httpx.ConnectError(str(e)) if exchange.unreached else e) from None
         return httpx.Response(status, headers=headers, stream=Body(exchange, timeout),
                               extensions={"http_version": b"HTTP/1.1", "reason_phrase": reason})
 
     httpx.HTTPTransport, httpx.AsyncHTTPTransport = HTTPTransport, AsyncHTTPTransport
+
+
+async def respond_or_retry(exchange: Exchange, timeout: float | None, retries: int) -> tuple[int, bytes, list[Header]]:
+    """Like httpcore, it repeats only a request that has found no server: at once, then after 0.5, 1, 2... seconds."""
+    body = exchange.unsent
+    for retry in range(0 if exchange.number else retries):  # the host keeps no copy of a large body
+        try:
+            return await exchange.respond(timeout)
+        except HostError:
+            if not exchange.unreached:
+                raise
+        exchange.unsent, exchange.unreached = body, b""
+        await exchange.pause(retry and 2**retry / 4)
+    return await exchange.respond(timeout)
 
 
 def head(httpx: Any, request: Any) -> tuple[str, str, list[Header]]:

@@ -1,7 +1,15 @@
 import asyncio
+import ssl
+import time
+import urllib.request
+from collections.abc import Callable
+from typing import Any
 
+import certifi
 import httpx
+import httpx2
 import requests
+import truststore
 from handler import perform, pieces
 
 
@@ -28,6 +36,33 @@ async def together(base):
 async def copy(base, path):
     async with httpx.AsyncClient(base_url=base, timeout=600) as client, client.stream("GET", path) as r:
         return (await client.put("/sum", content=r.aiter_bytes())).text
+
+
+def with_contexts(library: Any, base: str) -> set[str]:
+    truststore.inject_into_ssl()
+    truststore.extract_from_ssl()
+    contexts = [library.create_ssl_context(), library.create_ssl_context(trust_env=False), False, certifi.where(),
+                truststore.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.create_default_context(cafile=certifi.where())]
+    clients = [library.Client(verify=context, http2=True) for context in contexts]
+    clients += [library.Client(mounts={"all://": library.HTTPTransport(context, retries=1)}) for context in contexts]
+    return {client.get(base + "/packed").text for client in clients}
+
+
+def failure(request: Callable[..., object], url: str) -> str:
+    try:
+        return f"no error: {request(url)}"
+    except Exception as e:
+        return f"{type(e).__name__}: {e}"
+
+
+def retried(get: Callable[[str], object]) -> tuple[str, bool]:
+    """The second retry follows after half a second."""
+    began = time.monotonic()
+    return failure(get, "http://127.0.0.1:1").partition(":")[0], time.monotonic() - began >= 0.5
+
+
+def with_urllib(url: str) -> object:
+    return urllib.request.urlopen(url)
 
 
 def handle(message):
