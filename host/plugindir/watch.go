@@ -28,8 +28,12 @@ func (d *Directory) Run(ctx context.Context) error {
 		defer tending.Wait()
 		tending.Go(func() { d.tend(ctx) })
 	}
+	// The first scan needs no timer. In synctest, Go's race detector can crash if two goroutines select on timers that are due at once.
+	first := make(chan time.Time)
+	close(first)
 	var (
-		timer  = time.NewTimer(0)
+		due    = (<-chan time.Time)(first)
+		timer  = time.NewTimer(time.Hour)
 		scanAt = time.Now() // when the timer ends; nothing puts that off, so that a stream of loads delays no scan
 		failed string
 		again  = time.NewTimer(time.Hour)
@@ -55,8 +59,8 @@ func (d *Directory) Run(ctx context.Context) error {
 			continue
 		case <-next.changed:
 		case <-again.C:
-		case <-timer.C:
-			scanAt = time.Time{}
+		case <-due:
+			due, scanAt = timer.C, time.Time{}
 			w.follow()
 			failed = d.rescan(failed)
 		}
