@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -34,7 +35,10 @@ func encrypted(dial dialFunc, config *tls.Config) dialFunc {
 
 // explainTLS adds the key that may help to an error of TLS.
 func explainTLS(err error) error {
-	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
+	if unknown, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		if c := unknown.Cert; c != nil && bytes.Equal(c.RawIssuer, c.RawSubject) {
+			err = fmt.Errorf("%w; it is self-signed", err)
+		}
 		return fmt.Errorf("%w; to trust its issuer, set http.roots", err)
 	}
 	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {

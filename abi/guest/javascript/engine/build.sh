@@ -50,6 +50,7 @@ patch -s -p1 -d "$quickjs" <quickjs.patch
 patch -s -p1 -d "$quickjs" <shortcuts.patch
 patch -s -p1 -d "$quickjs" <hidden.patch
 patch -s -p1 -d "$quickjs" <bytecode.patch
+patch -s -p1 -d "$quickjs" <exit.patch
 cp matching.c "$quickjs"
 # References are counted with the macros of runtime.c.
 counted='s/([a-z_][a-z_.>-]*COUNT)\+\+/RETAIN(\1)/; s/--([a-z_]+COUNT)|([a-z_]+COUNT)--/RELEASE(\1\2)/'

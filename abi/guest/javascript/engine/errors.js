@@ -24,6 +24,24 @@
       this.code = code;
       this.answer = answer;
     }
+    static [Symbol.hasInstance](value) {
+      return super[Symbol.hasInstance](fetchErrors.has(value) ? value.cause : value);
+    }
+  }
+
+  // The Fetch standard wants a TypeError, and Node has its code in the cause. Handlers also test for a HostError and its code.
+  const fetchErrors = new WeakSet();
+  function fetchError(text, cause, nodeCode) {
+    const error = Object.assign(new TypeError(text, { cause }), cause);
+    cause.code = nodeCode;
+    fetchErrors.add(error);
+    return error;
+  }
+
+  // Returns a method and a URL for an error's text. The URL's user, path and query may be secret.
+  function withoutSecrets(doing) {
+    const [, start, server, rest] = /^(\S* (?:\w+:[/\\]+)?)(?:[^/?#]*@)?([^/\\?#]*)([^]*)/.exec(doing) ?? ["", "a request", "", ""];
+    return start + server + (rest === "" || rest === "/" ? rest : "/...");
   }
 
   // A status of 400 or more. The place in the script would not help, so the error text leaves it out.
@@ -79,6 +97,7 @@
     const all = chain(e);
     const texts = all.map((e) => {
       if (!(e instanceof Error)) return thrown(e);
+      if (fetchErrors.has(e) && ["fetch failed", "terminated", e.cause?.message].includes(e.message)) return ""; // the cause says more
       if (e instanceof ReferenceError && e.message === "'WebAssembly' is not defined") {
         return `${e.name}: ${e.message}, because the build found no module that can run, or the host is too old (see docs/languages/webassembly-in-scripts.md)`;
       }
@@ -147,5 +166,6 @@
 
   Object.assign(shared, {
     Outcome, HostError, ResponseError, chain, said, describe, check, data, withoutMark, parseJSON, head, refused,
+    fetchError, withoutSecrets,
   });
 })

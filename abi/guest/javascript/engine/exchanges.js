@@ -6,6 +6,7 @@
  * @property {string} doing the method and the URL
  * @property {string} head of a request, with the options in its last line; or the target of a call
  * @property {string} [name] of a call
+ * @property {boolean} [web] it is for fetch
  * @property {any} body text or bytes; for send also a promise for them, or Chunks
  * @property {Promise<any>} promise from host.pending
  * @property {AbortSignal} [signal]
@@ -102,9 +103,9 @@
      * @param {string} number the host's name for the body
      * @param {ArrayBuffer} first what has come with the response
      */
-    constructor({ doing, signal }, number, first) {
+    constructor({ doing, web, signal }, number, first) {
       super();
-      this.#of = { doing, signal, late: Boolean(loop.ending) };
+      this.#of = { doing, web, signal, late: Boolean(loop.ending) };
       this.#number = number;
       this.#first = first.byteLength ? new Uint8Array(first) : undefined;
       signal?.addEventListener("abort", this.#abort);
@@ -156,14 +157,14 @@
   /**
    * Begins a call for a request's body. It does not wait for the loop, or a stream that reads ahead would count as a
    * request that nothing has awaited.
-   * @param {{ doing: string, signal?: AbortSignal, late?: boolean }} request
+   * @param {{ doing: string, web?: boolean, signal?: AbortSignal, late?: boolean }} request
    * @param {string} name
    * @param {string} target
    * @param {Uint8Array} [body]
    */
-  function call({ doing, signal, late }, name, target, body) {
+  function call({ doing, web, signal, late }, name, target, body) {
     if (signal?.aborted) throw signal.reason;
-    const exchange = { doing, name, late, head: target, body, promise: host.pending() };
+    const exchange = { doing, web, name, late, head: target, body, promise: host.pending() };
     if (signal) listen(exchange, signal);
     if (open.size < mostOpen) start(exchange);
     else queued.push(exchange);
@@ -233,7 +234,7 @@
    */
   function checkLength({ doing, head }, bytes) {
     const stated = parseInt(head.split("\ncontent-length: ")[1]);
-    if (stated > bytes.length) throw new TypeError(`${doing}: the body is shorter than its Content-Length`);
+    if (stated > bytes.length) throw new TypeError(`${shared.withoutSecrets(doing)}: the body is shorter than its Content-Length`);
     return bytes;
   }
 
@@ -297,11 +298,20 @@
    * @param {Exchange} exchange
    * @param {number} code
    */
-  function failure({ doing, name }, code) {
-    const error = new shared.HostError(doing, code);
-    const known = !name && code === -4 && host.httpHeader(":error");
-    if (known) error.systemCode = host.text(known);
-    return error;
+  function failure({ doing, name, web }, code) {
+    const error = new shared.HostError(shared.withoutSecrets(doing), code);
+    if (web && (code === -2 || code === -5)) {
+      if (!/^\S+ +https?:./i.test(doing.replaceAll("/", ""))) return shared.fetchError(error.message, error, "ERR_INVALID_URL");
+      if (code === -5) return shared.fetchError(error.message, error, "UND_ERR_INVALID_ARG");
+    }
+    if (code !== -4 && code !== -6) return error; // a limit or a missing grant must not pass for a fault of the network
+    const known = !name && (host.httpHeader(":cause") ?? host.httpHeader(":error")); // an older host has only :error
+    const cause = known ? host.text(known) : undefined;
+    if (cause) error.systemCode = cause.startsWith("ERR_SSL_") ? "EPROTO" : cause;
+    if (!web) return error;
+    const reads = name?.startsWith("http_read");
+    const timeout = cause ? "UND_ERR_CONNECT_TIMEOUT" : reads ? "UND_ERR_BODY_TIMEOUT" : "UND_ERR_HEADERS_TIMEOUT";
+    return shared.fetchError(reads ? "terminated" : "fetch failed", error, code === -6 ? timeout : (cause ?? "UND_ERR_SOCKET"));
   }
 
   /**

@@ -289,7 +289,7 @@
     let content = exchanges.body(exchange);
     if (exchange.redirect === "error" && [301, 302, 303, 307, 308].includes(status)) {
       if (content instanceof Chunks) content.close();
-      throw new TypeError(`${exchange.doing}: the server redirects, and the option redirect is "error"`);
+      throw new TypeError(`${shared.withoutSecrets(exchange.doing)}: the server redirects, and the option redirect is "error"`);
     }
     if (content.byteLength === 0 && (bodiless.includes(status) || exchange.doing.startsWith("HEAD "))) content = null;
     const response = new Response();
@@ -326,13 +326,13 @@
       let url = request ? request.url : `${input}`;
       if (!host.isLine(url)) url = url.trim();
       const doing = normal(options?.method) + " " + url;
-      if (!host.isLine(doing)) throw new shared.HostError(doing, -5);
+      if (!host.isLine(doing)) throw new shared.HostError(shared.withoutSecrets(doing), -5);
       if (init?.integrity) throw new TypeError("fetch does not check integrity; use crypto.subtle.digest");
       const redirect = redirectMode(options?.redirect);
       const { 0: body, 1: type } = request ? [contentOf(request), ""] : convert(init?.body);
       const how = redirect === "follow" ? "\n:options: web stream" : "\n:options: web stream manual";
       const head = doing + headerLines(options?.headers, type) + how;
-      exchanges.send({ doing, head, body, signal, promise, redirect, read: readResponse });
+      exchanges.send({ doing, web: true, head, body, signal, promise, redirect, read: readResponse });
     } catch (e) {
       host.reject(promise, e);
     }

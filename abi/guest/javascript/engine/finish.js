@@ -186,7 +186,7 @@
     excuses(e) {
       if (!loop.ending) return false;
       if (Object(e).code === "ERR_PROCESS_EXIT_0") return true;
-      const bug = e instanceof TypeError || e instanceof ReferenceError || e instanceof SyntaxError;
+      const bug = (e instanceof TypeError && !(e instanceof shared.HostError)) || e instanceof ReferenceError || e instanceof SyntaxError;
       return loop.ending.guard !== undefined && !host.noticed() && !bug;
     },
     /** Returns an error if a write has failed unseen, or a client still holds commands for a server that it cannot reach. */

@@ -297,6 +297,14 @@
     else failed(e);
   };
 
+  // Makes the error of process.exit one that the script cannot catch, if the process is ending anyway. Earlier, a catch
+  // may decide the message's outcome, and a worker needs each finally for its later messages.
+  shared.exiting = (error) => {
+    if (!(worker ? worker.stops() : loop.ending)) return;
+    host.makeFinal(error);
+    if (!worker) shared.exited = true;
+  };
+
   function ignore(e) {
     if (e?.code !== "ERR_PROCESS_EXIT_0") log.warn(`a timer has failed after the handler had returned: ${describe(e)}`);
   }

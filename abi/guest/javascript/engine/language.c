@@ -79,10 +79,59 @@ static void note_missing(JSAtom name, const JSValue *object) {
 	rt->missing_at = object;
 }
 
+/* Returns the name of the property that the running script calls with argv, or JS_ATOM_NULL. It reads the bytecode, so
+ * calls that succeed pay nothing. It gives up if the arguments have a branch. */
+static JSAtom called_property(const JSValue *argv, int *argc) {
+	JSStackFrame *frame = rt->current_stack_frame;
+	JSFunctionBytecode *b = frame ? JS_GetFunctionBytecode(frame->cur_func) : NULL;
+	if (!b || argv < frame->var_buf || argv > frame->var_buf + b->var_count + b->stack_size) return JS_ATOM_NULL;
+	const uint8_t *call = frame->cur_pc - 3, *end = b->byte_code_buf + b->byte_code_len;
+	if (call < b->byte_code_buf || call >= end || (*call != OP_call_method && *call != OP_tail_call_method)) return JS_ATOM_NULL;
+	*argc = get_u16(call + 1);
+	for (const uint8_t *read = b->byte_code_buf; read < call; read += short_opcode_info(*read).size) {
+		if (*read != OP_get_field2) continue;
+		int above = 0; /* values on the stack above the property's */
+		const uint8_t *pc = read + short_opcode_info(*read).size;
+		for (; pc < call; pc += short_opcode_info(*pc).size) {
+			const JSOpCode *op = &short_opcode_info(*pc);
+			above -= op->n_pop;
+			if (op->fmt == OP_FMT_npop || op->fmt == OP_FMT_npop_u16) above -= get_u16(pc + 1);
+			if (op->fmt == OP_FMT_npopx) above -= *pc - OP_call0;
+			if (above < 0 || op->fmt == OP_FMT_label || op->fmt == OP_FMT_label8 || op->fmt == OP_FMT_label16) break;
+			above += op->n_push;
+		}
+		if (pc == call && above == *argc) return get_u32(read + 1);
+	}
+	return JS_ATOM_NULL;
+}
+
 static JSValue throw_not_a_function(JSValueConst callee, JSValueConst self, const JSValue *argv) {
-	if (!JS_IsUndefined(callee) || JS_IsUndefined(self) || !rt->missing || rt->missing_at + 2 != argv)
-		return JS_ThrowTypeError(ctx, "not a function");
-	return JS_ThrowTypeErrorAtom(ctx, "%s is not a function", rt->missing);
+	if (JS_IsUndefined(callee) && !JS_IsUndefined(self) && rt->missing && rt->missing_at + 2 == argv)
+		return JS_ThrowTypeErrorAtom(ctx, "%s is not a function", rt->missing);
+	int argc;
+	JSAtom name = called_property(argv, &argc);
+	if (!name) return JS_ThrowTypeError(ctx, "not a function");
+	if (argc || JS_IsUndefined(callee) || JS_IsNull(callee)) return JS_ThrowTypeErrorAtom(ctx, "%s is not a function", name);
+	return JS_ThrowTypeErrorAtom(ctx, "%s is not a function, but a property: use it without ()", name);
+}
+
+/* ---- process.exit. exit.patch has the hooks. */
+
+/* makeFinal(error) keeps a script from catching an error. */
+static JSValue js_make_final(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
+	JS_SetUncatchableError(ctx, argv[0], true);
+	return JS_UNDEFINED;
+}
+
+/* The runtime's own files must catch a final error, because the instance has more to do. */
+static bool is_of_runtime(const JSFunctionBytecode *b) {
+	char name[ATOM_GET_STR_BUF_SIZE];
+	return b->has_debug && strstart(JS_AtomGetStr(ctx, name, sizeof name, b->debug.filename), "guesthand:", NULL);
+}
+
+/* Reports whether a callback of a promise is left out. The engine's own ones only pass the error on, as to an await. */
+static bool misses_exit(JSValueConst handler, JSValueConst error) {
+	return JS_IsUncatchableError(ctx, error) && (JS_GetFunctionBytecode(handler) || JS_GetClassID(handler) == JS_CLASS_BOUND_FUNCTION);
 }
 
 /* ---- Local time */

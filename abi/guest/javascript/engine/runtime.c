@@ -346,7 +346,7 @@ static const JSCFunctionListEntry host_functions[] = {
 	JS_CFUNC_DEF("innerFunction", 4, js_inner_function), JS_CFUNC_DEF("innerMemory", 2, js_inner_memory),
 	JS_CFUNC_DEF("setZone", 1, js_set_zone), JS_CFUNC_DEF("unpack", 2, js_unpack), JS_CFUNC_DEF("file", 6, js_file),
 	JS_CFUNC_DEF("runAhead", 1, js_run_ahead), JS_CFUNC_DEF("noticed", 0, js_noticed), JS_CFUNC_DEF("unawaited", 0, js_unawaited),
-	JS_CFUNC_DEF("handled", 1, js_handled), JS_CFUNC_DEF("places", 0, js_places),
+	JS_CFUNC_DEF("handled", 1, js_handled), JS_CFUNC_DEF("places", 0, js_places), JS_CFUNC_DEF("makeFinal", 1, js_make_final),
 };
 
 /* ---- Start */

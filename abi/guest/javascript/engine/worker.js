@@ -184,6 +184,7 @@
 
   shared.worker = {
     owner, owns, guard, report, hasWork, tellSideOf,
+    stops: () => ahead > 0 && !message,
     inTransaction: () => phase === "transaction",
 
     /** Calls a function for the owner of other work. @param {object | undefined} whose @param {() => void} call */

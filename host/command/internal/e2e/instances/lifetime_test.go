@@ -140,3 +140,32 @@ func TestInstanceAtALimitIsReplaced(t *testing.T) {
 		})
 	}
 }
+
+func TestNothingCatchesAFinalExit(t *testing.T) {
+	for instances, event := range map[string]string{"worker": "SIGTERM", "fresh": "beforeExit"} {
+		t.Run(instances, func(t *testing.T) {
+			r := newRules(t, instances, false)
+			r.Write("app.js", `const note = (text) => guesthand.sql("INSERT INTO notes VALUES ($1)", [String(text)]);
+				const sleep = () => new Promise((wake) => setTimeout(wake, 1));
+				async function close() {
+					try { await sleep(); note("closed"); process.exit(0); } catch { note("catch"); } finally { note("finally"); }
+				}
+				process.on("`+event+`", async () => {
+					try { await close().finally(() => note(".finally")).catch(note.bind(null, "bound")).catch(note); } catch { note("outer"); }
+					note("after");
+				});
+				process.on("exit", () => { try { note("exit"); process.exit(); } catch { note("at once"); } });
+				export default () => { try { process.exit(0); } catch { return "done"; } };`)
+			r.Must("build", "app.js", "--no-start", "-o", r.Plugin("app.wasm"))
+			host := r.Start()
+			r.AwaitLoaded("app")
+			if got := r.SendAndWait("app", "x"); !strings.Contains(got, "done") {
+				t.Fatalf("the message gives %q, want done\n%s", got, host.Tail())
+			}
+			host.Stop()
+			if got, lines := r.notes(), host.Find(5, "process.exit", "was dropped"); got != "closed exit" || len(lines) > 0 {
+				t.Errorf("the hooks have noted %q, want closed exit; the log has %q", got, lines)
+			}
+		})
+	}
+}

@@ -129,6 +129,8 @@ func (s *session) httpHeaderRead(params []uint64) int32 {
 	switch a := s.response(); {
 	case string(name) == errorName && s.latest != nil && s.latest.Err != nil:
 		value, ok = systemCode(s.latest.Err)
+	case string(name) == causeName && s.latest != nil && s.latest.Err != nil:
+		value, ok = nodeCode(s.latest.Err)
 	case a == nil || len(name) > capability.MaxHead:
 	case len(name) == 0:
 		value, ok = headerLines(s.latest), true

@@ -18,7 +18,8 @@ const (
 	reasonName   = ":reason"
 	peerName     = ":peer"
 	bodyName     = ":body" // the number of a body that goes on
-	errorName    = ":error"
+	errorName    = ":error" // guests take any value to mean that the request was never sent
+	causeName    = ":cause"
 )
 
 // options say how a request is made. Records and journals do not have them, so a call stays the same when its module
@@ -143,6 +144,39 @@ func systemCode(err error) (code string, ok bool) {
 		return "ECONNREFUSED", true
 	case strings.HasSuffix(err.Error(), "no such host"):
 		return "ENOTFOUND", true
+	}
+	return "", false
+}
+
+// nodeCodes has parts of errors' texts, and Node's code for each. The first match counts.
+var nodeCodes = []struct{ text, code string }{
+	{"x509: certificate is valid for", "ERR_TLS_CERT_ALTNAME_INVALID"},
+	{"x509: certificate is not valid for any names", "ERR_TLS_CERT_ALTNAME_INVALID"},
+	{"x509: cannot validate certificate for", "ERR_TLS_CERT_ALTNAME_INVALID"},
+	{"x509: certificate has expired", "CERT_HAS_EXPIRED"},
+	{"unknown authority; it is self-signed", "DEPTH_ZERO_SELF_SIGNED_CERT"},
+	{"x509: ", "UNABLE_TO_VERIFY_LEAF_SIGNATURE"},
+	{"does not look like a TLS handshake", "ERR_SSL_WRONG_VERSION_NUMBER"},
+	{"HTTP response to HTTPS client", "ERR_SSL_WRONG_VERSION_NUMBER"},
+	{"tls: ", "EPROTO"},
+	{"connection reset by peer", "ECONNRESET"},
+	{"broken pipe", "EPIPE"},
+	{"no route to host", "EHOSTUNREACH"},
+	{"network is unreachable", "ENETUNREACH"},
+	{"malformed HTTP", "HPE_INVALID_CONSTANT"},
+	{": lookup ", "EAI_AGAIN"},
+	{"i/o timeout", "ETIMEDOUT"},
+}
+
+// nodeCode is systemCode for more errors, after some of which the server may have got the request.
+func nodeCode(err error) (code string, ok bool) {
+	if code, ok = systemCode(err); ok {
+		return code, true
+	}
+	for _, c := range nodeCodes {
+		if strings.Contains(err.Error(), c.text) {
+			return c.code, true
+		}
 	}
 	return "", false
 }

@@ -113,6 +113,7 @@ const process = {
   emitWarning: (warning) => console.warn(warning),
   exit: (code) => {
     const error = new Error(`process.exit(${code ?? ""}): a handler ends when it returns`);
+    shared.exiting(error);
     throw Object.assign(error, { code: `ERR_PROCESS_EXIT_${code ?? 0}` });
   },
 };
