@@ -51,7 +51,7 @@ func TestLibrariesOfPython(t *testing.T) {
 		{`httpx.get("http://127.0.0.1:1")`, "!ConnectError"},
 		{`failure(httpx.get, "http://me:secret@127.0.0.1:1/a?secret")`, "ConnectError: GET http://127.0.0.1:1/...: not available"},
 		{`"secret" in failure(with_urllib, "http://127.0.0.1:1/secret?secret")`, "False"},
-		{`with_contexts(httpx, base) | with_contexts(httpx2, base)`, "{'plain'}"},
+		{`with_contexts(base)`, "{'plain'}"},
 		{`retried(httpx.Client(transport=httpx.HTTPTransport(retries=2)).get)`, "('ConnectError', True)"},
 		{`retried(lambda url: asyncio.run(httpx2.AsyncClient(transport=httpx2.AsyncHTTPTransport(retries=2)).get(url)))`,
 			"('ConnectError', True)"},

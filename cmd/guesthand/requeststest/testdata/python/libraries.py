@@ -38,7 +38,11 @@ async def copy(base, path):
         return (await client.put("/sum", content=r.aiter_bytes())).text
 
 
-def with_contexts(library: Any, base: str) -> set[str]:
+def with_contexts(base: str) -> set[str]:
+    return texts_of(httpx, base) | texts_of(httpx2, base)
+
+
+def texts_of(library: Any, base: str) -> set[str]:
     truststore.inject_into_ssl()
     truststore.extract_from_ssl()
     contexts = [library.create_ssl_context(), library.create_ssl_context(trust_env=False), False, certifi.where(),

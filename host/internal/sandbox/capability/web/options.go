@@ -17,7 +17,7 @@ const (
 	urlName      = ":url"      // what the request has asked for
 	reasonName   = ":reason"
 	peerName     = ":peer"
-	bodyName     = ":body" // the number of a body that goes on
+	bodyName     = ":body"  // the number of a body that goes on
 	errorName    = ":error" // guests take any value to mean that the request was never sent
 	causeName    = ":cause"
 )
