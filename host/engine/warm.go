@@ -122,7 +122,7 @@ func mayBeWarm(m *Module, cold *snapshot) error {
 
 // coldReason returns the text for WarmInfo.Refused: the error without secrets, or "" for nil.
 func coldReason(m *Module, err error) string {
-	const most = 600
+	const most = 1200
 	if err == nil {
 		return ""
 	}
@@ -139,6 +139,9 @@ func useSamples(ctx context.Context, m *Module) error {
 	}
 	w, err := runWarmUp(ctx, m, m.images.current(), section)
 	defer w.close()
+	if err == nil && tape.Varies(ctx) {
+		err = w.vary(ctx)
+	}
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -146,7 +149,9 @@ func useSamples(ctx context.Context, m *Module) error {
 		return lateStart(err)
 	case err != nil:
 		w.info.Refused = coldReason(m, err)
-		warnOfCold(m, w.info.Refused)
+		if !tape.Varies(ctx) { // a build reports it in its own words
+			warnOfCold(m, w.info.Refused)
+		}
 	default:
 		w.cold.close()
 		m.images.addWarm(w.warm.snap, slices.Collect(maps.Values(w.preconditions)))

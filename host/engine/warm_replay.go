@@ -6,10 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
+
+	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/compile"
+	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/engine/internal/samples"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
@@ -61,13 +65,19 @@ func newSampleCall(m *Module, record *tape.Record, observer *tape.Rehearsal) *Ca
 }
 
 // replaySample replays a record on an instance, and does not restore the instance's memory afterwards. An error means that
-// the host has ended the run.
-func replaySample(ctx context.Context, inst *instance, record tape.Record) (*sampleRun, error) {
+// the host has ended the run. With locate, the trace says which lines of a script have drawn random numbers and made calls.
+func replaySample(ctx context.Context, inst *instance, record tape.Record, locate bool) (*sampleRun, error) {
 	r := new(sampleRun)
 	observer := new(tape.Rehearsal)
 	c := newSampleCall(inst.m, &record, observer)
 	c.countForStart(ctx)
 	observer.Asked = func(x *capability.Exchange, recorded bool) { r.noteCall(c, x, recorded) }
+	if locate && inst.guest != nil {
+		shares, _ := inst.m.program.sections.text([]byte(sharesSection))
+		r.Shared = samples.Shared{ByPackages: strings.Split(shares, "\n"), ByOperator: inst.m.cfg.RandomAtStart}
+		r.Stack = func() []profile.Frame { return scriptStack(c, inst) }
+		observer.Drew = func(size int) { r.Drew(size, r.Stack()) }
+	}
 	defer context.AfterFunc(ctx, func() { c.Stop(abi.Cancelled) })()
 	inst.lifecycle.Serve(c, &r.end)
 	for _, s := range c.run.calls.sessions {
@@ -89,6 +99,21 @@ func replaySample(ctx context.Context, inst *instance, record tape.Record) (*sam
 		return nil, errors.New(r.end.Text)
 	}
 	return r, context.Cause(ctx)
+}
+
+// sharesSection lists the places whose random numbers all messages may share, one on each line.
+const sharesSection = "guesthand.shares"
+
+// scriptStack asks a script for its calls, from within a host function. Meanwhile the guest may only compute.
+func scriptStack(c *Call, inst *instance) []profile.Frame {
+	r := &c.run
+	running := r.function
+	r.inquiryEnd = c.stop.Deadline()
+	defer func() { r.function, r.inquiryEnd = running, time.Time{} }()
+	return profile.ScriptStack(inst.mod, inst.guest, func(f api.Function) ([]uint64, error) {
+		r.function = f
+		return f.Call(c.guestContext())
+	})
 }
 
 // noteCall adds a call to the trace. recorded is true if the sample has an answer for the call.
@@ -127,6 +152,8 @@ type replayer struct {
 	m    *Module
 	snap *snapshot
 	inst *instance // nil until a replay needs it
+
+	locates bool // see replaySample
 }
 
 // open makes sure that the replayer has an instance.
@@ -145,7 +172,7 @@ func (p *replayer) replay(ctx context.Context, record tape.Record) (*sampleRun, 
 	}
 	began := time.Now()
 	cpuBefore := compile.ProcessorTime()
-	r, err := replaySample(ctx, p.inst, record)
+	r, err := replaySample(ctx, p.inst, record, p.locates)
 	if err != nil {
 		return nil, err
 	}

@@ -147,7 +147,7 @@ func (w *warmUp) takeImage(ctx context.Context, rounds int) (*snapshot, error) {
 func (w *warmUp) advance(ctx context.Context, inst *instance, s *samples.Sample) error {
 	record := s.Record(w.clock, w.m.cfg.Timeout)
 	record.Seed = tape.NewOrigin().Seed
-	r, err := replaySample(ctx, inst, record)
+	r, err := replaySample(ctx, inst, record, false)
 	switch {
 	case err != nil:
 		return err
@@ -191,7 +191,7 @@ func (w *warmUp) collectGarbage(ctx context.Context, inst *instance) error {
 // compare replays a record from both images, and returns an error if the runs differ. how says how the record differs from
 // its sample, for the error's text.
 func (w *warmUp) compare(ctx context.Context, s *samples.Sample, how string, record tape.Record) error {
-	difference, err := samples.Compare(func(seed int) (_, _ *samples.Trace, err error) {
+	twins := func(seed int) (_, _ *samples.Trace, err error) {
 		record.Seed = []byte{byte(seed)}
 		cold, err := w.cold.replay(ctx, record)
 		if err != nil {
@@ -210,7 +210,12 @@ func (w *warmUp) compare(ctx context.Context, s *samples.Sample, how string, rec
 			}
 		}
 		return &cold.Trace, &warm.Trace, nil
-	})
+	}
+	difference, err := samples.Compare(twins)
+	if difference != "" && !w.cold.locates { // that takes time for each draw, so only a handler that needs it pays
+		w.cold.locates, w.warm.locates = true, true
+		difference, err = samples.Compare(twins)
+	}
 	if difference != "" {
 		return fmt.Errorf("the handler keeps something from earlier messages: for sample %q%s, a warm run %s", s.Name, how, difference)
 	}

@@ -30,13 +30,8 @@ func StackAfterEnd(mod api.Module, guest api.Memory, calls []int, end time.Time,
 		all, _ := guest.Read(0, guest.Size()) // the range is right
 		return all
 	}
-	for _, name := range []string{asyncStackExport, stackExport} {
-		if describe := mod.ExportedFunction(name); describe != nil {
-			// The interpreter may have been changing what the function reads. Then the simpler one may still work.
-			if address, err := call(describe); err == nil && len(address) == 1 {
-				return parseStack(memory().text(uint64(uint32(address[0]))))
-			}
-		}
+	if frames, ok := askScript(mod, guest, call); ok {
+		return frames
 	}
 	globals, ok := mod.(experimental.InternalModule)
 	if !ok || globals.NumGlobal() == 0 {
@@ -55,6 +50,26 @@ func StackAfterEnd(mod api.Module, guest api.Memory, calls []int, end time.Time,
 		return parked
 	}
 	return running
+}
+
+// ScriptStack returns the calls of a script that waits for a host function, innermost first, without those of the platform.
+// It returns nil for other modules. call is as in StackAfterEnd.
+func ScriptStack(mod api.Module, guest api.Memory, call func(api.Function) ([]uint64, error)) []Frame {
+	frames, _ := askScript(mod, guest, call)
+	return slices.DeleteFunc(frames, ofPlatform)
+}
+
+func askScript(mod api.Module, guest api.Memory, call func(api.Function) ([]uint64, error)) (frames []Frame, ok bool) {
+	for _, name := range []string{asyncStackExport, stackExport} {
+		if describe := mod.ExportedFunction(name); describe != nil {
+			// The interpreter may have been changing what the function reads. Then the simpler one may still work.
+			if address, err := call(describe); err == nil && len(address) == 1 {
+				memory, _ := guest.Read(0, guest.Size()) // the range is right
+				return parseStack(data(memory).text(uint64(uint32(address[0])))), true
+			}
+		}
+	}
+	return nil, false
 }
 
 func isOwn(f Frame) bool { return f.Own }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
@@ -15,18 +16,25 @@ type Trace struct {
 	Drawn int // random bytes
 	// Asides are the questions of libraries. Their premises may be nil.
 	Asides map[Question]capability.Premise
+	Shared Shared
+	// Stack returns the script's calls in progress, innermost first. It is nil unless differences are to be located.
+	Stack func() []profile.Frame
 
-	deeds []deed
-	size  int
+	deeds   []deed
+	size    int
+	sites   map[string]drawn
+	excused int // the part of Drawn that is Shared
 }
 
 // Question identifies a call that is capability.Role.Aside.
 type Question struct{ Name, Target, Body string }
 
-// deed is a call, or a part of how a run has ended. Only its name may be shown.
+// deed is a call, or a part of how a run has ended. Only its name, its place and the names of its headers may be shown.
 type deed struct {
 	name, text string
 	context    string // see capability.Role
+	header     string // a line for each
+	place      string // see madeBy
 	opens      bool
 	digested   bool // the text has only the digest of the body
 }
@@ -62,9 +70,13 @@ func (t *Trace) Call(c *capability.Call, role capability.Role) {
 	case role.Closes && last >= 0 && t.deeds[last].opens:
 		t.deeds = t.deeds[:last]
 	default:
-		t.Add("the call "+c.Name+" "+role.Target, fmt.Sprintln(c.Name, role.Target, c.TTL, capability.HeaderLines(c.Header)), c.Body)
-		t.deeds[last+1].opens = role.Opens
-		t.deeds[last+1].context = role.Context
+		header := capability.HeaderLines(c.Header)
+		t.Add("the call "+c.Name+" "+role.Target, fmt.Sprintln(c.Name, role.Target, c.TTL, header), c.Body)
+		d := &t.deeds[last+1]
+		d.opens, d.context = role.Opens, role.Context
+		if t.Stack != nil {
+			d.header, d.place = header, madeBy(t.Stack())
+		}
 		t.size += len(role.Context)
 	}
 }
@@ -72,15 +84,33 @@ func (t *Trace) Call(c *capability.Call, role capability.Role) {
 // maxSeeds is with how many seeds Compare looks for what is random.
 const maxSeeds = 16
 
-// plainSeed is how many bytes Math.random takes in each run that uses it. Drivers use it only when they connect.
-const plainSeed = 8
-
 // Compare returns how a warm run differs from a cold one, or "". twins makes both with the seed of the given number.
+func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
+	var kept, setting string
+	difference, err = compareDeeds(func(seed int) (cold, warm *Trace, err error) {
+		if cold, warm, err = twins(seed); err == nil && kept == "" {
+			kept, setting = keptDraws(cold, warm)
+		}
+		return cold, warm, err
+	})
+	switch {
+	case err != nil || kept == "":
+		return difference, err
+	case difference != "": // the numbers may be what has changed, so no setting is safe
+		return kept + "; it also " + difference, nil
+	case setting != "":
+		return kept + "; if no message makes an id, key or nonce from them, set " + setting, nil
+	}
+	return kept, nil
+}
+
+// compareDeeds is Compare for what the outside can see.
 //
 // Go's maps use up numbers of math/rand, so the same seed may give a warm run other numbers. Therefore a part of a word may
 // differ if it changes with the seed in both runs.
-func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
+func compareDeeds(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
 	var colds, warms pattern
+	var firstCold, firstWarm []deed
 	for seed := range maxSeeds {
 		cold, warm, err := twins(seed)
 		if err != nil {
@@ -88,9 +118,6 @@ func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference st
 		}
 		if name, differs := extraDeed(cold, warm); differs {
 			return name, nil
-		}
-		if warm.Drawn+plainSeed < cold.Drawn {
-			return fmt.Sprintf("draws %d random bytes instead of %d, so messages would share the rest", warm.Drawn, cold.Drawn), nil
 		}
 		if seed == 0 && slices.Equal(cold.deeds, warm.deeds) {
 			return "", nil
@@ -108,9 +135,30 @@ func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference st
 		if i < 0 {
 			return "", nil
 		}
-		difference = "changes " + cold.deeds[i].name
+		if seed == 0 {
+			firstCold, firstWarm = cold.deeds, warm.deeds
+		}
+		header := otherHeader([2]deed{firstCold[i], cold.deeds[i]}, [2]deed{firstWarm[i], warm.deeds[i]})
+		difference = "changes " + cold.deeds[i].name + header + cold.deeds[i].place
 	}
 	return difference, nil
+}
+
+// otherHeader names a header in which a cold and a warm call differ, or returns "". It has each call with two seeds, and passes
+// over a header that is random in both.
+func otherHeader(cold, warm [2]deed) string {
+	for line := range strings.Lines(cold[1].header + warm[1].header) {
+		name, _, _ := strings.Cut(line, ": ")
+		value := func(d deed) string {
+			_, rest, _ := strings.Cut("\n"+d.header, "\n"+name+": ")
+			rest, _, _ = strings.Cut(rest, "\n")
+			return rest
+		}
+		if value(cold[1]) != value(warm[1]) && (value(cold[0]) == value(cold[1]) || value(warm[0]) == value(warm[1])) {
+			return " in its header " + name
+		}
+	}
+	return ""
 }
 
 // extraDeed describes the first deed that only one of the runs has, if their numbers differ.
@@ -126,7 +174,7 @@ func extraDeed(cold, warm *Trace) (string, bool) {
 	for i < len(fewer) && more[i].name == fewer[i].name {
 		i++
 	}
-	return verb + more[i].name, true
+	return verb + more[i].name + more[i].place, true
 }
 
 // otherContext names the first call that is the same in both runs, but has another context.

@@ -2,6 +2,7 @@ package tape
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"math"
@@ -19,11 +20,23 @@ type Rehearsal struct {
 	// Asked is called for each call, with its answer. recorded is false if the record has no matching call.
 	Asked func(x *capability.Exchange, recorded bool)
 	Drawn int // how many random bytes the guest has read
+	// Drew is called for each draw, if it is set.
+	Drew func(size int)
 
 	seed    []byte
 	began   int64 // when the recorded run began
 	streams map[int]*rand.ChaCha8
 }
+
+type variationsKey struct{}
+
+// WithVariations returns a context for a start that also checks its warm image with messages that differ from the samples.
+func WithVariations(ctx context.Context) context.Context {
+	return context.WithValue(ctx, variationsKey{}, true)
+}
+
+// Varies reports whether a context comes from WithVariations.
+func Varies(ctx context.Context) bool { return ctx.Value(variationsKey{}) != nil }
 
 // Rehearse returns the tape of a warm-up run.
 func Rehearse(run Run, replay *Record, r *Rehearsal) *Tape {
@@ -46,6 +59,9 @@ func (r *Rehearsal) Read(b []byte) (int, error) {
 		r.streams[size] = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, r.seed, size)))
 	}
 	r.Drawn += len(b)
+	if r.Drew != nil {
+		r.Drew(len(b))
+	}
 	return r.streams[size].Read(b)
 }
 
