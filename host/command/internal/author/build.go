@@ -40,7 +40,8 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 			"function handle. The module contains the script, the files and packages that it imports, and the runtime\n" +
 			"of its language. It is started once, so that errors in the script show up now.\n\n" +
 			"It also takes a job as it was written for AWS Lambda and SQS (in Go too), for Cloudflare Queues, for Celery\n" +
-			"or for BullMQ, and a Go program with workers of River or asynq: see docs/moving/applications.md.",
+			"or for BullMQ, and a Go program with workers of River or asynq: see docs/moving/applications.md.\n\n" +
+			"If test --warm has written NAME" + samplesExt + " beside the module or the source, the module keeps its warm image.",
 		Example: "  guesthand build resize.ts -o plugins/resize.wasm",
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
@@ -79,6 +80,8 @@ type built struct {
 	*report.Report
 	Config string `json:"config,omitempty"`
 	Error  string `json:"error,omitempty"`
+	// Warm is nil unless the project has asked for a warm image.
+	Warm *warmStats `json:"warm,omitempty"`
 	// Errors has the causes of Error with their places.
 	Errors []report.Mistake `json:"errors,omitempty"`
 }
@@ -113,13 +116,17 @@ func buildModule(g *cli.Globals, c *cobra.Command, request build.Request, module
 		request.SkipStart = true
 		wasm, _, err = build.Run(ctx, language, request)
 	}
+	var warm *warmStats
+	if err == nil && request.Root == "" {
+		wasm, warm, err = keepWarm(ctx, request, wasm, samplesFiles(g, request.File, module, forHost))
+	}
 	request.Progress.Stop()
 	if ctx.Err() != nil {
 		return nil, built{}, fmt.Errorf("stopped before %s was written", module)
 	}
 
 	fmt.Fprint(os.Stderr, cli.PrintableLines(findings.Text(request.Config.Job)))
-	result := built{Report: &findings, Config: findings.Config(request.Config.Job)}
+	result := built{Report: &findings, Config: findings.Config(request.Config.Job), Warm: warm}
 	if err == nil {
 		return wasm, result, nil
 	}

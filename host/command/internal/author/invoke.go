@@ -40,18 +40,22 @@ type invokeFlags struct {
 // NewInvoke returns the command `invoke`.
 func NewInvoke(g *cli.Globals) *cobra.Command {
 	var f invokeFlags
+	var save sampleSaver
 	c := &cobra.Command{
 		Use: "invoke m.wasm", Short: "Run one message through a module, without a broker", Args: cobra.ExactArgs(1),
 		Long: "Run one message through a module as the host would, and print the outcome. If there is a configuration,\n" +
 			"its section [handlers.JOB] applies, and only that handler's secrets are needed. The exit status is 0 for\n" +
-			"success, 1 for any other outcome, and 2 if the module cannot be loaded." + rollBackHelp,
+			"success, 1 for any other outcome, and 2 if the module cannot be loaded." + rollBackHelp + saveHelp,
 		Example: `  guesthand invoke plugins/orders.wasm --payload '{"id": 1}'
-  guesthand invoke plugins/orders.wasm --dead-letter dead.json`,
+  guesthand invoke plugins/orders.wasm --dead-letter dead.json
+  guesthand invoke orders.wasm --payload '{"id": 2}' --save second.json`,
 		RunE: func(c *cobra.Command, args []string) error {
-			return invoke(c.Context(), g, c.OutOrStdout(), args[0], f)
+			return invoke(c.Context(), g, c.OutOrStdout(), args[0], f, save)
 		},
 	}
 	f.declare(c)
+	c.Flags().StringVar(&save.name, "save", "", "save the message and its answers as the sample `NAME` in the folder payloads")
+	c.Flags().StringSliceVar(&save.redact, "redact", nil, "`fields` and headers whose values --save must not store")
 	return c
 }
 
@@ -90,17 +94,33 @@ type Invocation struct {
 	sendsKept bool // whether a host would send the messages even after a failure
 }
 
-func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f invokeFlags) error {
+func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f invokeFlags, save sampleSaver) error {
+	save.dir = filepath.Join(filepath.Dir(file), "payloads")
+	if err := save.check(); err != nil { // before the run, which may have effects
+		return cli.Fail(cli.ExitUsage, "", err)
+	}
 	m, in, err := f.open(ctx, g, file)
 	if err != nil {
 		return err
 	}
 	defer m.close()
+	if save.name != "" {
+		in.Record = new(engine.Record)
+		in.Sample = true
+	}
 	r, used, err := m.run(ctx, in, f.commit)
 	if err != nil {
 		return err
 	}
-	return printInvocation(g, out, m.Info(), r, used)
+	err = printInvocation(g, out, m.Info(), r, used)
+	switch {
+	case save.name == "":
+		return err
+	case err != nil:
+		fmt.Fprintln(os.Stderr, "note: nothing is saved, because --save takes only a message that succeeds")
+		return err
+	}
+	return save.write(*in.Record, m.handler)
 }
 
 // open loads the module, and builds the message that the flags describe. The caller must close the module.

@@ -49,7 +49,7 @@ func readSends(list json.RawMessage, known []error) (sends []sampleSend, calls [
 		case kind == send.Kind && op.Effect == capability.Reads:
 			calls = append(calls, s.Call)
 			continue
-		case s.Status != 0 || s.Body.Set:
+		case s.Status != 0 || s.Body.Set || s.Binary != nil:
 			return nil, nil, errors.New("a follow-up message gets no status and no body; write its payload as sent")
 		case s.Job != "" && s.Called() != "":
 			return nil, nil, errors.New("job and name mean the same; write one of them")

@@ -57,6 +57,7 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"`headers` and `subject` with the message.\n\n" +
 			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
+			"A binary response has `body_base64`. invoke --save writes such an entry from a real run.\n" +
 			"The fields " + capabilityKeys() + " all work like that, with `name` and `target` for `method` and `url`.\n" +
 			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
 			"With `send`, the run must send exactly the listed follow-up messages, in any order. `queue`, `job`, `sent`\n" +

@@ -17,7 +17,8 @@ import (
 )
 
 const warmHelp = "\n\nThe last line has what a message costs, cold and warm. --warm stores the samples that succeed in the module, with\n" +
-	"their answers. A host replays them before it takes the image, so messages find templates and caches ready."
+	"their answers. A host replays them before it takes the image, so messages find templates and caches ready.\n" +
+	"It also writes them to m" + samplesExt + ", from which build and deploy take them from then on."
 
 // warmStats describes the samples and the warm image of a module, in the output of inspect and test --warm with --json.
 type warmStats struct {
@@ -126,12 +127,13 @@ func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file
 	if err := build.ReplaceFile(file, wasm); err != nil {
 		return err
 	}
+	if err := writeSamples(file, wasm); err != nil {
+		return err
+	}
 	written := built{Module: file, Size: len(wasm), Digest: fmt.Sprintf("%x", sha256.Sum256(wasm))}
 	if g.JSON {
-		return cli.JSONLine(out, struct {
-			built
-			Warm *warmStats `json:"warm"`
-		}{written, warmStatsOf(&info)})
+		written.Warm = warmStatsOf(&info)
+		return cli.JSONLine(out, written)
 	}
 	fmt.Fprintf(out, "cost  %s\n", warmStatsOf(&info))
 	return printBuilt(g, out, written)

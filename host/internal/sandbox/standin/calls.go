@@ -32,7 +32,8 @@ type Call struct {
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"`
 	Body    Content           `json:"body"`
-	Error   string            `json:"error"` // the error that the call gets in place of an answer
+	Binary  []byte            `json:"body_base64"` // in place of Body
+	Error   string            `json:"error"`       // the error that the call gets in place of an answer
 	Err     error             `json:"-"`
 }
 
@@ -52,7 +53,7 @@ func (x Call) answer() engine.Answer {
 	for name, value := range x.Headers {
 		header.Set(name, value)
 	}
-	return engine.Answer{Status: cmp.Or(x.Status, http.StatusOK), Header: header, Body: []byte(x.Body.text)}
+	return engine.Answer{Status: cmp.Or(x.Status, http.StatusOK), Header: header, Body: append([]byte(x.Body.text), x.Binary...)}
 }
 
 // Check refuses fields that a test would ignore, and sets x.Err to the known error whose text the sample gives.
@@ -63,6 +64,8 @@ func (x *Call) Check(known []error) error {
 		return errors.New("name and method mean the same; write one of them")
 	case x.Target != "" && x.URL != "":
 		return errors.New("target and url mean the same; write one of them")
+	case x.Body.Set && x.Binary != nil:
+		return errors.New("body and body_base64 mean the same; write one of them")
 	case i >= 0:
 		x.Err = known[i]
 	case x.Error != "":

@@ -91,7 +91,8 @@ func TestWarmJavaScript(t *testing.T) {
 	s.Write("payloads/c.json", `{"id": 3}`)
 	s.Says("test author.wasm --warm --json", 0, `"samples":3`)
 	s.Says("test author.wasm", 0, "earlier runs: 6", "a warm image from 3 samples")
-	s.Must("build", "price.js", "-o", "author.wasm")
+	s.Says("build price.js -o author.wasm", 0, "a warm image from 3 samples")
+	s.Shell("rm author.samples; guesthand build price.js -o author.wasm")
 	s.Says("test author.wasm", 0, "earlier runs: 0", "ms cold", "ms warm; --warm stores")
 }
 
