@@ -230,7 +230,7 @@ soak-celery: ## send 11,000 tasks with Celery through Redis, kill the host 10 ti
 	@found=$$(.make/brokers; .make/libraries celery); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestResultsUnderKill$$' -v $(E2E)/celery
 
-soak-random: ## make 100,000 ids with each known package on two hosts, and look for a repeat
+soak-random: ## make 100,000 ids with each known package on two hosts, call services' SDKs from warm images too, and look for a repeat
 	@found=$$(.make/libraries random); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDs' -v $(E2E)/random
 
 soak-workers: ## run 10,000 messages, a deploy and a stop through worker instances in each language; kill jobs that enqueue others
