@@ -208,3 +208,14 @@ func failed(cause startfail.Cause, text string) error {
 		error
 	}{startfail.TagOf(cause), errors.New(text)}
 }
+
+// The dry run adds a section to the module.
+func TestDryRunAtALimit(t *testing.T) {
+	succeed := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) { return &engine.StartInfo{}, nil }
+	for _, limit := range []error{ErrTooSlow, overLimit{startfail.Timeout}} {
+		tr := &trial{builder: &fakeBuilder{dryRunErr: limit}, module: Module{NeedsDryRun: true}, start: succeed}
+		if wasm, _, err := startAndReport(t.Context(), tr, report.Report{}); wasm != nil || !AtLimit(err) {
+			t.Errorf("startAndReport() = %q, %v after a dry run with %v, want that error", wasm, err, limit)
+		}
+	}
+}

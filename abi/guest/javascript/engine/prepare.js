@@ -37,7 +37,7 @@
    * @param {() => unknown} load @param {string} name @param {number} ms
    */
   shared.prepareImport = (load, name, ms) => shared.prepare(() => {
-    const secrets = setting("withheld").split("\0").slice(0, -1);
+    const secrets = String(setting("withheld")).split("\0").slice(0, -1);
     const isSecret = (/** @type {string} */ key) => secrets.some((secret) => key === `env.${secret}` || key === `secret.${secret}`);
     /** @type {[any, string, string, (args: any[]) => boolean][]} */
     const watched = [

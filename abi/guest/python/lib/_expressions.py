@@ -20,8 +20,8 @@ class Expression(NamedTuple):
 
 
 UNKNOWN = Expression(None)
-# They take nothing from the stack, or put nothing on it.
-WITHOUT_RESULT = ("DELETE_", "DICT_", "JUMP_", "LIST_", "MAP_ADD", "NOP", "POP_", "RESUME", "SET_ADD", "SET_UPDATE", "STORE_")
+# These put nothing on the stack.
+WITHOUT_RESULT = tuple("DELETE_ DICT_ END_FOR JUMP_ LIST_ MAP_ADD NOP POP_ RESUME SET_ADD SET_UPDATE STORE_".split())
 
 
 class Reader:
@@ -35,7 +35,8 @@ class Reader:
         self.at = 0
 
     def read(self) -> list[Expression]:
-        for self.at, name, argument in instructions(self.code):
+        for at, name, argument in instructions(self.code):
+            self.at = at
             if not (self.load(name, argument) or self.build(name, argument) or self.follow(name, argument)):
                 self.skip(name, argument)
         return list(self.found.values())
@@ -59,7 +60,8 @@ class Reader:
         elif name == "IMPORT_NAME":
             level, members = self.take(2)
             module = self.code.co_names[argument]
-            self.stack.append(Expression(None if level else sys.modules.get(module if members else module.partition(".")[0])))
+            bound = module if members else module.partition(".")[0]
+            self.stack.append(Expression(None if level else sys.modules.get(bound)))
         else:
             return False
         return True
@@ -114,7 +116,7 @@ class Reader:
     def skip(self, name: str, argument: int) -> None:
         # The other branch of a conditional expression follows its jump. The end of a loop is reached only by a jump.
         effect = {"JUMP_FORWARD": -1, "END_FOR": 0}.get(name, stack_effect(opmap[name], argument, jump=False))
-        results = 0 if name.startswith(WITHOUT_RESULT) or name == "END_FOR" else max(effect, 1)
+        results = 0 if name.startswith(WITHOUT_RESULT) else max(effect, 1)
         self.take(results - effect)
         self.stack += [UNKNOWN] * results
 

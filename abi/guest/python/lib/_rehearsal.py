@@ -151,7 +151,7 @@ def rehearse(step: Step, packages: str = "", rounds: int = ROUNDS) -> None:
 
 
 def answered(step: Step, answer: Callable[[], bytes] = lambda: b"{}", environment: Any = None) -> Step:
-    """Returns a step whose requests all get this JSON, without the host. By default it sees no environment, and so no proxy."""
+    """Returns a step whose requests all get this JSON, without the host. By default it has no environment."""
     import _exchange
     import _tcp
 

@@ -1,8 +1,8 @@
-"""Prepares the calls of a service's SDK, whichever it is. Most SDKs import their resources and build their schemas at the
-first use, which each message would repeat.
+"""Prepares the calls of a service's SDK, whichever it is. Most SDKs import their resources and build their schemas at
+the first use, which each message would repeat.
 
-Each expression of the author that begins with a package's object is rehearsed with made-up arguments and answers, and its
-effects are undone. The imports that it needs are made apart from it, and stay."""
+Each expression of the author that begins with a package's object is rehearsed with made-up arguments and answers, and
+its effects are undone. The imports that it needs are made apart from it, and stay."""
 
 import contextvars
 import inspect
@@ -40,7 +40,7 @@ def module_of(value: Any) -> str:
 @cache
 def speaks_http(package: str) -> bool:
     """Only such a package is called. Others, like a queue in a file, could have effects that cannot be undone."""
-    return any(names_http(name, module) for name, module in list(sys.modules.items()) if name.partition(".")[0] == package)
+    return any(names_http(name, sys.modules[name]) for name in list(sys.modules) if name.partition(".")[0] == package)
 
 
 def names_http(name: str, module: Any) -> bool:
@@ -67,10 +67,10 @@ def from_package(found: Expression) -> Expression:
 
 
 def expressions() -> Iterator[Expression]:
-    """Code often gets its client as an argument or from a function. Then each known client that has the attribute is tried."""
+    """Code often gets its client from elsewhere. Then each known client that has the attribute is tried."""
     functions = _authored.functions()
-    clients = [Expression(value) for shared in {id(shared): shared for _, shared in functions}.values()
-               for value in shared.values() if not callable(value) and type(value) is not ModuleType and is_client(value)]
+    values = [value for shared in {id(shared): shared for _, shared in functions}.values() for value in shared.values()]
+    clients = [Expression(v) for v in values if not callable(v) and type(v) is not ModuleType and is_client(v)]
     found = [from_package(one) for function in functions for one in Reader(*function).read()]
     for one in found:
         if one.root is not None and one.steps:
@@ -119,7 +119,7 @@ class Rehearsal:
         value = found.root
         self.watch.undo.keep(value)
         for at, step in enumerate(found.steps):
-            if type(step) is str:
+            if isinstance(step, str):
                 value = getattr(value, step)
                 continue
             self.answer = self.example(value, "return") or {}
@@ -181,7 +181,7 @@ class Rehearsal:
 
     def complete_types(self) -> None:
         """A real answer has other members of the unions than the example has."""
-        seen = set()
+        seen: set[int] = set()
         for kind, module in self.types:  # the list grows meanwhile
             if id(kind) not in seen and len(seen) < MAX_TYPES and _rehearsal.has_room():
                 seen.add(id(kind))

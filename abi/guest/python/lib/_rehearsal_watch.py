@@ -1,5 +1,5 @@
-"""Watches the rehearsal of a package that nobody has read for that purpose. What can be undone is undone afterwards, and
-anything else stops the rehearsal before it happens."""
+"""Watches the rehearsal of a package that nobody has read for that purpose. What can be undone is undone afterwards,
+and anything else stops the rehearsal before it happens."""
 
 import errno
 import io
@@ -35,7 +35,7 @@ STATELESS = {"_pydantic_core", "jiter", "orjson", "pydantic_core"}
 # Functions in C by their class or module, and functions of the platform by their file.
 VARYING = {"Random.random", "Random.getrandbits", "datetime.now", "datetime.utcnow", "datetime.today", "date.today",
            "/_draws.py:urandom", "/_fork.py:<lambda>"}  # the last is getpid
-CLOCKS = "time", "monotonic", "perf_counter", "process_time", "gmtime", "localtime", "strftime", "ctime", "clock_gettime"
+CLOCKS = tuple("clock_gettime ctime gmtime localtime monotonic perf_counter process_time strftime time".split())
 LASTING = {"/_threads.py:start", "/_threads.py:sleep", "_guesthand.call_start", "_guesthand.http_start",
            "_guesthand.message_send", "_sqlite3.connect", "Connection.cursor", "Connection.execute", "Cursor.execute"}
 WRITING = {"posix." + name for name in "chdir ftruncate mkdir open remove rename replace rmdir unlink write".split()}
@@ -45,10 +45,10 @@ SETTING_UP = {"atexit.register", "_signal.signal", "/_fork.py:register_at_fork",
 
 
 class LateImport(BaseException):
-    """Ends a round. What an import registers with other modules must not be undone, so it is made between two rounds."""
+    """Ends a round. What an import registers elsewhere must not be undone, so it is made between two rounds."""
 
 
-class Environment(_environ.Variables):  # type: ignore[misc]
+class Environment(_environ.Variables):
     """Has a made-up value for each secret that only messages get."""
 
     def __init__(self, changed: Any, defaults: Any, varies: Callable[[str], None]) -> None:
@@ -85,7 +85,7 @@ class Watch:
         self.reads = self.requests = self.size = 0
 
     def run(self, step: Step, name: str) -> bool:
-        """Reports whether the step has run to its end or to an error, which a made-up argument or answer may well cause."""
+        """Reports whether the step has run to its end, or to an error that made-up values may well cause."""
         while _rehearsal.has_room():
             self.rehearse(partial(self.guard, step))
             if type(self.stop) is LateImport and len(self.imported) < MAX_IMPORTS:
@@ -115,8 +115,9 @@ class Watch:
             self.size, self.undo = len(self.undo.seen), Undo(self.undo.impure)
 
         real = vars(os.environ)["_data"]
+        environment = Environment(dict(real.changed), dict(real.defaults), self.varies)
         with warnings.catch_warnings(action="ignore"), redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
-            _rehearsal.answered(undone, self.respond, Environment(dict(real.changed), dict(real.defaults), self.varies))()
+            _rehearsal.answered(undone, self.respond, environment)()
 
     def load(self, module: str) -> None:
         real = vars(os.environ)["_data"]

@@ -13,8 +13,8 @@ from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain
 from operator import is_
-from types import (BuiltinFunctionType, CellType, CodeType, FrameType, FunctionType, GeneratorType, MemberDescriptorType,
-                   ModuleType, NoneType)
+from types import (BuiltinFunctionType, CellType, CodeType, FrameType, FunctionType, GeneratorType,
+                   MemberDescriptorType, ModuleType, NoneType)
 from typing import Any
 
 MAX_OBJECTS = 200_000
@@ -24,7 +24,7 @@ PLAIN = {str, bytes, int, float, bool, NoneType}
 DATA = {dict, list, OrderedDict}
 SKIPPED = PLAIN | {BuiltinFunctionType, CodeType, FrameType, GeneratorType}
 # They know types, and nothing of a call.
-TYPING = {"abc", "annotated_types", "enum", "pydantic", "pydantic_core", "typing", "typing_extensions", "typing_inspection"}
+TYPING = set("abc annotated_types enum pydantic pydantic_core typing typing_extensions typing_inspection".split())
 # The state of the start itself.
 OURS = "_rehearsal", "_authored", "_draws", "_examples", "_expressions", "_packages", "_patch_", "_undo", "importer"
 ABSENT = object()
@@ -79,7 +79,7 @@ class Undo:
         """Remembers what a function can reach from its globals."""
         pending, visited = [self.namespace(sys.modules.get(shared.get("__name__", ""), shared), shared)], set()
         for names in pending:  # the list grows meanwhile
-            for value in map(names.get, code.co_names):
+            for value in [names[name] for name in code.co_names if name in names]:
                 if not issubclass(type(value), ModuleType):
                     self.keep(value)
                 elif id(value) not in visited and value.__name__.partition(".")[0] not in sys.stdlib_module_names:
@@ -143,7 +143,7 @@ class Undo:
         if not kind.__dictoffset__:
             return []
         # A proxy's own __dict__ would look at its target.
-        getters = (vars(base).get("__dict__") for base in reversed(kind.__mro__))
+        getters = (vars(base)["__dict__"] for base in reversed(kind.__mro__) if "__dict__" in vars(base))
         return [getter.__get__(value) for getter in getters if type(getter).__name__.endswith("_descriptor")][:1]
 
     def remember_class(self, kind: type) -> Iterable[Any]:
@@ -200,7 +200,8 @@ def restore_names(owner: Any, then: dict[str, Any]) -> None:
     is_class = isinstance(owner, type)
     for name in now.keys() | then.keys():
         new, old = now.get(name, ABSENT), then.get(name, ABSENT)
-        if new is old or name.startswith("__") or (old is ABSENT and (is_type(new) or type(new) in (FunctionType, ModuleType))):
+        is_imported = old is ABSENT and (is_type(new) or type(new) in (FunctionType, ModuleType))
+        if new is old or name.startswith("__") or is_imported:
             continue
         if old is ABSENT:
             type.__delattr__(owner, name) if is_class else now.pop(name)

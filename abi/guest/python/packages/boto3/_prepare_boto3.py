@@ -14,8 +14,8 @@ MAX_SERVICES = 4
 MAX_HOOKS = 512
 TOO_LARGE = {"ec2", "quicksight", "sagemaker"}  # messages that do not use them would lack that memory
 # A client remembers the older name of each event, which is slow to find.
-EVENTS = """provide-client-params before-parameter-build before-endpoint-resolution before-call request-created choose-signer
-before-sign before-send before-parse response-received needs-retry after-call""".split()
+EVENTS = """provide-client-params before-parameter-build before-endpoint-resolution before-call request-created
+choose-signer before-sign before-send before-parse response-received needs-retry after-call""".split()
 
 botocore: Any = sys.modules["botocore"]
 
@@ -73,8 +73,9 @@ def read_operations(client: Any) -> None:
     for method in sorted(_authored.names().intersection(operations)):
         operation = client.meta.service_model.operation_model(operations[method])
         wake(operation)
+        service = client.meta.service_model.service_id.hyphenize()
         for event in EVENTS:
-            client.meta.events._alias_event_name(f"{event}.{client.meta.service_model.service_id.hyphenize()}.{operation.name}")
+            client.meta.events._alias_event_name(f"{event}.{service}.{operation.name}")
         for shape in filter(None, (operation.input_shape, operation.output_shape)):
             for part in (shape, *shape.members.values()):
                 wake(part)

@@ -86,3 +86,32 @@ func TestFirstUseOfAnyScriptSDK(t *testing.T) {
 	}
 	s.Says("invoke script.wasm", 0, "api 0 for-messages 5")
 }
+
+// A new version of an SDK can stop its preparation, or put off other work. A message's first call then does far more than its
+// second.
+func TestPreparedSDKs(t *testing.T) {
+	t.Parallel()
+	packages := sitetest.Provided(t, "GUESTHAND_TEST_RANDOM_PIP")
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"id": "fine", "object": "customer", "MessageId": "fine", "content": [{"type": "text", "text": "fine"}],
+			"usage": {"input_tokens": 1}, "choices": [{"index": 0, "message": {"role": "assistant", "content": "fine"}}]}`)
+	}))
+	t.Cleanup(web.Close)
+	s := sitetest.New(t, sitetest.TCPQueue+fmt.Sprintf("[handlers.job]\nstart_timeout = '10m'\nmemory = '256MiB'\nconfig = { URL = %q }\n",
+		web.URL)+sitetest.Allowing(web))
+	s.PythonHandlers(usual+"sdks.py", packages, "job")
+	host := s.Start()
+	s.AwaitLoaded("job")
+	for _, sdk := range []string{"anthropic", "boto3", "openai", "stripe"} {
+		var first, second int
+		got := s.SendAndWait("job", "with_"+sdk)
+		if _, err := fmt.Sscanf(got, "fine %d %d", &first, &second); err != nil || first > 2*second {
+			t.Errorf("with %s, the result and the function calls of the first and second use are %s, want fine and at most twice as many", sdk, got)
+		}
+		t.Log(sdk, got)
+	}
+	if odd := host.Find(3, "must start an instance", "could not prepare", "a preparation is left out"); len(odd) > 0 {
+		t.Errorf("the host logs %q", odd)
+	}
+}
