@@ -38,6 +38,7 @@ type Engine struct {
 	bases     bases
 	cores     memo.Map[[sha256.Size]byte, [sha256.Size]byte] // the digest of a file's core, by that of the file
 	sampler   profile.Sampler
+	profiles  bool // Options.Profile
 	scheduler cpu.Scheduler
 	afterwork *capability.Afterwork
 
@@ -54,6 +55,7 @@ func New(o Options) (*Engine, error) {
 	cache.Other = o.OtherCacheDir
 	e := &Engine{afterwork: capability.NewAfterwork(),
 		sampler:   profile.Sampler{Clock: compile.ProcessorTime},
+		profiles:  o.Profile,
 		logger:    logger,
 		compilers: compile.NewProcesses(o.Compiler, cache, logger),
 		budget:    budget.New(o.Memory, logger),

@@ -82,7 +82,10 @@ func export(b wazero.HostModuleBuilder, funcs []hostFunc) {
 
 // controlFuncs are called by the code that the rewriter injects.
 var controlFuncs = []hostFunc{
-	{name: rewrite.YieldName, call: func(c *Call, _ api.Module, _ []uint64) { c.run.watchdog.yield() }},
+	{name: rewrite.YieldName, call: func(c *Call, mod api.Module, _ []uint64) {
+		c.probeAtYield(mod)
+		c.run.watchdog.yield()
+	}},
 	{name: rewrite.DepthName, call: func(c *Call, mod api.Module, _ []uint64) {
 		c.run.siblings().TooDeep(mod)
 		c.abort(abi.Limit, fmt.Sprintf("call depth of %d exceeded", c.run.m.cfg.CallDepth))

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine/internal/image"
 	"github.com/guesthand/guesthand/host/engine/internal/inner"
 	"github.com/guesthand/guesthand/host/engine/internal/peek"
+	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/engine/internal/tmpfs"
 	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
@@ -46,6 +47,7 @@ type instance struct {
 	// unfinished is the export that reports whether a message has left something running, such as goroutines. It is nil
 	// if the module has no such export, or if the answer does not matter for the instance's kind.
 	unfinished api.Function
+	probe      *profile.Probe // nil unless the current run is sampled; see firstuse.go
 
 	runs        int
 	holdings    holdings

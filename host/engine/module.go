@@ -38,6 +38,9 @@ type Module struct {
 	images images   // has the memory images that instances are made from
 	report reporter // tells the operator about the module
 
+	firstUse firstUse
+	moduleTag
+
 	base atomic.Pointer[base] // nil before Start, and if the module's start is not shared
 
 	declared   declarations
@@ -68,6 +71,7 @@ func newModule(e *Engine, cfg Config, p *program, info ModuleInfo) *Module {
 	m.supply = supplier{m: m, starts: make(chan struct{}, maxStarts())}
 	m.memory = reserver{gate: e.gate, pool: &m.pool, kind: m.kind, firstInLine: make(chan struct{}, 1)}
 	m.images.m = m
+	m.firstUse.connect(m)
 	m.report = newReporter(e.logger, cfg.Job, info)
 	return m
 }

@@ -33,19 +33,11 @@ func (e *ending) locate(inst *instance, err error) (place string) {
 	if !e.overTime || err == nil || r.starting || p.code.Machine.ClosesOnDone {
 		return ""
 	}
-	// The description of a stack may ask for memory, and a refusal must not change the run's end.
-	overLimit := inst.memory.overLimit
-	hostFull := inst.memory.hostFull
 	calls := p.functions().Calls(err)
-	r.inquiryEnd = time.Now().Add(inquiryTime)
-	frames := profile.StackAfterEnd(inst.mod, inst.guest, calls, r.inquiryEnd, func(f api.Function) ([]uint64, error) {
-		r.function = f
-		return f.Call(e.c)
+	end := time.Now().Add(inquiryTime)
+	frames := profile.StackAfterEnd(inst.mod, inst.guest, calls, end, func(f api.Function) ([]uint64, error) {
+		return e.c.inquire(inst, f, end)
 	})
-	r.inquiryEnd = time.Time{}
-	inst.memory.overLimit = overLimit
-	inst.memory.hostFull = hostFull
-
 	place, e.trap.Stack = profile.Describe(frames)
 	if len(frames) == 0 {
 		e.trap.Stack = p.functions().Stack(calls)
@@ -53,8 +45,25 @@ func (e *ending) locate(inst *instance, err error) (place string) {
 	return place
 }
 
-// answerInquiry takes the place of every host function while the guest describes its stack. The run is over, so the guest
-// may only compute, only for a moment, and within its limit for the stack.
+// inquire calls a function with which the guest describes its stack.
+func (c *Call) inquire(inst *instance, describe api.Function, end time.Time) ([]uint64, error) {
+	r := &c.run
+	entry := r.function
+	// The description may ask for memory, and a refusal must not change the run's end.
+	overLimit := inst.memory.overLimit
+	hostFull := inst.memory.hostFull
+	r.function = describe
+	r.inquiryEnd = end
+	address, err := describe.Call(c)
+	r.inquiryEnd = time.Time{}
+	r.function = entry
+	inst.memory.overLimit = overLimit
+	inst.memory.hostFull = hostFull
+	return address, err
+}
+
+// answerInquiry takes the place of every host function while the guest describes its stack. That is not the work of its
+// message, so the guest may only compute, only for a moment, and within its limit for the stack.
 func (r *run) answerInquiry(function string) {
 	if function != rewrite.YieldName || time.Now().After(r.inquiryEnd) || r.watchdog.stackTooLarge() {
 		panic(errEnded)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/logkey"
@@ -33,6 +34,7 @@ func (m *Module) Run(c *Call) (r Result) {
 	m.engine.scheduler.NoteRun(m.turnsAs, began)
 	c.run.processor.begin(m, began)
 	keep := false
+	var probe *profile.Probe
 	defer func() {
 		if bug := recover(); bug != nil { // in this package or in wazero
 			m.engine.logger.Error("run panicked", logkey.Job, m.cfg.Job, "panic", bug, "stack", string(debug.Stack()))
@@ -42,6 +44,10 @@ func (m *Module) Run(c *Call) (r Result) {
 		}
 		keep = inst != nil && inst.lifecycle.Recycle(keep)
 		r.CPU = c.run.processor.end(r.End.Cause == abi.Returned)
+		if probe != nil {
+			inst.probe = nil
+			m.firstUse.add(probe, &r)
+		}
 		m.pool.leaveRecycled(inst, keep)
 		if m.kind.Background {
 			m.line.leave()
@@ -59,6 +65,9 @@ func (m *Module) Run(c *Call) (r Result) {
 		inst = m.supply.replaceWithStarted(c, inst, &r)
 	}
 	if inst != nil {
+		if probe = m.firstUse.watch(inst); probe != nil {
+			inst.probe = probe
+		}
 		keep = runMessage(c, inst, &r)
 	}
 	completeResult(c, &r)

@@ -7,8 +7,9 @@
  * @typedef {{id: string, version: number, against: number, state: string, percent: number, successes: number, failures: number,
  *   began: string, ended?: string, reason?: string, succeeded: number, failed: number, failed_both: number, message?: string, error?: string}} Canary
  * @typedef {{worker: string, state: string, why: string}} HostState
+ * @typedef {{percent: number, cpu_ms: number, cause: string, place: string, remedy: string}} FirstUse
  * @typedef {{job: string, shared: boolean, serving: number, previous: number, versions: Version[], canary: Canary | null,
- *   hosts: HostState[], incomplete: string, plan?: string, customer?: string, secrets?: string[]}} Versions
+ *   hosts: HostState[], incomplete: string, plan?: string, customer?: string, secrets?: string[], first_use?: FirstUse}} Versions
  */
 
 /**
@@ -21,6 +22,10 @@ const versionsLink = (job) => el('a', {href: '#/handlers/' + q(job)}, el('strong
 
 /** @param {{canary_percent?: number}} handler */
 const canaryBadge = (handler) => handler.canary_percent && badge(`canary ${handler.canary_percent} %`, 'warn');
+
+/** @param {FirstUse} use */
+const firstUseNote = (use) => el('p', {}, badge('Slow', 'warn'), ` ${use.percent} % of each run (${Math.round(use.cpu_ms)} ms) is first use, above all `,
+  use.cause, use.place && [' at ', el('code', {}, use.place)], '. ', use.remedy);
 
 /** @param {{job: string, canary_percent?: number}[]} handlers */
 function canaryList(handlers) {
@@ -177,6 +182,7 @@ async function versionsView(show, job) {
       Boolean(removable) && act('Remove', () => removeJob(job, all, change), 'danger')),
       refusal && el('p', {class: 'bad'}, 'This host has refused the newest module: ', refusal),
       servingOf(job).length > 1 && el('div', {class: 'words'}, 'The hosts serve:', spread(job)),
+      all?.first_use && firstUseNote(all.first_use),
       all ? versionParts(all, change) : empty('This host has no versions of this job.'),
       mayDeploy(job) && all?.canary?.state !== 'running' && deployForm(job, change));
   };

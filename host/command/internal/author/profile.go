@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/profiles"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/build"
 )
 
@@ -33,7 +34,8 @@ func NewProfile(g *cli.Globals) *cobra.Command {
 		Use: "profile m.wasm", Short: "Show where a handler's time goes", Args: cobra.ExactArgs(1),
 		Long: "Run a message as invoke does, and list the time by function and by package. CPU includes what a function\n" +
 			"calls, and SELF does not. Each run makes its requests for real. If a run does not succeed, the profile ends\n" +
-			"there, and the exit status is 1." + rollBackHelp,
+			"there, and the exit status is 1. If much of a script's run is first use, such as a late import, the second line\n" +
+			"says where, and the remedy." + rollBackHelp,
 		Example: `  guesthand profile plugins/orders.wasm --payload @order.json --runs 20
   guesthand profile plugins/orders.wasm --start -o start.pprof`,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -61,9 +63,10 @@ func profile(ctx context.Context, g *cli.Globals, out io.Writer, file string, f 
 	}
 	defer m.close()
 	p := profiles.New(file)
-	runs, failed := f.sample(ctx, m, in, m.Profiler(p.Add))
+	uses := &firstUses{m: m, file: file}
+	runs, failed := f.sample(ctx, m, in, m.Profiler(p.Add), uses)
 	if runs > 0 {
-		if err := f.show(g, out, p, runs); err != nil {
+		if err := f.show(g, out, p, runs, uses.largest); err != nil {
 			return err
 		}
 	}
@@ -75,7 +78,8 @@ func profile(ctx context.Context, g *cli.Globals, out io.Writer, file string, f 
 
 // sample runs the message under the profiler, and returns the number of runs in the profile. A failed run counts too,
 // because a timeout is a good reason to make a profile.
-func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Input, record func(func())) (runs int, err error) {
+func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Input, record func(func()),
+	uses *firstUses) (runs int, err error) {
 	runtime.GC() // otherwise the garbage from loading the module would count against the handler
 	if f.start {
 		record(func() { err = m.Start(ctx) })
@@ -86,6 +90,7 @@ func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Inpu
 	}
 	runtime.GC()
 	m.around = record
+	uses.prepare(&in)
 	for runs < f.runs {
 		r, _, err := m.run(ctx, in, f.commit)
 		if err != nil {
@@ -95,13 +100,18 @@ func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Inpu
 		if r.End.Word() != abi.Success.String() {
 			return runs, fmt.Errorf("run %d ended with %s: %s", runs, r.End.Word(), runError(r.End))
 		}
+		if in.Record != nil { // one run is enough
+			uses.measure(ctx, in, r)
+			in.Record, in.Sample = nil, false
+			runtime.GC()
+		}
 		in.ID = uuid.NewString()
 		in.Logger = slog.New(slog.DiscardHandler) // the log of the first run is enough
 	}
 	return runs, nil
 }
 
-func (f profileFlags) show(g *cli.Globals, out io.Writer, p *profiles.Profile, runs int) error {
+func (f profileFlags) show(g *cli.Globals, out io.Writer, p *profiles.Profile, runs int, use *firstuse.Finding) error {
 	if f.output != "" {
 		var file bytes.Buffer
 		if err := p.Write(&file); err != nil {
@@ -111,8 +121,10 @@ func (f profileFlags) show(g *cli.Globals, out io.Writer, p *profiles.Profile, r
 			return err
 		}
 	}
+	report := p.Report(runs)
+	report.FirstUse = use
 	if g.JSON {
-		return cli.JSONLine(out, p.Report(runs))
+		return cli.JSONLine(out, report)
 	}
-	return p.Report(runs).Print(out, f.top)
+	return report.Print(out, f.top)
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 
@@ -61,6 +62,7 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
 			"With `send`, the run must send exactly the listed follow-up messages, in any order. `queue`, `job`, `sent`\n" +
 			"(the payload), `headers`, `key` and `delay` describe a message. The handler needs its grant send.\n\n" +
+			"If much of a script's run is first use, such as a late import, the line `slow` says where, and the remedy.\n\n" +
 			"As with invoke, the section [handlers.JOB] of the configuration applies. Only that handler's secrets are needed." + rollBackHelp + warmHelp,
 		RunE: func(c *cobra.Command, args []string) error {
 			how.cost = !g.JSON
@@ -200,6 +202,8 @@ type tested struct {
 	Passed  bool   `json:"passed"`
 	Want    string `json:"want,omitempty"` // what was expected instead
 	Note    string `json:"note,omitempty"` // the file's encoding or line ends, if they may explain the failure
+	// FirstUse is nil unless much of the run was first use.
+	FirstUse *firstuse.Finding `json:"first_use,omitempty"`
 	Invocation
 }
 
@@ -233,6 +237,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 	passed = true
 	var database string
 	runs := sampler{m: m, flags: how}
+	uses := firstUses{m: m, file: file}
 	limit := bounded.Limit{Bytes: max(handler.Payload, maxSample), Of: "a sample"}
 	for _, s := range samples {
 		if s.payload, err = limit.Read(s.file); err != nil {
@@ -257,6 +262,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 			in.Record = new(engine.Record)
 			in.Sample = true
 		}
+		uses.prepare(&in)
 		r, used, err := m.run(ctx, in, how.commit)
 		if err != nil {
 			return false, err
@@ -267,6 +273,8 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		t.Passed = t.Want == ""
 		if !t.Passed {
 			t.Note = s.encodingNote()
+		} else if !how.warm {
+			t.FirstUse = uses.measure(ctx, in, r)
 		}
 		passed = passed && t.Passed
 		if used != nil {
@@ -283,6 +291,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 	case passed && how.warm:
 		err = runs.store(ctx, g, out, file, wasm)
 	case passed && how.cost:
+		uses.print(os.Stderr)
 		err = runs.printCost(ctx, os.Stderr) // timings go to stderr, so that stdout is the same in every run
 	}
 	return passed, cmp.Or(ctx.Err(), err)

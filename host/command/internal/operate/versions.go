@@ -108,6 +108,9 @@ func printVersions(w io.Writer, all shipping.Versions) error {
 			below += cli.Printable(withWhy(fmt.Sprintf("host %s: %s", h.Worker, h.State), h.Why)) + "\n"
 		}
 	}
+	if all.FirstUse != nil {
+		below += cli.Printable(all.FirstUse.String()) + "\n"
+	}
 	_, err = io.WriteString(w, below)
 	return err
 }

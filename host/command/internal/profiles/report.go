@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 )
 
 // What stands in place of a package.
@@ -25,6 +26,8 @@ type Report struct {
 	Waiting   float64 `json:"waiting_ms"`
 	Functions []*Row  `json:"functions"`
 	Packages  []*Row  `json:"packages"`
+	// FirstUse is nil unless much of a run is first use.
+	FirstUse *firstuse.Finding `json:"first_use,omitempty"`
 }
 
 // Row is a function or a package. CPU and Waiting include what it has called, and Self does not.
@@ -113,6 +116,9 @@ func (r Report) Print(w io.Writer, top int) error {
 	}
 	slices.SortFunc(others, bySelf)
 	fmt.Fprintf(w, "%.2f ms of CPU, %.2f ms waiting\n", r.CPU, r.Waiting)
+	if r.FirstUse != nil {
+		fmt.Fprintln(w, cli.Printable(r.FirstUse.String()))
+	}
 	if len(own) == 0 {
 		fmt.Fprintln(w, "\nNo sample has a function of yours. If the handler is short, add --runs 1000.\n"+
 			"If functions have only numbers, build the module again: with this guesthand, or without stripping its names.")

@@ -150,7 +150,7 @@ func ofPlatform(f Frame) bool {
 		f.File == "/asyncio/base_events.py"
 }
 
-// text returns "main.total (main.go:47)". A guest can choose any name, so text removes line ends.
+// text returns "main.total (main.go:47)".
 func (f Frame) text() string {
 	function := f.Function
 	file := f.File
@@ -158,6 +158,12 @@ func (f Frame) text() string {
 		function = path.Base(function)
 		file = path.Base(file)
 	}
-	text := drivers.Abridge(fmt.Sprintf("%s (%s:%d)", function, file, cmp.Or(f.Line, f.First)), maxFrameText)
-	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
+	return shown(fmt.Sprintf("%s (%s)", function, f.place(file)))
+}
+
+func (f Frame) place(file string) string { return fmt.Sprint(file, ":", cmp.Or(f.Line, f.First)) }
+
+// shown cuts a text and removes its line ends, because a guest can choose any name.
+func shown(text string) string {
+	return strings.Join(strings.FieldsFunc(drivers.Abridge(text, maxFrameText), unicode.IsControl), " ")
 }

@@ -1,7 +1,7 @@
 // Package profile finds out where a guest's time goes. It listens to the host's functions, among them the yields that
 // the rewriter adds. So the guest runs the same code as on a host, and other engines pay nothing.
 //
-// The same readers of stacks find the place of a timeout.
+// The same readers of stacks find the place of a timeout, and the first use that fresh instances repeat.
 //
 // A yield comes after a fixed amount of work. So the stack at a yield stands for all computing since the last sample.
 package profile

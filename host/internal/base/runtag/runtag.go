@@ -5,8 +5,10 @@ package runtag
 import (
 	"context"
 	"io"
+	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 )
 
 // Host is for tests that run several hosts in one synctest bubble. The host passes it on from its Options to plugindir.Options.
@@ -45,6 +47,15 @@ type Config struct {
 	Images Images
 	// StartLog, if it is set, gets the log of Module.Start, which then does not go to the host's log.
 	StartLog *StartLog
+}
+
+// Module is the host's part of an engine.Module. R is engine.Record. Both functions return nil if there is little first use, and
+// file is the module's name in the remedy.
+type Module[R any] struct {
+	// WatchedFirstUse returns what the stacks of the module's first runs have shown.
+	WatchedFirstUse func(file string) *firstuse.Finding
+	// FirstUseOf replays a successful run that had Input.Sample set. If that fails, it returns WatchedFirstUse.
+	FirstUseOf func(ctx context.Context, record *R, took time.Duration, file string) *firstuse.Finding
 }
 
 // StartLog takes the log of a start, also of one that fails.

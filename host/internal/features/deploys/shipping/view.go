@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
+	"github.com/guesthand/guesthand/host/internal/base/firstuse"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -33,6 +35,8 @@ type Versions struct {
 	Hosts []HostState `json:"hosts"`
 	// Incomplete is "", or says why the counts or the hosts are incomplete, and the rest may be out of date.
 	Incomplete string `json:"incomplete"`
+	// FirstUse is nil unless much of the serving version's first runs on this host was first use.
+	FirstUse *firstuse.Finding `json:"first_use,omitempty"`
 }
 
 // Version is a version with the runs of its module: on all hosts if the job is shared, and otherwise on this one.
@@ -81,7 +85,7 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 	}
 	hosts, hostsErr := s.hosts.states(ctx, r, deployed)
 	all := Versions{Job: job, Shared: deployed, Serving: r.Serving, Previous: r.Previous(), Versions: []Version{}, Canary: r.Canary,
-		Hosts: append([]HostState{}, hosts...)}
+		Hosts: append([]HostState{}, hosts...), FirstUse: s.firstUse(job)}
 	if r.Serving != 0 {
 		all.Plan = r.Owner.Plan
 		all.Customer = r.Owner.Customer
@@ -102,6 +106,18 @@ func (s *Shipper) Versions(ctx context.Context, job string) (Versions, error) {
 	}
 	slices.SortFunc(all.Versions, func(a, b Version) int { return b.Number - a.Number })
 	return all, nil
+}
+
+func (s *Shipper) firstUse(job string) *firstuse.Finding {
+	p, _ := s.Plugins.Acquire(job)
+	if p == nil {
+		return nil
+	}
+	defer p.Release()
+	if p.Idle() {
+		return nil
+	}
+	return runtag.Of(p.Module()).WatchedFirstUse(job + ".wasm")
 }
 
 // Canary returns the running canary of a job without its counts, or nil. It does not use the store.
