@@ -27,10 +27,11 @@ const (
 	sdkPayload      = "two teas"
 	sdkModule       = "plugins/job.wasm"
 
-	// A round ends after mostSDKCalls, or after sdkRound and leastSDKCalls. Node compiles hot code in the first rounds.
+	// A round ends after mostSDKCalls, or after sdkRound and leastSDKCalls.
 	sdkRound                    = time.Second
 	leastSDKCalls, mostSDKCalls = 20, 600
-	sdkWarmUpRounds             = 2
+	sdkWarmUpRounds             = 1
+	nodeWarmUpCalls             = 3000 // until then Node compiles hot code
 )
 
 // sdkJobs are files in testdata/sdks.
@@ -185,7 +186,11 @@ func (s *sdkSite) measure(name string, worker *exec.Cmd) float64 {
 	calls := &s.service.calls
 	calls.Store(0)
 	w := startRaceWorker(s.t, worker)
-	w.await("the first calls", func() bool { return calls.Load() >= leastSDKCalls })
+	first := int64(leastSDKCalls)
+	if worker.Args[0] == "node" {
+		first = nodeWarmUpCalls
+	}
+	w.await("the first calls", func() bool { return calls.Load() >= first })
 	var cpu []float64
 	for range sdkWarmUpRounds + raceRounds {
 		began, used, before := time.Now(), w.cpu(), calls.Load()
