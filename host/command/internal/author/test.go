@@ -262,12 +262,13 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 			in.Record = new(engine.Record)
 			in.Sample = true
 		}
+		forImage := in.Record
 		uses.prepare(&in)
 		r, used, err := m.run(ctx, in, how.commit)
 		if err != nil {
 			return false, err
 		}
-		runs.add(s.name, in.Record, r)
+		runs.add(s.name, forImage, r)
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
 		t.Want = cmp.Or(outside.Mismatch(), s.want.mismatch(t.Invocation, r.Output), sendsMismatch(s.want.sends, outbox, r))
 		t.Passed = t.Want == ""

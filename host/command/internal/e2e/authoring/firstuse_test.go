@@ -43,7 +43,7 @@ func TestFirstUseIsShown(t *testing.T) {
 		t.Run(script.file, func(t *testing.T) {
 			address := drivertest.FreeAddress(t)
 			s := sitetest.New(t, strings.Replace(sitetest.PlainConfig, "none", address, 1)+
-				"[limits]\nstart_timeout = '2m'\n[handlers.reused]\ninstances = 'reuse'\n")
+				"[limits]\nstart_timeout = '2m'\n[handlers.reused]\ninstances = 'reuse'\n[handlers.lasting]\ndurable = true\n")
 			s.Write(script.file, script.source)
 			s.Write(script.module, script.moduleSource)
 			s.BuildFor(script.file, "job")
@@ -72,6 +72,9 @@ func TestFirstUseIsShown(t *testing.T) {
 				}
 			}
 			isSilent("test handler.wasm --job reused")
+			if _, talk, _ := s.Do("test", "handler.wasm", "--job", "lasting"); !strings.Contains(talk, "top level") || strings.Contains(talk, "warm") {
+				t.Errorf("for a durable handler, want advice without a warm image in\n%s", talk)
+			}
 
 			p := s.Start()
 			s.AwaitLoaded("job")
