@@ -18,6 +18,7 @@ import _authored
 import _environ
 import _guesthand as host
 import _rehearsal
+from _importer import adapt
 from _rehearsal import Step, Stranger, monitoring
 from _undo import OURS, TYPING, TooLarge, Undo
 from guesthand._unfinished import is_own
@@ -160,13 +161,16 @@ class Watch:
         if file == "/_files.py" and code.co_name == "open_file":
             return self.check("posix.open" if set(frame.f_locals["mode"]) & set("wax+") else "") and None
         package = module.partition(".")[0]
-        if self.importing or package in sys.stdlib_module_names or package in TYPING or module.startswith(OURS):
+        is_library = package in sys.stdlib_module_names or package in TYPING
+        if self.importing:
             pass
-        elif code.co_name != "<module>":
+        elif code.co_name == "<module>" and file[0] == "/" and (module in adapt or not is_library):
+            if module in self.imported:
+                raise ImportError(f"{module} has failed to load", name=module)
+            self.end(LateImport(module))
+        elif not is_library and not module.startswith(OURS):
             self.ran[code] = frame.f_globals
             self.undo.note(code, frame.f_globals)
-        elif module not in self.imported and _authored.is_installed(module) and file[0] == "/":
-            self.end(LateImport(module))
         return self.check(f"{file}:{code.co_name}")
 
     def call(self, code: CodeType, offset: int, function: Any, first: Any) -> Any:

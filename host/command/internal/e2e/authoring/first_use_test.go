@@ -91,7 +91,11 @@ func TestFirstUseOfAnyScriptSDK(t *testing.T) {
 // second.
 func TestPreparedSDKs(t *testing.T) {
 	t.Parallel()
-	packages := sitetest.Provided(t, "GUESTHAND_TEST_RANDOM_PIP")
+	folders, err := filepath.Glob(sitetest.Provided(t, "GUESTHAND_TEST_NATIVE") + "/lib/*/site-packages") // for pydantic 2
+	if err != nil {
+		t.Fatal(err)
+	}
+	packages := strings.Join(append(folders, sitetest.Provided(t, "GUESTHAND_TEST_RANDOM_PIP")), ":")
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprint(w, `{"id": "fine", "object": "customer", "MessageId": "fine", "content": [{"type": "text", "text": "fine"}],
