@@ -168,6 +168,8 @@ func (a *attributes) number(name []byte) (int64, bool) {
 			return 1, true
 		}
 		return 0, true
+	case "warming":
+		return 1, c.run.instance != nil && c.run.instance.warming
 	case "transaction":
 		if seat, ok := c.Seat.(capability.Transactional); ok && seat.InTransaction() {
 			return 1, true

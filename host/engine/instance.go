@@ -48,6 +48,7 @@ type instance struct {
 	// if the module has no such export, or if the answer does not matter for the instance's kind.
 	unfinished api.Function
 	probe      *profile.Probe // nil unless the current run is sampled; see firstuse.go
+	warming    bool           // the instance replays samples, and keeps what they leave in its memory
 
 	runs        int
 	holdings    holdings

@@ -147,6 +147,7 @@ func (w *warmUp) takeImage(ctx context.Context, rounds int) (*snapshot, error) {
 func (w *warmUp) advance(ctx context.Context, inst *instance, s *samples.Sample) error {
 	record := s.Record(w.clock, w.m.cfg.Timeout)
 	record.Seed = tape.NewOrigin().Seed
+	inst.warming = true
 	r, err := replaySample(ctx, inst, record, false)
 	switch {
 	case err != nil:

@@ -32,8 +32,8 @@
   }
 
   /**
-   * Loads a file of a package. It stops a file that would keep the time, a random number or the lack of a secret for all
-   * messages. Each message then loads that file by itself.
+   * Loads a file of a package. The build has left out those that name the time, random numbers or the environment. This stops
+   * one that reaches them through other files. Each message then loads that file by itself.
    * @param {() => unknown} load @param {string} name @param {number} ms
    */
   shared.prepareImport = (load, name, ms) => shared.prepare(() => {
@@ -42,17 +42,16 @@
     /** @type {[any, string, string, (args: any[]) => boolean][]} */
     const watched = [
       [Math, "random", "random numbers", () => true], [host, "random", "random numbers", () => true],
-      [Date, "now", "the clock", () => true], [globalThis, "Date", "the clock", (args) => !args.length],
+      [Date, "now", "the clock", () => true],
       [host, "attribute", "a secret", ([key]) => isSecret(key) || (key === "env" && secrets.length > 0)],
     ];
     let loading = true; // the file may keep what it has found in their places
     const real = watched.map(([owner, key]) => owner[key]);
     watched.forEach(([owner, key, what, applies], i) => {
-      const stopping = (/** @type {Function} */ call) => (/** @type {any[]} */ ...all) => {
-        if (loading && applies(call === Reflect.apply ? all[2] : all[1])) throw new Error(`${name} reads ${what} when it loads`);
-        return call(...all);
+      owner[key] = function (/** @type {any[]} */ ...args) {
+        if (loading && applies(args)) throw new Error(`${name} reads ${what} when it loads`);
+        return real[i].apply(this, args);
       };
-      owner[key] = new Proxy(real[i], { apply: stopping(Reflect.apply), construct: stopping(Reflect.construct) });
     });
     try {
       load();

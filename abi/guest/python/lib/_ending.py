@@ -63,6 +63,8 @@ def unregister(function: Any, /) -> None:
 
 def run_exits() -> None:
     for entry in exits[::-1]:
+        if entry.package == "weakref" and host.attribute("warming") == b"1":  # it would close the top level's clients
+            continue
         if entry in exits:  # another one may have taken it back
             exits.remove(entry)
             entry.run(entry.call)

@@ -69,7 +69,8 @@ def fields(kind: Any) -> Iterable[tuple[str, Any, str]]:
 class Example:
     """Makes a value that JSON can hold. Of a union it takes the first type that gives one."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_argument: bool) -> None:
+        self.is_argument = is_argument  # it has only what is required, because a package may refuse combinations
         self.room = MAX_VALUES
 
     def of(self, kind: Any, module: str, depth: int = 0) -> Any:
@@ -82,6 +83,8 @@ class Example:
         if origin is typing.Literal:
             return members[0]
         if origin in (typing.Union, UnionType):
+            if self.is_argument and str in members:
+                return "a"
             values = (self.of(member, module, depth) for member in members if member is not NoneType)
             return next((value for value in values if value is not None), None)
         if not isinstance(origin, type):
@@ -89,7 +92,8 @@ class Example:
         if issubclass(origin, Enum):
             return next((member.value for member in origin), None)
         if origin.__module__.partition(".")[0] not in sys.stdlib_module_names:
-            found = {name: self.of(field, where, depth + 1) for name, field, where in fields(origin)}
+            found = {name: self.of(field, where, depth + 1) for name, field, where in fields(origin)
+                     if not (self.is_argument and NoneType in typing.get_args(field))}
             return {name: value for name, value in found.items() if value is not None}
         if issubclass(origin, Mapping):
             return {}

@@ -9,7 +9,9 @@ import inspect
 import json
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from functools import cache
+from itertools import islice
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
 
@@ -24,9 +26,11 @@ from _undo import PLAIN, TYPING
 
 MAX_EXPRESSIONS = 48
 MAX_CLIENTS = 8
+MAX_ITEMS = 32
 MAX_TYPES = 1000
 ROUNDS = 3
 
+ENDINGS = "close", "flush", "shutdown"  # there is nothing to learn from them
 HTTP = "aiohttp.", "botocore.", "http.client.", "httpx.", "httpx2.", "requests.", "urllib.request.", "urllib3."
 
 
@@ -44,7 +48,7 @@ def speaks_http(package: str) -> bool:
 
 
 def names_http(name: str, module: Any) -> bool:
-    used = {module_of(value) for value in list(vars(module).values())}
+    used = {module_of(value) for value in list(getattr(module, "__dict__", {}).values())}
     if not used.isdisjoint(("http", "urllib")) and type(module.__loader__).__name__ in ("Importer", "Adapter"):
         used.update(imported(Importer().get_code(name), module.__package__))  # import urllib.request binds only urllib
     return any(f"{one}.".startswith(HTTP) for one in used)
@@ -120,7 +124,9 @@ class Rehearsal:
         self.watch.undo.keep(value)
         for at, step in enumerate(found.steps):
             if isinstance(step, str):
-                value = getattr(value, step)
+                owner, value = value, getattr(value, step)
+                if issubclass(type(owner), ModuleType):  # the undo has only the names of a module
+                    self.watch.undo.keep(value)
                 continue
             self.answer = self.example(value, "return") or {}
             is_part = found is not self.expression or any(type(later) is Call for later in found.steps[at + 1:])
@@ -154,7 +160,18 @@ class Rehearsal:
         found = from_package(argument)
         if found.root is None or (found.steps and not is_client(found.root)):
             return unknown
-        return found.root if type(found.root) in PLAIN else self.evaluate(found)
+        if found.steps or is_client(found.root):
+            return self.evaluate(found)
+        # A stream or a generator of the author would be used up.
+        return self.copied(found.root, unknown)
+
+    def copied(self, value: Any, unknown: Any = "a", depth: int = 0) -> Any:
+        kind = type(value)
+        if depth < _examples.MAX_DEPTH and kind in (list, tuple):
+            return kind(self.copied(item, depth=depth + 1) for item in value[:MAX_ITEMS])
+        if depth < _examples.MAX_DEPTH and kind is dict:
+            return {key: self.copied(item, depth=depth + 1) for key, item in islice(value.items(), MAX_ITEMS)}
+        return value if kind in PLAIN or issubclass(kind, type) else unknown
 
     def example(self, function: Any, name: str) -> Any:
         function = inspect.unwrap(getattr(function, "__func__", function))
@@ -162,19 +179,16 @@ class Rehearsal:
             return None
         if (function, name) not in self.examples:
             declared = function.__annotations__[name], function.__module__
-            self.examples[function, name] = _examples.Example().of(*declared)
+            self.examples[function, name] = _examples.Example(is_argument=name != "return").of(*declared)
             if name == "return":
                 self.types.append(declared)
         return self.examples[function, name]
 
     def wait(self, coroutine: Any) -> Any:
-        from guesthand._loop import Loop
-        loop = Loop()
-        task = loop.create_task(coroutine)
-        try:
-            return loop.run_until_complete(task)
-        finally:
-            loop.close()
+        with closing(coroutine):
+            from guesthand._loop import Loop
+            with closing(Loop()) as loop:
+                return loop.run_until_complete(coroutine)
 
     def repeat(self) -> None:
         self.watch.repeat(self.run, ROUNDS)
@@ -197,7 +211,7 @@ def name_of(found: Expression) -> str:
 def prepare() -> None:
     rehearsals: dict[tuple[int, str], Rehearsal] = {}
     for found in expressions():
-        if len(rehearsals) < MAX_EXPRESSIONS:
+        if len(rehearsals) < MAX_EXPRESSIONS and not name_of(found).endswith(ENDINGS):
             rehearsals.setdefault((id(found.root), name_of(found)), Rehearsal(found))
     done = [one for one in rehearsals.values()
             if one.watch.run(one.run, f"{name_of(one.expression)} at {one.expression.place}")]

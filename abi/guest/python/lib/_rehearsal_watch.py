@@ -2,6 +2,7 @@
 and anything else stops the rehearsal before it happens."""
 
 import errno
+import gc
 import io
 import os
 import sys
@@ -13,6 +14,7 @@ from functools import partial
 from importlib import import_module
 from types import BuiltinFunctionType, CodeType, FrameType, MethodDescriptorType
 from typing import Any
+from weakref import finalize
 
 import _authored
 import _environ
@@ -20,7 +22,7 @@ import _guesthand as host
 import _rehearsal
 from _importer import adapt
 from _rehearsal import Step, Stranger, monitoring
-from _undo import OURS, TYPING, TooLarge, Undo
+from _undo import IMPURE, TYPING, Batch, CannotUndo, Undo, is_watched
 from guesthand._unfinished import is_own
 
 MAX_IMPORTS = 64
@@ -38,11 +40,12 @@ VARYING = {"Random.random", "Random.getrandbits", "datetime.now", "datetime.utcn
            "/_draws.py:urandom", "/_fork.py:<lambda>"}  # the last is getpid
 CLOCKS = tuple("clock_gettime ctime gmtime localtime monotonic perf_counter process_time strftime time".split())
 LASTING = {"/_threads.py:start", "/_threads.py:sleep", "_guesthand.call_start", "_guesthand.http_start",
-           "_guesthand.message_send", "_sqlite3.connect", "Connection.cursor", "Connection.execute", "Cursor.execute"}
+           "_guesthand.message_send", "_sqlite3.connect"}
 WRITING = {"posix." + name for name in "chdir ftruncate mkdir open remove rename replace rmdir unlink write".split()}
 # An import may do these, because it stays too.
-SETTING_UP = {"atexit.register", "_signal.signal", "/_fork.py:register_at_fork", "/logging/__init__.py:addHandler",
-              "/logging/__init__.py:setLevel"}
+SETTING_UP = {"_locale.setlocale", "_signal.signal", "_socket.setdefaulttimeout", "sys.settrace",
+              "/_fork.py:register_at_fork", "/urllib/request.py:install_opener",
+              *("/logging/__init__.py:" + name for name in ("addFilter", "addHandler", "setLevel"))}
 
 
 class LateImport(BaseException):
@@ -78,7 +81,7 @@ def callers() -> Iterator[FrameType]:
 class Watch:
     def __init__(self, answer: Callable[[], bytes]) -> None:
         self.answer = answer
-        self.undo = Undo(set())
+        self.undo = Undo({})
         self.ran: dict[CodeType, dict[str, Any]] = {}  # with their globals
         self.imported: set[str] = set()
         self.importing = self.has_asked = self.has_written = False
@@ -105,7 +108,9 @@ class Watch:
 
     def rehearse(self, step: Step, rounds: int = 1, known: Mapping[CodeType, dict[str, Any]] | None = None) -> None:
         def undone() -> None:  # within the changes of `answered`, or it would put those back too
-            self.undo = Undo(self.undo.impure)
+            self.undo = Undo(self.undo.verdicts)
+            self.undo.keep(sys.path)
+            self.undo.batches.append(Batch([self.undo.namespace(finalize, vars(finalize))["_registry"]]))
             for code, shared in (known or {}).items():
                 self.undo.note(code, shared)
             for _ in range(rounds):
@@ -113,20 +118,33 @@ class Watch:
                     self.attempt(step)
                 finally:
                     self.undo.restore()
-            self.size, self.undo = len(self.undo.seen), Undo(self.undo.impure)
+                    gc.collect(0)  # a finalizer may make a request too
+            self.size, self.undo = len(self.undo.seen), Undo(self.undo.verdicts)
 
+        gc.collect(0)  # so that the rounds find only their own garbage
         real = vars(os.environ)["_data"]
         environment = Environment(dict(real.changed), dict(real.defaults), self.varies)
         with warnings.catch_warnings(action="ignore"), redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
             _rehearsal.answered(undone, self.respond, environment)()
 
     def load(self, module: str) -> None:
+        """An import that is stopped leaves nothing, because each message makes it again."""
+        def whole() -> None:
+            before = set(sys.modules)
+            self.attempt(partial(self.guard, partial(import_module, module)))
+            if self.stop:
+                self.undo.restore()
+                for name in filter(_authored.is_installed, sys.modules.keys() - before):
+                    parent, _, own = name.rpartition(".")
+                    if is_watched({"__name__": name}) and sys.modules.pop(name) and parent in before:
+                        vars(sys.modules[parent]).pop(own, None)
+            self.undo = Undo(self.undo.verdicts)
+
         real = vars(os.environ)["_data"]
         self.imported.add(module)
         self.importing = True
         try:
-            step = partial(self.attempt, partial(self.guard, partial(import_module, module)))
-            _rehearsal.answered(step, self.respond, Environment(real.changed, real.defaults, self.varies))()
+            _rehearsal.answered(whole, self.respond, Environment(real.changed, real.defaults, self.varies))()
         finally:
             self.importing = False
 
@@ -136,18 +154,27 @@ class Watch:
             step()
         except (Stranger, LateImport):
             pass  # it is in self.stop
-        except TooLarge:
-            self.stop = Stranger("its objects are too many")
+        except CannotUndo as e:
+            self.stop = Stranger(str(e))
         except MemoryError:
             raise
         except (Exception, SystemExit) as e:
             host.log(_rehearsal.DEBUG, f"a rehearsal has ended early: {e!r}")
+        if self.stop:  # its frames would keep the round's objects alive
+            self.stop = type(self.stop)(*self.stop.args)
 
     def guard(self, step: Step) -> None:
-        _rehearsal.monitored(step, {monitoring.events.PY_START: self.enter, monitoring.events.CALL: self.call})
+        def collected() -> None:
+            try:
+                step()
+            finally:
+                if not self.importing:
+                    gc.collect(0)
+
+        _rehearsal.monitored(collected, {monitoring.events.PY_START: self.enter, monitoring.events.CALL: self.call})
 
     def end(self, stop: BaseException) -> None:
-        self.undo.impure.update(frame.f_code for frame in callers())
+        self.undo.verdicts.update((frame.f_code, IMPURE) for frame in callers())
         self.stop = self.stop or stop
         raise stop
 
@@ -162,16 +189,22 @@ class Watch:
             return self.check("posix.open" if set(frame.f_locals["mode"]) & set("wax+") else "") and None
         package = module.partition(".")[0]
         is_library = package in sys.stdlib_module_names or package in TYPING
-        if self.importing:
-            pass
-        elif code.co_name == "<module>" and file[0] == "/" and (module in adapt or not is_library):
+        if code.co_name == "<module>" and file[0] == "/" and (module in adapt or not is_library) and not self.importing:
             if module in self.imported:
                 raise ImportError(f"{module} has failed to load", name=module)
             self.end(LateImport(module))
-        elif not is_library and not module.startswith(OURS):
-            self.ran[code] = frame.f_globals
-            self.undo.note(code, frame.f_globals)
-        return self.check(f"{file}:{code.co_name}")
+        try:
+            if code in self.undo.caches and not self.importing:
+                self.undo.note_miss(code, frame.f_locals.values())
+            if is_watched(frame.f_globals) and (not self.importing or _authored.is_installed(module)):
+                self.undo.note(code, frame.f_globals)
+                if not self.importing:
+                    self.ran[code] = frame.f_globals
+        except CannotUndo as e:
+            if not self.importing:  # an import is rarely undone
+                self.end(Stranger(str(e)))
+        verdict = self.check(f"{file}:{code.co_name}")
+        return None if code in self.undo.caches else verdict
 
     def call(self, code: CodeType, offset: int, function: Any, first: Any) -> Any:
         kind = type(function)
@@ -210,7 +243,7 @@ class Watch:
         frames = list(callers())
         self.reads += 1
         if not self.importing:
-            self.undo.impure.update(frame.f_code for frame in frames)
+            self.undo.verdicts.update((frame.f_code, IMPURE) for frame in frames)
             if self.reads > MAX_READS:
                 self.end(Stranger("it waits"))
             return

@@ -1,40 +1,52 @@
 """Puts back what a rehearsal has changed, so that no message finds its counters, ids, cookies or made-up answers.
 
 Code can change only what it reaches from its arguments and from the globals that it names. So each function is shown to
-`note` before it runs. What stays are imports, and caches of pure functions and of types."""
+`note` before it runs. What stays are imports, and what has been learned about types."""
 
 import gc
 import sys
+from _random import Random
 from _thread import _local
-from _weakref import ref
+from _weakref import CallableProxyType, ProxyType, ref
 from collections import OrderedDict, deque
 from collections.abc import Iterable
+from contextlib import suppress
 from contextvars import ContextVar
 from functools import _lru_cache_wrapper
 from itertools import chain
 from operator import is_
-from types import (BuiltinFunctionType, CellType, CodeType, FrameType, FunctionType, GeneratorType,
-                   MemberDescriptorType, ModuleType, NoneType)
+from types import (CellType, CodeType, FrameType, FunctionType, GenericAlias, MemberDescriptorType, ModuleType,
+                   NoneType, UnionType)
 from typing import Any
+
+from _bytecode import imported
+from _fork import unlock
+from _image import LOCKS
 
 MAX_OBJECTS = 200_000
 BATCH = 64
+IMMUTABLE = 256  # a flag of most classes in C
 
 PLAIN = {str, bytes, int, float, bool, NoneType}
 DATA = {dict, list, OrderedDict}
-SKIPPED = PLAIN | {BuiltinFunctionType, CodeType, FrameType, GeneratorType}
+SKIPPED = PLAIN | {CodeType, FrameType}
 # They know types, and nothing of a call.
 TYPING = set("abc annotated_types enum pydantic pydantic_core typing typing_extensions typing_inspection".split())
 # The state of the start itself.
 OURS = "_rehearsal", "_authored", "_draws", "_examples", "_expressions", "_packages", "_patch_", "_undo", "importer"
+# The modules whose classes in C are immutable, or have a state that this file restores.
+KNOWN = set("""_contextvars _json _random _struct _thread builtins collections datetime decimal functools operator re
+types weakref zoneinfo""".split())
+# Why a function's cached results may have to go. An impure one has used the clock, chance, a secret or an answer.
+NOT_OF_TYPES, IMPURE = 1, 2
 ABSENT = object()
 
 
-class TooLarge(Exception):
+class CannotUndo(Exception):
     pass
 
 
-def package_of(kind: type) -> str:
+def package_of(kind: Any) -> str:
     return str(getattr(kind, "__module__", "")).partition(".")[0]
 
 
@@ -42,7 +54,26 @@ def is_type(value: Any) -> bool:
     kind = type(value)
     if kind is ref:
         return is_type(value())
-    return issubclass(kind, type) or package_of(kind) in ("typing", "types")
+    return issubclass(kind, (type, GenericAlias, UnionType)) or package_of(kind) in ("typing", "typing_extensions")
+
+
+def is_immutable(value: Any) -> bool:
+    return type(value) in PLAIN or is_type(value) or (issubclass(type(value), tuple) and all(map(is_immutable, value)))
+
+
+def describes(value: Any, key: Any) -> bool:
+    """An object that is kept under a class may be its only instance, with made-up arguments."""
+    is_class = isinstance(key() if type(key) is ref else key, type)
+    return not is_class or is_type(value) or package_of(type(value)) in TYPING
+
+
+def is_special(name: Any) -> bool:
+    return type(name) is str and (name == "_abc_impl" or (name.startswith("__") and name.endswith("__")))
+
+
+def is_watched(names: dict[str, Any]) -> bool:
+    package = str(names.get("__name__")).partition(".")[0]
+    return package not in sys.stdlib_module_names and package not in TYPING and not package.startswith(OURS)
 
 
 def same(now: Any, then: Any) -> bool:
@@ -66,23 +97,27 @@ class Batch:
 
 
 class Undo:
-    def __init__(self, impure: set[CodeType]) -> None:
+    def __init__(self, verdicts: dict[CodeType, int]) -> None:
         self.seen: dict[int, Any] = {}
         self.namespaces: dict[int, tuple[Any, dict[str, Any]]] = {}  # of modules and classes, each with its owner
         self.batches: list[Batch] = []
         self.collections: list[tuple[Any, Any]] = []  # of other classes, each with a copy
         self.slots: list[tuple[Any, Any, Any]] = []  # the descriptor, the object and the value
-        self.caches: list[tuple[Any, int]] = []  # those of functools, with their sizes
-        self.impure = impure  # what has depended on the clock, random numbers, a secret or an answer
+        self.caches: dict[Any, list[tuple[Any, int]]] = {}  # those of functools by their code, each with its misses
+        self.irreplaceable: set[Any] = set()  # the codes of those that hold objects which others may know
+        self.free_locks: list[Any] = []
+        self.generators: list[tuple[Any, Any]] = []  # of random numbers, with their states
+        self.verdicts = verdicts
 
     def note(self, code: CodeType, shared: dict[str, Any]) -> None:
         """Remembers what a function can reach from its globals."""
+        late = [sys.modules.get(name) for name in imported(code, shared.get("__package__") or "")]
         pending, visited = [self.namespace(sys.modules.get(shared.get("__name__", ""), shared), shared)], set()
         for names in pending:  # the list grows meanwhile
-            for value in [names[name] for name in code.co_names if name in names]:
+            for value in [*late, *(names[name] for name in code.co_names if name in names)]:
                 if not issubclass(type(value), ModuleType):
                     self.keep(value)
-                elif id(value) not in visited and value.__name__.partition(".")[0] not in sys.stdlib_module_names:
+                elif id(value) not in visited and is_watched(vars(value)):
                     visited.add(id(value))
                     pending.append(self.namespace(value, vars(value)))
 
@@ -98,7 +133,7 @@ class Undo:
             new = {id(value): value for value in level if type(value) not in SKIPPED and id(value) not in self.seen}
             self.seen.update(new)
             if len(self.seen) > MAX_OBJECTS:
-                raise TooLarge
+                raise CannotUndo("its objects are too many")
             data = [value for value in new.values() if type(value) in DATA]
             self.batches += [Batch(data[at:at + BATCH]) for at in range(0, len(data), BATCH)]
             level = gc.get_referents(*data)
@@ -110,27 +145,56 @@ class Undo:
         if kind is tuple:
             return tuple(value)
         if kind is FunctionType:
-            return value.__closure__, value.__defaults__, value.__kwdefaults__
+            return value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value)
         if issubclass(kind, type):
             return self.remember_class(value)
-        if issubclass(kind, ModuleType) or package_of(kind) in TYPING or package_of(kind).startswith(OURS):
-            return ()
-        if kind.__module__ == "logging" and kind.__name__ == "Manager":  # it has all loggers
+        if issubclass(kind, ModuleType):
+            names = self.namespace(value, vars(value)) if is_watched(vars(value)) else {}
+            return [inner for name, inner in names.items() if type(inner) in DATA and not is_special(name)]
+        if package_of(kind) in TYPING or package_of(kind).startswith((*OURS, "logging")):
             return ()
         if kind is ContextVar:
             return [value.get(None)]
         if kind is ref:
             return [value()]
+        if kind in (ProxyType, CallableProxyType):
+            with suppress(ReferenceError, AttributeError):
+                return [value.__repr__.__self__]
+            return ()
         if kind is _lru_cache_wrapper:
-            self.caches.append((value, value.cache_info().currsize))
-            return [value()] if self.caches[-1][1] and takes_nothing(value) else ()
-        if kind is CellType:
+            return self.remember_cache(value)
+        base = base_of(kind)
+        if package_of(base) not in KNOWN or hasattr(base, "__next__"):
+            raise CannotUndo(f"it could change a {base.__name__} for good")
+        if kind in LOCKS and not (value.locked() if kind is LOCKS[0] else value._is_owned()):
+            self.free_locks.append(value)
+        elif base is Random:
+            self.generators.append((value, Random.getstate(value)))
+        elif kind is CellType:
             self.slots.append((CellType.cell_contents, value, next(iter(gc.get_referents(value)), ABSENT)))
         elif issubclass(kind, dict):
-            self.collections.append((value, dict(base_of(kind).items(value))))
+            self.collections.append((value, dict(base.items(value))))
         elif issubclass(kind, (list, set, deque, bytearray)):
-            self.collections.append((value, list(base_of(kind).__iter__(value))))
+            self.collections.append((value, list(base.__iter__(value))))
         return [*gc.get_referents(value), *self.remember_attributes(value)]
+
+    def remember_cache(self, cache: Any) -> list[Any]:
+        function = cache.__wrapped__
+        if not is_watched({"__name__": package_of(function)}):
+            return []
+        code = getattr(function, "__code__", None)
+        self.caches.setdefault(code, []).append((cache, cache.cache_info().misses))
+        if not all(map(is_immutable, results(cache))):
+            self.irreplaceable.add(code)
+        return [*results(cache), function]
+
+    def note_miss(self, code: CodeType, arguments: Iterable[Any]) -> None:
+        """A cached result may stay only if it is about types, or is one. Any other goes with all of its cache."""
+        others = [value for value in arguments if type(value) not in PLAIN]
+        if not others or not all(map(is_type, others)):
+            self.verdicts.setdefault(code, NOT_OF_TYPES)
+            if code in self.irreplaceable:
+                raise CannotUndo(f"it would add to the cache of {code.co_qualname}")
 
     def remember_attributes(self, value: Any) -> list[Any]:
         kind = type(value)
@@ -150,8 +214,8 @@ class Undo:
         if package_of(kind) in sys.stdlib_module_names or package_of(kind) in TYPING:
             return ()
         names = self.namespace(kind, vars(kind))
-        return [*kind.__bases__, *(value for name, value in names.items() if not name.startswith(("__", "_abc_"))
-                                   and not (type(value) is FunctionType and not value.__closure__))]
+        held = (value for name, value in names.items() if not is_special(name))
+        return [type(kind), *kind.__bases__, *(v for v in held if type(v) is not FunctionType or v.__closure__)]
 
     def restore(self) -> None:
         """May be called again, after another round."""
@@ -164,25 +228,29 @@ class Undo:
         for slot, value, old in self.slots:
             if slot_value(slot, value) is not old:
                 slot.__delete__(value) if old is ABSENT else slot.__set__(value, old)
-        for cache, size in self.caches:
-            if cache.cache_info().currsize != size and not self.is_pure(cache):
-                cache.cache_clear()
+        for generator, state in self.generators:
+            Random.setstate(generator, state)
+        for lock in self.free_locks:  # a made-up answer may have raised an error before the release
+            unlock(lock)
+        for code, caches in self.caches.items():
+            verdict = self.verdicts.get(code) if code else IMPURE
+            for cache, misses in caches:
+                if verdict and cache.cache_info().misses != misses:
+                    if verdict == IMPURE or not all(map(is_type, results(cache))):
+                        cache.cache_clear()
 
-    def is_pure(self, cache: Any) -> bool:
-        """A function without arguments may have made the one object of its class, which the rehearsal has then used."""
-        if getattr(cache.__wrapped__, "__code__", None) in self.impure:
-            return False
-        return not takes_nothing(cache) or type(cache()) in PLAIN or is_type(cache())
 
-
-def takes_nothing(cache: Any) -> bool:
-    code = getattr(cache.__wrapped__, "__code__", None)
-    return code is not None and not code.co_argcount + code.co_kwonlyargcount and not code.co_flags & (4 | 8)
+def results(cache: Any) -> list[Any]:
+    """The collector lists a cache's class, the key, result and class of each link, its dict and its function."""
+    parts = gc.get_referents(cache)
+    own = next(at for at, part in enumerate(parts) if part is cache.__wrapped__ and type(parts[at - 1]) is dict) - 1
+    return parts[2:own:3] if cache.cache_info().maxsize else list(parts[own].values())
 
 
 def base_of(kind: type) -> Any:
     """Returns the class in C whose methods change a collection, without those of a subclass."""
-    return next(base for base in kind.__mro__ if base.__flags__ & 256)  # it is immutable
+    return next(base for base in kind.__mro__
+                if base.__flags__ & IMMUTABLE or type(vars(base).get("__new__")) is type(len))
 
 
 def slot_value(slot: Any, owner: Any) -> Any:
@@ -201,7 +269,7 @@ def restore_names(owner: Any, then: dict[str, Any]) -> None:
     for name in now.keys() | then.keys():
         new, old = now.get(name, ABSENT), then.get(name, ABSENT)
         is_imported = old is ABSENT and (is_type(new) or type(new) in (FunctionType, ModuleType))
-        if new is old or name.startswith("__") or is_imported:
+        if new is old or is_special(name) or is_imported:
             continue
         if old is ABSENT:
             type.__delattr__(owner, name) if is_class else now.pop(name)
@@ -223,7 +291,7 @@ def restore_dict(base: Any, now: Any, then: dict[Any, Any]) -> None:
     if same(base.values(now), then.values()) and same(base.keys(now), then):
         return
     learned = {key: value for key, value in base.items(now)
-               if is_type(key) and key not in then and type(value) not in (int, float, list)}
+               if is_type(key) and key not in then and describes(value, key)}
     base.clear(now)
     for key, value in (then | learned).items():
         base.__setitem__(now, key, value)

@@ -18,23 +18,28 @@ var (
 	loaderCall = lazy.Regexp(`((?:require|init)_\w+)\(\)`)
 )
 
+// varying are the texts with which a file may read what differs between messages. To stop such a file while it loads would leave
+// a part of its effects.
+var varying = []string{"process.env", "Math.random", "randomUUID", "randomBytes", "getRandomValues", "Date.now", "new Date()", "performance.now"}
+
 // lateFile is a file of a package that a getter loads.
 type lateFile struct {
 	loader string
-	bytes  int // with the files that it loads
+	bytes  int    // with the files that only it loads
+	reads  string // one of varying, or ""
 }
 
 // lateFiles follows the properties that the author's parts of a bundle name through the getters of the packages' parts.
 func lateFiles(own, packages []string) (found []lateFile) {
 	bodies, sources := map[string]string{}, map[string]string{}
 	for _, part := range packages {
+		for _, m := range getter.FindAllStringSubmatch(part, -1) {
+			bodies[m[1]] += m[2]
+		}
 		for _, wrapper := range []string{" = __commonJS(", " = __esm("} {
 			if before, _, ok := strings.Cut(part, wrapper); ok {
 				sources[before[strings.LastIndex(before, " ")+1:]] = part
 			}
-		}
-		for _, m := range getter.FindAllStringSubmatch(part, -1) {
-			bodies[m[1]] += m[2]
 		}
 	}
 	named := mentioned(strings.Join(own, ""), property, bodies)
@@ -42,12 +47,27 @@ func lateFiles(own, packages []string) (found []lateFile) {
 	for _, name := range named {
 		reached.WriteString(bodies[name])
 	}
-	for _, loader := range captured(reached.String(), loaderCall) {
+	late := captured(reached.String(), loaderCall)
+	if late == nil {
+		return nil
+	}
+	withoutGetters := map[string]string{}
+	for loader, source := range sources {
+		withoutGetters[loader] = getter.ReplaceAllString(source, "")
+	}
+	eager := mentioned(strings.Join(own, ""), loaderCall, withoutGetters)
+	for _, loader := range late {
 		file, canStop := lateFile{loader: loader}, true
-		for _, needed := range mentioned(loader+"()", loaderCall, sources) {
-			file.bytes += len(sources[needed])
-			// An ES module that has thrown never loads again.
-			canStop = canStop && (sources[needed] == "" || !strings.HasPrefix(needed, "init_"))
+		for _, needed := range mentioned(loader+"()", loaderCall, withoutGetters) {
+			source := sources[needed]
+			if _, loaded := slices.BinarySearch(eager, needed); loaded || source == "" {
+				continue
+			}
+			file.bytes += len(source)
+			canStop = canStop && !strings.HasPrefix(needed, "init_") // an ES module that has thrown never loads again
+			if at := slices.IndexFunc(varying, func(text string) bool { return strings.Contains(source, text) }); at >= 0 {
+				file.reads = varying[at]
+			}
 		}
 		if canStop && file.bytes > 0 {
 			found = append(found, file)

@@ -54,8 +54,12 @@ func preparations(code string) string {
 		}
 	}
 	for _, file := range lateFiles(own, packages) {
-		fmt.Fprintf(&lines, "%s.prepareImport(() => %s(), %q, %d);\n", sharedByRuntime, file.loader,
-			strings.TrimPrefix(file.loader, "require_"), file.bytes/bytesPerMillisecond)
+		name := strings.TrimPrefix(file.loader, "require_")
+		if file.reads != "" { // the runtime reports the error as a preparation that is left out
+			fmt.Fprintf(&lines, "%s.prepare(() => { throw new Error(%q) }, 0);\n", sharedByRuntime, name+" uses "+file.reads)
+			continue
+		}
+		fmt.Fprintf(&lines, "%s.prepareImport(() => %s(), %q, %d);\n", sharedByRuntime, file.loader, name, file.bytes/bytesPerMillisecond)
 	}
 	texts = slices.DeleteFunc(texts, func(text string) bool { return text[0] == '`' && hasSubstitution.MatchString(text) })
 	for _, kind := range textKinds {

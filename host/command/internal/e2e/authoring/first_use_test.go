@@ -36,7 +36,7 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 	build.Env = append(build.Env, "PYTHONPATH="+folder+"/packages")
 	said, err := build.CombinedOutput()
 	for _, want := range []string{"orders.create at job.py:30: it would run <lambda> of job.py", "shop.with_id reads random numbers",
-		"shop.with_time reads the clock", "shop.with_secret reads a secret", "in_background at job.py:52"} {
+		"shop.with_time reads the clock", "shop.with_secret reads a secret", "in_background at job.py:53", "it could change a count for good"} {
 		if err != nil || strings.Count(string(said), want) != 1 {
 			t.Errorf("build ends with %v, and does not say %q once:\n%s", err, want, said)
 		}
@@ -46,12 +46,13 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 		"state":     "([], None, 0, 0, False, None, {}, [], {}, [], ['plugin']) []",
 		"order":     "('real for-messages', {'closure': 1}) []",
 		"with_hook": "('real for-messages', ['tea']) []",
-		"awaited":   "3 []",
+		"awaited":   "True 3",
 		"secret":    "for-messages ['shop.with_secret']",
 		"effects":   "('x', 0) []",
+		"odd_state": "('real', 'real', 'real', 'real', 'real', 17, True, b'logo', ['once'], 1, 'for-messages') ['shop.half']",
 	})
-	if got := requests.Load(); got != 4 {
-		t.Errorf("the server has got %d requests, want the 4 of the messages", got)
+	if got := requests.Load(); got != 9 {
+		t.Errorf("the server has got %d requests, want the 9 of the messages", got)
 	}
 	first, second := strings.Split(s.SendAndWait("job", "own_values"), ", "), strings.Split(s.SendAndWait("job", "own_values"), ", ")
 	for i, name := range []string{"a global's id", "a property's id", "a property's time", "a module's id", "a module's time"} {
@@ -69,17 +70,18 @@ func TestFirstUseOfAnyScriptSDK(t *testing.T) {
 	s := sitetest.New(t, sitetest.Quiet+patientScript+`secrets = { KEY = "file:key" }`)
 	s.Write("key", "for-messages")
 	files := map[string]string{"api": "0", "unused": "0", "random": "Math.random()", "id": "crypto.randomUUID()", "time": "new Date()",
-		"secret": "process.env.KEY"}
+		"secret": "require('./index').key()"}
 	var getters string
 	for name, value := range files {
 		s.Write("node_modules/shop/"+name+".js", fmt.Sprintf("exports.value = %s; loaded.push(%q);", value, name))
 		getters += fmt.Sprintf("get %s() { return require('./%[1]s') }\n", name)
 	}
-	s.Write("node_modules/shop/index.js", "globalThis.loaded = []; module.exports = class { get orders() { return this.api }\n"+getters+"}")
+	s.Write("node_modules/shop/index.js", `globalThis.loaded = [];
+		module.exports = class { static key() { return process.env.KEY } get orders() { return this.api }`+getters+"}")
 	s.Write("script.js", `import Shop from "shop"; const c = new Shop();
 		export default () => [[...loaded], c.orders.value, c.secret.value, c.random && c.id && c.time && loaded.length].join(" ")`)
 	_, said, status := s.Do("build", "script.js")
-	for _, want := range []string{"random reads random numbers", "id reads random numbers", "time reads the clock", "secret reads a secret"} {
+	for _, want := range []string{"random uses Math.random", "id uses randomUUID", "time uses new Date()", "secret reads a secret"} {
 		if status != 0 || !strings.Contains(said, want) {
 			t.Errorf("build exits with %d, and does not say %q:\n%s", status, want, said)
 		}

@@ -128,3 +128,18 @@ func TestWarmRefusalNamesTheLine(t *testing.T) {
 		})
 	}
 }
+
+// Some SDKs close their clients when Python ends, which in a fresh instance is after each message.
+func TestWarmImageKeepsFinalizers(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, sitetest.Quiet+"[handlers.job]\nstart_timeout = '5m'\n")
+	s.Write("job.py", `import weakref
+client = {"state": "open"}
+def handle(m): return client["state"]
+weakref.finalize(handle, lambda: print("closing", client.pop("state")))`)
+	s.Must("build", "job.py")
+	s.Write("payloads/a.txt", "a")
+	s.Write("payloads/b.txt", "b")
+	s.Says("test job.wasm --warm", 0, "a warm image from 2 samples")
+	s.Says("invoke job.wasm", 0, "closing open")
+}

@@ -1,10 +1,10 @@
 """Uses the SDK. The payload names a function."""
 
-import asyncio
+import io
 import os
 import sys
 
-import shop
+import shop.odd
 
 client = shop.Client(os.environ.get("URL", ""))
 heard = []
@@ -34,8 +34,9 @@ async def pages(given):
     return await given.waiting.list()
 
 
-def awaited():
-    return asyncio.run(pages(client))
+def odd_state():
+    return (*odd.tokens(), *odd.more_tokens(), odd.locked(), *odd.draw(), odd.upload(LOGO), odd.half(), counter.call(),
+            shop.odd.Account(os.environ["KEY"]).who())
 
 
 def own_values():
@@ -53,5 +54,10 @@ def effects():
     return found
 
 
-def handle(message):
+odd, counter, LOGO = shop.odd.Odd(os.environ.get("URL", "")), shop.odd.Counter(), io.BytesIO(b"logo")
+
+
+async def handle(message):
+    if message.text == "awaited":
+        return f"{'shop.pages' in sys.modules} {await pages(client)}"
     return late(globals()[message.text])

@@ -1,0 +1,6 @@
+import time
+
+from shop import odd
+
+odd.hooks.append("once")
+LOADED = time.time()
