@@ -211,7 +211,9 @@ func failed(cause startfail.Cause, text string) error {
 
 // The dry run adds a section to the module.
 func TestDryRunAtALimit(t *testing.T) {
-	succeed := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) { return &engine.StartInfo{}, nil }
+	succeed := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) {
+		return &engine.StartInfo{}, nil
+	}
 	for _, limit := range []error{ErrTooSlow, overLimit{startfail.Timeout}} {
 		tr := &trial{builder: &fakeBuilder{dryRunErr: limit}, module: Module{NeedsDryRun: true}, start: succeed}
 		if wasm, _, err := startAndReport(t.Context(), tr, report.Report{}); wasm != nil || !AtLimit(err) {
