@@ -165,7 +165,7 @@ class Undo:
             return self.remember_cache(value)
         base = base_of(kind)
         if package_of(base) not in KNOWN or hasattr(base, "__next__"):
-            raise CannotUndo(f"it could change a {base.__name__} for good")
+            raise CannotUndo(f"a change to an object of the class {base.__name__} could not be undone")
         if kind in LOCKS and not (value.locked() if kind is LOCKS[0] else value._is_owned()):
             self.free_locks.append(value)
         elif base is Random:

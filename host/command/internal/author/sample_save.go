@@ -31,7 +31,7 @@ const saveHelp = "\n\nWith --save, a message that succeeds becomes a sample for 
 
 // sampleSaver writes a run as a sample.
 type sampleSaver struct {
-	dir, name string // name is "" if nothing is to be saved
+	dir, name string // name is "" if the run is not saved
 	redact    []string
 }
 

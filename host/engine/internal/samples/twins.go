@@ -17,7 +17,7 @@ type Trace struct {
 	// Asides are the questions of libraries. Their premises may be nil.
 	Asides map[Question]capability.Premise
 	Shared Shared
-	// Stack returns the script's calls in progress, innermost first. It is nil unless differences are to be located.
+	// Stack returns the script's calls in progress, innermost first. It is nil unless the caller wants the places of differences.
 	Stack func() []profile.Frame
 
 	deeds   []deed

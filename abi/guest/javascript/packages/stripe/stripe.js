@@ -9,7 +9,7 @@ beforeMessage(() => {
 });
 
 /**
- * Returns a client's list of requests, without those that were in the image.
+ * Returns a client's list of requests, without the requests from the image.
  * @param {unknown[]} requests
  */
 export function ofThisMessage(requests) {

@@ -36,7 +36,7 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 	build.Env = append(build.Env, "PYTHONPATH="+folder+"/packages")
 	said, err := build.CombinedOutput()
 	for _, want := range []string{"orders.create at job.py:30: it would run <lambda> of job.py", "shop.with_id reads random numbers",
-		"shop.with_time reads the clock", "shop.with_secret reads a secret", "in_background at job.py:53", "it could change a count for good"} {
+		"shop.with_time reads the clock", "shop.with_secret reads a secret", "in_background at job.py:53", "the class count could not be undone"} {
 		if err != nil || strings.Count(string(said), want) != 1 {
 			t.Errorf("build ends with %v, and does not say %q once:\n%s", err, want, said)
 		}
