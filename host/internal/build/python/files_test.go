@@ -104,17 +104,13 @@ def job(): return [name for _, name in paid.send(None)] + [loader.render_to_stri
 		"permanent shop.views.welcome: NotImplementedError: native.clean is not available...")
 	w.Expect(m, message("", "task", "shop.views.thumbnail"), "permanent the serializer pickle is not supported...")
 
-	// Views that are too large for the handler do not stop its tasks.
+	// Views that are too large for the handler fail the build, because a module without them would lack their tasks.
 	cfg := buildtest.Unconfigured()
 	cfg.Values = map[string]string{"AWS_REGION": "eu", "MIB": "200"}
 	built := w.Build(build.Request{File: "proj/celery.py", Config: cfg})
-	if built.Err != nil {
-		t.Fatal(built.Err)
+	if limits := built.Report.Config("job"); !build.AtLimit(built.Err) || !strings.Contains(limits, "memory = ") {
+		t.Errorf("the build ends with %v and the settings %q, want a failure that names more memory", built.Err, limits)
 	}
-	lighter := built.Wasm
-	w.Expect(w.MustLoad(lighter), message("", "task", "shop.tasks.job"), `success ["ours","Rechnung"]`)
-	w.Handler.Memory = 512 << 20 // with the limit that the build has named, nothing is left out
-	w.Expect(w.MustLoad(lighter), message("", "task", "shop.views.welcome"), "success sent")
 }
 
 func TestLogFilesOfTheStart(t *testing.T) {
