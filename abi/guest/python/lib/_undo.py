@@ -113,37 +113,42 @@ class Undo:
         """Remembers what a function can reach from its globals."""
         late = [sys.modules.get(name) for name in imported(code, shared.get("__package__") or "")]
         pending, visited = [self.namespace(sys.modules.get(shared.get("__name__", ""), shared), shared)], set()
+        values = []
         for names in pending:  # the list grows meanwhile
             for value in [*late, *(names[name] for name in code.co_names if name in names)]:
                 if not issubclass(type(value), ModuleType):
-                    self.keep(value)
+                    values.append(value)
                 elif id(value) not in visited and is_watched(vars(value)):
                     visited.add(id(value))
                     pending.append(self.namespace(value, vars(value)))
+        self.keep(*values)
 
     def namespace(self, owner: Any, names: Any) -> dict[str, Any]:
         if id(owner) not in self.namespaces:
             self.namespaces[id(owner)] = owner, dict(names)
         return self.namespaces[id(owner)][1]
 
-    def keep(self, root: Any) -> None:
-        """Remembers an object, and all that it refers to."""
-        level = [root]
+    def keep(self, *roots: Any) -> None:
+        """Remembers objects, and all that they refer to."""
+        level, seen = list(roots), self.seen
         while level:
-            new = {id(value): value for value in level if type(value) not in SKIPPED and id(value) not in self.seen}
-            self.seen.update(new)
-            if len(self.seen) > MAX_OBJECTS:
+            data: list[Any] = []
+            others: list[Any] = []
+            for value in level:
+                kind = type(value)
+                if kind not in SKIPPED and id(value) not in seen:
+                    seen[id(value)] = value
+                    (data if kind in DATA else others).append(value)
+            if len(seen) > MAX_OBJECTS:
                 raise CannotUndo("its objects are too many")
-            data = [value for value in new.values() if type(value) in DATA]
             self.batches += [Batch(data[at:at + BATCH]) for at in range(0, len(data), BATCH)]
             level = gc.get_referents(*data)
-            level += [inner for value in new.values() if type(value) not in DATA for inner in self.remember(value)]
+            for value in others:
+                level += value if type(value) is tuple else self.remember(value)
 
     def remember(self, value: Any) -> Iterable[Any]:
         """Returns what the value refers to."""
         kind = type(value)
-        if kind is tuple:
-            return tuple(value)
         if kind is FunctionType:
             return value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value)
         if issubclass(kind, type):
@@ -151,7 +156,8 @@ class Undo:
         if issubclass(kind, ModuleType):
             names = self.namespace(value, vars(value)) if is_watched(vars(value)) else {}
             return [inner for name, inner in names.items() if type(inner) in DATA and not is_special(name)]
-        if package_of(kind) in TYPING or package_of(kind).startswith((*OURS, "logging")):
+        package = package_of(kind)
+        if package in TYPING or package.startswith((*OURS, "logging")):
             return ()
         if kind is ContextVar:
             return [value.get(None)]
@@ -211,11 +217,14 @@ class Undo:
         return [getter.__get__(value) for getter in getters if type(getter).__name__.endswith("_descriptor")][:1]
 
     def remember_class(self, kind: type) -> Iterable[Any]:
-        if package_of(kind) in sys.stdlib_module_names or package_of(kind) in TYPING:
+        package = package_of(kind)
+        if package in sys.stdlib_module_names or package in TYPING:
             return ()
         names = self.namespace(kind, vars(kind))
-        held = (value for name, value in names.items() if not is_special(name))
-        return [type(kind), *kind.__bases__, *(v for v in held if type(v) is not FunctionType or v.__closure__)]
+        held = [value for name, value in names.items()
+                if (value.__closure__ if type(value) is FunctionType else type(value) not in SKIPPED)
+                and not is_special(name)]
+        return [type(kind), *kind.__bases__, *held]
 
     def restore(self) -> None:
         """May be called again, after another round."""
