@@ -54,6 +54,9 @@ func MemoryAfter(m *Module, in Input) (sum uint32) {
 	return sum
 }
 
+// SkipWatchedRuns makes the module's next run like one whose stacks are no longer sampled.
+func SkipWatchedRuns(m *Module) { m.firstUse.begun.Store(watchedRuns) }
+
 // CacheEntries returns the files of the engine's code cache.
 func CacheEntries(e *Engine) []string {
 	var paths []string

@@ -17,6 +17,7 @@ def compute(): return sum(n * n for n in range(200_000))
 @functools.cache
 def table(): return compute()
 def pattern(): return re.compile("|".join(f"a{n}[b-z]+" for n in range(400))).groups
+def addresses(): return pattern(), [id(value) for value in (object(), "a" * compute().bit_length(), bytearray(9000))]
 def failing(): pattern(); raise ValueError
 def handle(m): return str(globals().get(m.text, int)())
 `))
@@ -68,6 +69,26 @@ func TestHostWatchesFirstUse(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A replay of a watched run may be unwatched. The addresses of objects decide the order of a set, so even those must be equal.
+func TestSamplesDoNotChangeARun(t *testing.T) {
+	if !images() {
+		t.Skip("it needs memory images")
+	}
+	m := started(t, cachingEngine(t, engine.Options{}), firstUseModule(t), engine.Config{Origin: engine.NewOrigin()})
+	recorded, sampled := conformanceRow{payload: "addresses"}.record(t, m)
+	if len(recorded.Output) == 0 {
+		t.Fatalf("the run has no result: %+v", recorded.End)
+	}
+	engine.SkipWatchedRuns(m)
+	var again engine.Record
+	in := recorded.Input()
+	in.Record = &again
+	if engine.MemoryAfter(m, in) == sampled {
+		t.Error("the first run had no samples")
+	}
+	equalRuns(t, recorded, &again)
 }
 
 func TestReplayFindsFirstUse(t *testing.T) {

@@ -78,6 +78,8 @@ func replayModules(t *testing.T, g guest, origin *engine.Origin) map[bool]*engin
 		if err := m.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+		// A sample leaves its text in the interpreter's buffer, which no script can read; see TestSamplesDoNotChangeARun.
+		engine.SkipWatchedRuns(m)
 	}
 	return modules
 }
