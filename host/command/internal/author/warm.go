@@ -132,8 +132,11 @@ func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file
 	}
 	written := built{Module: file, Size: len(wasm), Digest: fmt.Sprintf("%x", sha256.Sum256(wasm))}
 	if g.JSON {
-		written.Warm = warmStatsOf(&info)
-		return cli.JSONLine(out, written)
+		// Unlike build, this command always writes "warm".
+		return cli.JSONLine(out, struct {
+			built
+			Warm *warmStats `json:"warm"`
+		}{written, warmStatsOf(&info)})
 	}
 	fmt.Fprintf(out, "cost  %s\n", warmStatsOf(&info))
 	return printBuilt(g, out, written)
