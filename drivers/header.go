@@ -16,6 +16,9 @@ func (h Header) Get(name string) (string, bool) {
 	if v, ok := h[name]; ok && len(v) > 0 {
 		return v[0], true
 	}
+	if len(h) == 0 {
+		return "", false
+	}
 	found := ""
 	for k, v := range h {
 		// Of several spellings the smallest wins, so that the answer is always the same.
@@ -37,6 +40,9 @@ func (h Header) Set(name, value string) {
 
 // Del removes every spelling of a name.
 func (h Header) Del(name string) {
+	if len(h) == 0 {
+		return
+	}
 	for k := range h {
 		if len(k) == len(name) && strings.EqualFold(k, name) {
 			delete(h, k)
@@ -47,8 +53,17 @@ func (h Header) Del(name string) {
 // Clone returns a deep copy, which is never nil.
 func (h Header) Clone() Header {
 	c := make(Header, len(h)+4)
+	if len(h) == 0 {
+		return c
+	}
+	values := make([]string, 0, len(h)) // one array serves all names, since most have one value
 	for k, v := range h {
-		c[k] = slices.Clone(v)
+		if v == nil {
+			c[k] = nil
+			continue
+		}
+		values = append(values, v...)
+		c[k] = slices.Clip(values[len(values)-len(v):])
 	}
 	return c
 }
@@ -88,7 +103,7 @@ func (h Header) Validate() error {
 }
 
 func validField(name string, values []string) error {
-	if name == "" || strings.ContainsFunc(name, notToken) {
+	if name == "" || !isToken(name) {
 		return fmt.Errorf("header %s: a name has letters, digits and !#$%%&'*+-.^_`|~ only: %w", quoted(name), ErrInvalid)
 	}
 	if len(name) > MaxName {
@@ -96,6 +111,7 @@ func validField(name string, values []string) error {
 	}
 	for _, v := range values {
 		switch {
+		case isVisibleASCII(v):
 		case !utf8.ValidString(v):
 			return fmt.Errorf("header %q: the value is not UTF-8: %w", name, ErrInvalid)
 		case strings.ContainsFunc(v, control):
@@ -107,9 +123,25 @@ func validField(name string, values []string) error {
 	return nil
 }
 
-func notToken(r rune) bool {
-	letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-	return !letter && !strings.ContainsRune("!#$%&'*+-.^_`|~", r)
+func isToken(name string) bool {
+	for i := range len(name) {
+		c := name[i]
+		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+		if !letter && c != '-' && strings.IndexByte("!#$%&'*+.^_`|~", c) < 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// isVisibleASCII reports whether a value needs no closer look, as ids and names of jobs do not.
+func isVisibleASCII(value string) bool {
+	for i := range len(value) {
+		if value[i] <= ' ' || value[i] >= 0x7f {
+			return false
+		}
+	}
+	return true
 }
 
 func control(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }

@@ -88,14 +88,19 @@ const deathPrefix = abi.HeaderPrefix + "Death-"
 // since the host itself sends such headers. Other names that begin with Guesthand- are the
 // producer's own. The error wraps ErrInvalid.
 func (h Header) CheckProducer() error {
-	for _, name := range h.Names() {
+	refused := "" // the first in alphabetical order, so that the error is always the same
+	for name := range h {
 		death := len(name) >= len(deathPrefix) && strings.EqualFold(name[:len(deathPrefix)], deathPrefix)
-		if death || slices.ContainsFunc(hostsOwn, func(known string) bool { return is(name, known) }) {
-			return fmt.Errorf("header %s is not one that a producer can set; there are %s: %w",
-				quoted(name), strings.Join(producers, ", "), ErrInvalid)
+		own := death || slices.ContainsFunc(hostsOwn, func(known string) bool { return is(name, known) })
+		if own && (refused == "" || name < refused) {
+			refused = name
 		}
 	}
-	return nil
+	if refused == "" {
+		return nil
+	}
+	return fmt.Errorf("header %s is not one that a producer can set; there are %s: %w",
+		quoted(refused), strings.Join(producers, ", "), ErrInvalid)
 }
 
 // ScopedKey returns the key as brokers compare it. It includes the job, because messages of
@@ -144,6 +149,9 @@ type steering struct {
 // steering reads the headers that control how a message is handled. An error names the header;
 // the other headers are still read.
 func (h Header) steering() (s steering, err error) {
+	if len(h) == 0 {
+		return s, nil
+	}
 	for name, values := range h {
 		if len(name) < len(abi.HeaderCEID) {
 			continue

@@ -203,7 +203,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	sent := make([]drivers.Sent, len(ms))
 	made := make([]drivers.Message, len(ms))
 	for i, m := range ms {
-		made[i], sent[i].Err = m.Outgoing(records.NewID())
+		made[i], sent[i].Err = records.Outgoing(m)
 		sent[i].ID = made[i].ID
 	}
 	errs := q.each(ctx, len(ms), func(i int, now time.Time) error {

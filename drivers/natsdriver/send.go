@@ -70,7 +70,7 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 	out := make([]*outgoing, len(ms))
 	keeps := sn.streams.checkIntake(ctx)
 	for i, m := range ms {
-		m, err := m.Outgoing(records.NewID())
+		m, err := records.Outgoing(m)
 		out[i] = &outgoing{key: m.Key, err: err}
 		sent[i].ID = m.ID
 		if err == nil {

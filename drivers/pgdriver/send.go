@@ -37,7 +37,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	out := &outgoing{}
 	now := time.Now() // one for all, so that messages with the same time stay in order
 	for i, m := range ms {
-		m, err := m.Outgoing(records.NewID())
+		m, err := records.Outgoing(m)
 		sent[i].ID = m.ID
 		if err == nil {
 			err = q.prepare(out, i, m, now)

@@ -23,7 +23,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	ps := make([]*publication, 0, len(ms))
 	at := make([]int, 0, len(ms))
 	for i, m := range ms {
-		m, err := m.Outgoing(records.NewID())
+		m, err := records.Outgoing(m)
 		sent[i].ID = m.ID
 		var p *publication
 		switch {

@@ -26,7 +26,7 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 		places, bytes = nil, 0
 	}
 	for i, m := range ms {
-		m, err := m.Outgoing(records.NewID())
+		m, err := records.Outgoing(m)
 		sent[i].ID = m.ID
 		var args []any
 		if err == nil {

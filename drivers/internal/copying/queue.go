@@ -184,7 +184,7 @@ func (q *Queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 	outs := make([]*Outgoing, 0, len(ms))
 	at := make([]int, 0, len(ms))
 	for i, m := range ms {
-		m, err := m.Outgoing(records.NewID())
+		m, err := records.Outgoing(m)
 		sent[i].ID = m.ID
 		var out *Outgoing
 		switch {

@@ -157,13 +157,17 @@ func (l *Ledger) setAside(damage error) error {
 
 // Record queues a row for writing. It does no I/O, and never waits unless HostOptions says so. The caller must not change
 // r.Result, r.Message or r.Links afterwards.
-func (l *Ledger) Record(r Row) {
+func (l *Ledger) Record(r Row) { RecordCopy(l, &r) }
+
+// RecordCopy is Record for the path of a message, which copies a row only once. It is not a method, because a frozen package has
+// an alias of Ledger.
+func RecordCopy(l *Ledger, r *Row) {
 	if l == nil {
 		return
 	}
 	success, size := r.plainSuccess(), r.memory()
 	l.mu.Lock()
-	if l.o.ReadOnly || l.crowdsOut(&r, success) || !l.awaitRoom(size, success) || l.closed || !l.waiting.put(r, size, success) {
+	if l.o.ReadOnly || l.crowdsOut(r, success) || !l.awaitRoom(size, success) || l.closed || !l.waiting.put(r, size, success) {
 		l.mu.Unlock()
 		if success {
 			l.droppedSuccesses.Add(1)
@@ -231,7 +235,7 @@ func (l *Ledger) awaitRoom(size int, success bool) bool {
 }
 
 // put appends a row. It returns false if the buffer has too many rows of this kind.
-func (b *batch) put(r Row, size int, success bool) bool {
+func (b *batch) put(r *Row, size int, success bool) bool {
 	if success {
 		if len(b.successes) >= maxSuccesses {
 			return false
@@ -239,14 +243,14 @@ func (b *batch) put(r Row, size int, success bool) bool {
 		if n := len(b.successes); n == cap(b.successes) {
 			b.successes = slices.Grow(b.successes, n+1) // append adds only a quarter, and rows are large
 		}
-		b.successes = append(b.successes, r)
+		b.successes = append(b.successes, *r)
 		b.successBytes += size
 		return true
 	}
 	if len(b.others) >= maxOthers {
 		return false
 	}
-	b.others = append(b.others, r)
+	b.others = append(b.others, *r)
 	b.othersBytes += size
 	return true
 }

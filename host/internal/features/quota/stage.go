@@ -14,7 +14,8 @@ import (
 // and the message does not run again until there is room. The customer's other messages go on, and so make room.
 
 func (q *Quota) stage() stage.Stage {
-	return stage.Stage{Place: stage.BeforeCommit, EarlyRule: q.rule, AfterRun: q.afterRun, Publish: q.flush, Settled: q.settled}
+	return stage.Stage{Place: stage.BeforeCommit, EarlyRule: q.rule, AfterRun: q.afterRun, Publish: q.flush, Settled: q.settled,
+		Uses: func(a *stage.Attempt) bool { return a.Handler.Plan != "" || q.hasPlans() }}
 }
 
 // step is the messages of one job and generation, which probably all send if one does.

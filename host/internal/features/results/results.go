@@ -92,8 +92,7 @@ func (r *Results) StoreOf(queue string) *kept.Store {
 // Send sends messages from outside, each with a ticket that leads to its result.
 func (r *Results) Send(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
 	sent := make([]drivers.Sent, len(ms))
-	var valid []drivers.Message
-	var places []int
+	valid, places := make([]drivers.Message, 0, len(ms)), make([]int, 0, len(ms))
 	for i, m := range ms {
 		sent[i].ID = m.ID
 		if sent[i].Err = r.site.CheckProduced(queue, m); sent[i].Err == nil {

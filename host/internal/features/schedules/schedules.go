@@ -42,7 +42,8 @@ type Schedules struct {
 func open(_ context.Context, site *feature.Site) (feature.Part, error) {
 	s := &Schedules{site: site, ends: make(chan ending, maxEnds), warnings: rate.Sometimes{Interval: time.Minute}}
 	s.watchOpened()
-	part := feature.Part{Value: s, Stages: []stage.Stage{{Settled: s.settled}}, Run: s.noteEnds, Serve: s.serve, Entry: announced{laterFormat}}
+	ends := stage.Stage{Headers: []string{schedule.HeaderOverlap}, Settled: s.settled}
+	part := feature.Part{Value: s, Stages: []stage.Stage{ends}, Run: s.noteEnds, Serve: s.serve, Entry: announced{laterFormat}}
 	if s.broker = site.CommonBroker(); s.broker != "" {
 		s.store = newStore(site.Log, site.Bucket(s.broker, drivers.BucketOptions{Name: Bucket}),
 			site.Bucket(s.broker, drivers.BucketOptions{Name: Bucket, Existing: true}))

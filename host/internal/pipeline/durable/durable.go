@@ -62,7 +62,7 @@ func New(storeOf func(queue string) (*journal.Store, error), t *transaction.Tran
 // Stage returns the feature's stage.
 func (j *Journals) Stage() stage.Stage {
 	return stage.Stage{BeforeAdmission: j.awaitSignal, BeforeRun: j.open, Run: withEarlierVersion, Discard: discard,
-		Persist: j.persist, Settled: forget}
+		Persist: j.persist, Settled: forget, Uses: func(a *stage.Attempt) bool { return a.Handler.Durable != nil }}
 }
 
 // opened is the journal that was opened for a run. It is stored in Attempt.Notes.

@@ -34,13 +34,18 @@ func Stage(countersOf func(queue string) *tree.Counters) stage.Stage {
 	}
 	return stage.Stage{
 		BeforeRun: func(_ context.Context, a *stage.Attempt) *stage.Answer {
-			a.Input.Outbox = outbox{a, countersOf}
+			if MaySend(a) {
+				a.Input.Outbox = outbox{a, countersOf}
+			}
 			return nil
 		},
 		AfterRun: func(a *stage.Attempt) { prepare(a, countersOf) },
 		Publish:  publish,
 	}
 }
+
+// MaySend reports whether a run can have follow-up messages. A durable run repeats those of its journal, also without the grant.
+func MaySend(a *stage.Attempt) bool { return len(a.Handler.Send) > 0 || a.Handler.Durable != nil }
 
 // prepare turns what a run asked to send into Attempt.FollowUps, or fails the run if it may not send that.
 func prepare(a *stage.Attempt, countersOf func(queue string) *tree.Counters) {

@@ -57,18 +57,22 @@ func wantsNoResult(h drivers.Header) bool {
 
 // Stamp returns a message with a ticket, unless it needs none. A message without an id gets its ticket as the id.
 func Stamp(m drivers.Message) (drivers.Message, error) {
-	if value, _ := m.Headers.Get(abi.HeaderResult); value != "" && value != noResult {
+	result, _ := m.Headers.Get(abi.HeaderResult)
+	if result != "" && result != noResult {
 		return m, fmt.Errorf("header %s: %.64q is not known; write %s, or leave the header out: %w",
-			abi.HeaderResult, value, noResult, drivers.ErrInvalid)
+			abi.HeaderResult, result, noResult, drivers.ErrInvalid)
 	}
 	ticket, _ := m.Headers.Get(abi.HeaderTicket)
 	if len(ticket) > drivers.MaxName {
 		return m, fmt.Errorf("ticket of %d bytes, at most %d: %w", len(ticket), drivers.MaxName, drivers.ErrInvalid)
 	}
-	headerID, _ := m.Headers.Get(abi.HeaderID)
-	eventID, _ := m.Headers.Get(abi.HeaderCEID)
-	id := cmp.Or(m.ID, headerID, eventID)
-	if id == "" && wantsNoResult(m.Headers) { // the driver's id tells it from all others
+	id := m.ID
+	if id == "" {
+		headerID, _ := m.Headers.Get(abi.HeaderID)
+		eventID, _ := m.Headers.Get(abi.HeaderCEID)
+		id = cmp.Or(headerID, eventID)
+	}
+	if id == "" && result == noResult { // the driver's id tells it from all others
 		return m, nil
 	}
 	if id == "" || ticket == "" {
@@ -76,7 +80,8 @@ func Stamp(m drivers.Message) (drivers.Message, error) {
 		if err != nil {
 			return m, err
 		}
-		id, ticket = cmp.Or(id, fresh.String()), cmp.Or(ticket, fresh.String())
+		text := fresh.String()
+		id, ticket = cmp.Or(id, text), cmp.Or(ticket, text)
 	}
 	m.ID, m.Headers = id, m.Headers.Clone()
 	m.Headers.Set(abi.HeaderTicket, ticket)
@@ -90,9 +95,9 @@ func (s *Store) Sent(ctx context.Context, queue string, ms []drivers.Message, se
 	var duplicates []int
 	for i, m := range ms {
 		ticket, _ := m.Headers.Get(abi.HeaderTicket)
-		switch repeat := keyOfMessage(m) == ticket; { // a client's own key: the duplicate is this very send
+		switch {
 		case sent[i].Err != nil || ticket == "":
-		case sent[i].Duplicate && !repeat:
+		case sent[i].Duplicate && keyOfMessage(m) != ticket: // with the ticket as its key, the duplicate is this very send
 			duplicates = append(duplicates, i)
 		case !wantsNoResult(m.Headers):
 			sent[i].ID, sent[i].Ticket = m.ID, ticket

@@ -15,11 +15,12 @@ type keeper func(queue string) *Store
 
 // Stage returns the feature's stage. storeOf returns the store of a queue, or nil. If storeOf is nil, no end is kept.
 func Stage(storeOf func(queue string) *Store) stage.Stage {
+	ticket := []string{abi.HeaderTicket}
 	if storeOf == nil {
-		return stage.Stage{BeforeRun: hideTicket}
+		return stage.Stage{Headers: ticket, BeforeRun: hideTicket}
 	}
 	k := keeper(storeOf)
-	return stage.Stage{BeforeRun: hideTicket, Persist: k.keepAhead, BeforeSettle: k.keep, Settled: k.release}
+	return stage.Stage{Headers: ticket, BeforeRun: hideTicket, Persist: k.keepAhead, BeforeSettle: k.keep, Settled: k.release}
 }
 
 // hideTicket keeps the ticket from the handler. Only the sender and the hosts need it.

@@ -16,6 +16,7 @@ import (
 // Stage returns the feature's stage. It must be the last one, because earlier stages can still change the verdict.
 func Stage() stage.Stage {
 	return stage.Stage{
+		Uses: func(a *stage.Attempt) bool { return a.Handler.KV != nil },
 		BeforeRun: func(_ context.Context, a *stage.Attempt) *stage.Answer {
 			if a.Input.Bucket != nil {
 				a.Input.Bucket = &Bucket{Bucket: a.Input.Bucket}

@@ -39,10 +39,8 @@ const (
 // Stage returns the stage that completes the ledger's rows.
 func Stage() stage.Stage {
 	k := new(keeper)
-	return stage.Stage{MaskLog: maskLog, Persist: k.maskEarly, Describe: func(a *stage.Attempt, row ledger.Row) ledger.Row {
-		k.describe(a, &row)
-		return row
-	}}
+	return stage.Stage{MaskLog: maskLog, Persist: k.maskEarly, Describe: k.describe,
+		Uses: func(a *stage.Attempt) bool { return a.Queue.Host.Config().Ledger.Payloads != 0 }}
 }
 
 func maskLog(h *config.Handler, d *drivers.Delivery, log string) string {

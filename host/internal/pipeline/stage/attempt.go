@@ -86,6 +86,7 @@ type Attempt struct {
 	// sent has what the run has sent and opened, or is nil. Only Stage.Publish writes it.
 	sent *ledger.Links
 
+	needs    needs
 	needless *Answer
 	end      End
 	decision policy.Decision
@@ -116,7 +117,9 @@ type FollowUp struct {
 
 // Restart forgets everything except DeliveryNotes.
 func (a *Attempt) Restart() {
-	*a = Attempt{Notes: a.Notes.emptied(), DeliveryNotes: a.DeliveryNotes}
+	notes, deliveryNotes := a.Notes.emptied(), a.DeliveryNotes
+	*a = Attempt{} // clearing is much cheaper than copying a literal with fields
+	a.Notes, a.DeliveryNotes = notes, deliveryNotes
 }
 
 // forgetRun prepares the attempt for another run.
@@ -162,11 +165,19 @@ func (a *Attempt) Fail(end End) {
 // Decision returns the policy's decision for the attempt's current End. All calls for one End return the same decision.
 func (a *Attempt) Decision() policy.Decision {
 	if !a.decided {
-		a.decision = policy.Conclude(a.end.Ending, a.Facts, a.Policy, time.Now(), rand.Float64)
-		a.decided = true
-		a.spareIfAsked()
+		a.decide() // a function of its own, so that the compiler inlines the rest
 	}
 	return a.decision
+}
+
+func (a *Attempt) decide() {
+	now := a.Now
+	if !Succeeded(a.end.End) { // the decision for a success does not depend on the time
+		now = time.Now()
+	}
+	a.decision = policy.Conclude(a.end.Ending, a.Facts, a.Policy, now, rand.Float64)
+	a.decided = true
+	a.spareIfAsked()
 }
 
 // Needless returns what a Rule returns for a message that needs no run. The worker then carries out the answer.

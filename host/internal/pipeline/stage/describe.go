@@ -13,30 +13,38 @@ import (
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
-// Row describes an attempt that has ended, for the ledger and for the message's sender.
-func (a *Attempt) Row() ledger.Row {
-	end := a.End()
-	tally := a.Decision().Tally
-	return ledger.Row{
-		ID: a.ID, Key: a.Key, Queue: a.Queue.Name, Job: a.Job, Name: a.ownName(), Attempt: a.Number(),
-		Failures: tally.Failures, Delays: tally.Delays, Outcome: end.Word(),
-		Cause: end.CauseWord(), Code: end.CodeOrNone(), Delay: end.Outcome.Delay, Error: a.ErrorText(),
-		Log: a.Result.Log, Result: a.Result.Output, Started: a.Result.Started, Finished: a.finishedAt(), Settlement: a.settlement(),
-		Digest: a.Digest, Worker: a.Queue.Host.Name, Customer: a.Customer(), Awaits: a.awaitedSignal(), CPU: a.Result.CPU,
-	}
+// Row describes an attempt that has ended, for the message's sender.
+func (a *Attempt) Row() (row ledger.Row) {
+	a.fillRow(&row, time.Now())
+	return row
 }
 
-// LedgerRow is Row with the details that only the ledger keeps.
-func (a *Attempt) LedgerRow() ledger.Row {
-	row := a.Row()
+// fillRow overwrites a row. Rows are large, so the path of a message does not copy them.
+func (a *Attempt) fillRow(row *ledger.Row, now time.Time) {
+	end := a.End()
+	tally := a.Decision().Tally
+	*row = ledger.Row{}
+	row.ID, row.Key, row.Queue, row.Job, row.Name = a.ID, a.Key, a.Queue.Name, a.Job, a.ownName()
+	row.Attempt, row.Failures, row.Delays = a.Number(), tally.Failures, tally.Delays
+	row.Outcome, row.Cause, row.Code, row.Delay = end.Word(), end.CauseWord(), end.CodeOrNone(), end.Outcome.Delay
+	row.Error, row.Log, row.Result = a.ErrorText(), a.Result.Log, a.Result.Output
+	row.Started, row.Finished, row.CPU = a.Result.Started, a.finishedAt(now), a.Result.CPU
+	row.Settlement, row.Awaits = a.settlement(), a.awaitedSignal()
+	row.Digest, row.Worker, row.Customer = a.Digest, a.Queue.Host.Name, a.Customer()
+}
+
+// LedgerRow overwrites a row with what Row returns, and adds the details that only the ledger keeps.
+func (a *Attempt) LedgerRow(row *ledger.Row, now time.Time) {
+	a.fillRow(row, now)
 	row.Links = a.links()
 	row.Log = a.Result.KeptLog
 	// Most messages succeed at once and send nothing. They are trees of their own, and the mark would slow a drain.
-	if row.Attempt != 1 || !Succeeded(a.end.End) || a.Repeated || a.sent != nil || tree.Named(a.Delivery) {
+	if row.Attempt != 1 || !Succeeded(a.end.End) || a.Repeated || a.sent != nil || (!a.Plain() && tree.Named(a.Delivery)) {
 		row.Tree = tree.Root(a.Queue.Name, a.Delivery)
 	}
-	row.Alias = tree.Alias(a.Delivery)
-	return row
+	if !a.Plain() {
+		row.Alias = tree.Alias(a.Delivery)
+	}
 }
 
 // maxName is how much of the name of a message's job a row has, in bytes.
@@ -103,8 +111,7 @@ func (a *Attempt) awaitedSignal() string {
 
 // finishedAt returns the time of the ledger's row: now, but no later than the message's next run could begin. The next run may
 // end before the broker has confirmed this attempt's settlement, and the ledger orders runs by this time.
-func (a *Attempt) finishedAt() time.Time {
-	now := time.Now()
+func (a *Attempt) finishedAt(now time.Time) time.Time {
 	decision := a.Decision()
 	if decision.Verdict != drivers.Requeue || a.Result.Started.IsZero() {
 		return now

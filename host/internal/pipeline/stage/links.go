@@ -44,7 +44,7 @@ func (a *Attempt) ownLinks() *ledger.Links {
 // links returns the links of the attempt's row, or nil. Most attempts have none, and allocate nothing here.
 func (a *Attempt) links() *ledger.Links {
 	sent := a.sent
-	if sent == nil && len(a.Headers) == 0 && a.end.MergedInto == "" {
+	if sent == nil && (a.Plain() || len(a.Headers) == 0) && a.end.MergedInto == "" {
 		return nil
 	}
 	var l ledger.Links

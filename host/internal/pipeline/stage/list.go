@@ -3,6 +3,7 @@ package stage
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,11 +12,14 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
-// List is the stages of a worker, in order. Each of its methods calls the function of that name in all stages.
+// List is the stages of a worker, in order. Its methods call the function of the same name in each stage that the attempt needs.
 type List []Stage
 
 // Check refuses a list in which a function would never be called.
 func (l List) Check() error {
+	if len(l) > maxStages {
+		return fmt.Errorf("%d stages, but a worker takes at most %d", len(l), maxStages)
+	}
 	works := func(s Stage) bool { return s.Work != nil }
 	if first := slices.IndexFunc(l, works); first >= 0 && slices.ContainsFunc(l[first+1:], works) {
 		return errors.New("two stages have the function Work, but only one can choose the version of a handler; use Run or BeforeRun")
@@ -25,12 +29,28 @@ func (l List) Check() error {
 
 // Arrive returns the first answer of Stage.Arrive, or nil.
 func (l List) Arrive(ctx context.Context, a *Attempt) *Answer {
-	return l.ask(ctx, a, func(s *Stage) question { return s.Arrive })
+	for i := range l {
+		if l[i].Arrive == nil || (l[i].Headers != nil && a.needs.selected && !a.needs.named.has(i)) {
+			continue
+		}
+		if answer := l[i].Arrive(ctx, a); answer != nil {
+			return answer
+		}
+	}
+	return nil
 }
 
 // BeforeAdmission returns the first answer of Stage.BeforeAdmission, or nil.
 func (l List) BeforeAdmission(ctx context.Context, a *Attempt) *Answer {
-	return l.ask(ctx, a, func(s *Stage) question { return s.BeforeAdmission })
+	for s := range l.without(a.needs.skipped) {
+		if s.BeforeAdmission == nil {
+			continue
+		}
+		if answer := s.BeforeAdmission(ctx, a); answer != nil {
+			return answer
+		}
+	}
+	return nil
 }
 
 // Work calls Stage.Work. If no stage has that function, it runs the message on Attempt.Plugin.
@@ -55,24 +75,24 @@ func (l List) Mark(a *Attempt, h *config.Handler) string {
 
 // BeforeRun returns the first answer of Stage.BeforeRun, or nil.
 func (l List) BeforeRun(ctx context.Context, a *Attempt) *Answer {
-	return l.ask(ctx, a, func(s *Stage) question { return s.BeforeRun })
+	for s := range l.without(a.needs.skipped) {
+		if s.BeforeRun == nil {
+			continue
+		}
+		if answer := s.BeforeRun(ctx, a); answer != nil {
+			return answer
+		}
+	}
+	return nil
 }
 
 // Recall returns the first answer of Stage.Recall, or nil.
 func (l List) Recall(ctx context.Context, a *Attempt) *Answer {
-	return l.ask(ctx, a, func(s *Stage) question { return s.Recall })
-}
-
-type question = func(context.Context, *Attempt) *Answer
-
-func (l List) ask(ctx context.Context, a *Attempt, of func(*Stage) question) *Answer {
-	for i := range l {
-		ask := of(&l[i])
-		if ask == nil {
+	for s := range l.without(0) {
+		if s.Recall == nil {
 			continue
 		}
-		answer := ask(ctx, a)
-		if answer != nil {
+		if answer := s.Recall(ctx, a); answer != nil {
 			return answer
 		}
 	}
@@ -91,9 +111,9 @@ func (l List) Wrap(run Runner) Runner {
 
 // AfterRun calls each Stage.AfterRun.
 func (l List) AfterRun(a *Attempt) {
-	for i := range l {
-		if l[i].AfterRun != nil {
-			l[i].AfterRun(a)
+	for s := range l.without(a.needs.skipped) {
+		if s.AfterRun != nil {
+			s.AfterRun(a)
 		}
 	}
 }
@@ -124,11 +144,11 @@ func (l List) Publish(ctx context.Context, a *Attempt) error {
 // Persist calls each Stage.Persist. If a stage fails, the End that it returns becomes the attempt's End, so the later stages
 // store what follows from the new End.
 func (l List) Persist(a *Attempt) {
-	for i := range l {
-		if l[i].Persist == nil {
+	for s := range l.without(a.needs.skipped) {
+		if s.Persist == nil {
 			continue
 		}
-		failure := l[i].Persist(a)
+		failure := s.Persist(a)
 		if failure != nil {
 			a.SetEnd(*failure)
 			a.KeepState = false
@@ -139,8 +159,8 @@ func (l List) Persist(a *Attempt) {
 // PersistFinal is Persist for an End that no stage can replace. It stops at the first stage that fails, and reports whether
 // all stages have succeeded.
 func (l List) PersistFinal(a *Attempt) bool {
-	for i := range l {
-		if l[i].Persist != nil && l[i].Persist(a) != nil {
+	for s := range l.without(a.needs.skipped) {
+		if s.Persist != nil && s.Persist(a) != nil {
 			return false
 		}
 	}
@@ -150,11 +170,15 @@ func (l List) PersistFinal(a *Attempt) bool {
 // BeforeSettle calls each Stage.BeforeSettle, and returns the errors by attempt. An attempt for which one stage has failed is
 // not shown to the later stages. The slice finishing is overwritten.
 func (l List) BeforeSettle(finishing []*Attempt, deadline time.Time) (failed map[*Attempt]error) {
-	for i := range l {
-		if l[i].BeforeSettle == nil || len(finishing) == 0 {
+	skipped := ^set(0)
+	for _, a := range finishing {
+		skipped &= a.needs.skipped
+	}
+	for s := range l.without(skipped) {
+		if s.BeforeSettle == nil || len(finishing) == 0 {
 			continue
 		}
-		for k, err := range l[i].BeforeSettle(finishing, deadline) {
+		for k, err := range s.BeforeSettle(finishing, deadline) {
 			if err == nil {
 				continue
 			}
@@ -181,20 +205,19 @@ func (l List) MaskLog(h *config.Handler, d *drivers.Delivery, log string) string
 }
 
 // Describe passes a row through each Stage.Describe.
-func (l List) Describe(a *Attempt, row ledger.Row) ledger.Row {
-	for i := range l {
-		if l[i].Describe != nil {
-			row = l[i].Describe(a, row)
+func (l List) Describe(a *Attempt, row *ledger.Row) {
+	for s := range l.without(a.needs.skipped) {
+		if s.Describe != nil {
+			s.Describe(a, row)
 		}
 	}
-	return row
 }
 
 // Settled calls each Stage.Settled.
 func (l List) Settled(a *Attempt) {
-	for i := range l {
-		if l[i].Settled != nil {
-			l[i].Settled(a)
+	for s := range l.without(a.needs.skipped) {
+		if s.Settled != nil {
+			s.Settled(a)
 		}
 	}
 }

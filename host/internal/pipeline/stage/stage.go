@@ -19,13 +19,20 @@ import (
 )
 
 // Stage has the functions of one feature, in the order in which a message meets them. Each function may be nil. The worker
-// calls them concurrently for different attempts, but never for the same attempt. Most functions are called for every
-// message, so they should return at once if the message does not use the feature.
+// calls them concurrently for different attempts, but never for the same attempt.
 //
 // The context of a function that returns an Answer ends when the queue stops. The first Answer that is not nil keeps the
 // message from running, and the later stages are not asked.
 type Stage struct {
 	Place Place
+
+	// Headers and Uses say which messages need the stage: those with one of these headers in any spelling, and those for which
+	// Uses returns true. If both are nil, all messages need it. Other messages skip Arrive, the rules, BeforeAdmission, BeforeRun,
+	// AfterRun, Persist, Describe and Settled. They only save time that way: the functions must still accept any message.
+	//
+	// Uses is called for each version of the handler that the attempt gets. Arrive comes earlier, so only Headers count for it.
+	Headers []string
+	Uses    func(*Attempt) bool
 
 	// Arrive is called before the worker looks for the message's handler.
 	Arrive func(context.Context, *Attempt) *Answer
@@ -65,8 +72,8 @@ type Stage struct {
 	// MaskLog returns the log of a message's run without what the handler hides. It is called after the run, and from other
 	// goroutines while the run goes on. The handler is that of the version which runs, and the log is never empty.
 	MaskLog func(h *config.Handler, d *drivers.Delivery, log string) string
-	// Describe returns the ledger's row of a run with the stage's changes.
-	Describe func(*Attempt, ledger.Row) ledger.Row
+	// Describe adds to the ledger's row of a run. It must not keep the pointer.
+	Describe func(*Attempt, *ledger.Row)
 	// Settled is called last, when the ledger has the attempt, whatever the broker has answered.
 	Settled func(*Attempt)
 }

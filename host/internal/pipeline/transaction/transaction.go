@@ -43,7 +43,8 @@ func New(set resources.Set) *Transactions { return &Transactions{set} }
 
 // Stage returns the feature's stage.
 func (t *Transactions) Stage() stage.Stage {
-	s := stage.Stage{BeforeRun: t.enter, Recall: t.recall, Run: begin, AfterRun: finish}
+	s := stage.Stage{BeforeRun: t.enter, Recall: t.recall, Run: begin, AfterRun: finish,
+		Uses: func(a *stage.Attempt) bool { return len(a.Handler.Grants) > 0 }}
 	if len(t.resources) > 0 {
 		s.Rule = t.takeSeat
 	}

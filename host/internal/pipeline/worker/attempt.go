@@ -70,6 +70,7 @@ func (q *queue) beginAttempt(d *delivery, now time.Time) *attempt {
 	a.Now = now
 	a.Facts = policy.Message{Tally: d.Carry.Tally, EnqueuedAt: d.EnqueuedAt, Retention: q.Info.Retention,
 		MaxAttempts: d.MaxAttempts, MaxDelays: d.MaxDelays}
+	q.worker.Stages.Select(&a.Attempt)
 	return a
 }
 

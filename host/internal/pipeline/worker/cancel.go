@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
@@ -91,8 +92,8 @@ func (w *Worker) Cancelled(queue string, removed []*drivers.Delivery) {
 		w.Stages.BeforeSettle([]*stage.Attempt{&a.Attempt}, q.Deadline())
 		q.room.Forget(d.ID)
 		a.reply()
-		a.emitEvent(drivers.Settlement{Verdict: drivers.Ack})
-		a.report(nil)
+		a.emitEvent(&drivers.Settlement{Verdict: drivers.Ack})
+		a.report(nil, time.Now())
 	}
 }
 

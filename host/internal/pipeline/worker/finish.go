@@ -70,7 +70,7 @@ func (a *attempt) settle() {
 		a.Trace.Ran(a.End().Word(), a.failureText())
 	}
 	if decision.Verdict == 0 { // the lease is lost, so another worker settles the message
-		a.report(nil)
+		a.report(nil, time.Now())
 		a.q.room.Left(&a.d.Message)
 		a.q.leases.remove(a.d)
 		return

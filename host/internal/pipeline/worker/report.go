@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -18,7 +19,7 @@ import (
 )
 
 // settled is called by the settler once for each settlement. err is nil if the broker has confirmed the settlement.
-func (q *queue) settled(s settlement, err error) {
+func (q *queue) settled(s *settlement, err error, now time.Time) {
 	q.room.Left(&s.d.Message)
 	if !s.endsAttempt {
 		if err != nil {
@@ -32,16 +33,21 @@ func (q *queue) settled(s settlement, err error) {
 		if s.Verdict == drivers.Dead || s.Verdict == drivers.Reject {
 			a.reply()
 		}
-		a.emitEvent(s.Settlement)
+		a.emitEvent(&s.Settlement)
 	}
-	a.report(err)
+	a.report(err, now)
 }
+
+// rows has the rows in which attempts are described. The stages get a pointer, so a row cannot be on the stack.
+var rows = sync.Pool{New: func() any { return new(ledger.Row) }}
 
 // report records the attempt in the trace, the metrics, the ledger and the log. err is nil if the broker has confirmed the
 // settlement, and otherwise says why the settlement was given up.
-func (a *attempt) report(err error) {
+func (a *attempt) report(err error, now time.Time) {
 	q := a.q
-	row := a.LedgerRow()
+	row := rows.Get().(*ledger.Row)
+	defer rows.Put(row)
+	a.LedgerRow(row, now)
 	if err != nil {
 		row.Settlement = ledger.Failed
 		row.Tree = tree.Root(q.Name, a.Delivery) // the message may run again
@@ -52,7 +58,8 @@ func (a *attempt) report(err error) {
 	}
 	a.count(row.Outcome, err)
 	if !q.Erased(a.Delivery) {
-		q.worker.Ledger.Record(q.worker.Stages.Describe(&a.Attempt, row))
+		q.worker.Stages.Describe(&a.Attempt, row)
+		ledger.RecordCopy(q.worker.Ledger, row)
 	}
 	verdict := a.Decision().Verdict
 	a.Finished = err == nil && verdict != 0 && verdict != drivers.Requeue
@@ -78,7 +85,7 @@ func (a *attempt) logUnsettled(err error) {
 
 // emitEvent sends the event for a message that became a dead letter, was rejected or was cancelled. It also hands a dead letter
 // to the job that the setting `on_dead` names. Other ends have no event.
-func (a *attempt) emitEvent(s drivers.Settlement) {
+func (a *attempt) emitEvent(s *drivers.Settlement) {
 	out := a.q.worker.Events
 	var kind string
 	switch {

@@ -36,9 +36,13 @@ func hasModule(m *admit.Message, now time.Time) bool {
 }
 
 // roomRule turns the rule of a stage into a rule of the waiting room.
-func roomRule(rule stage.Rule) admit.Rule {
+func roomRule(index int, rule stage.Rule) admit.Rule {
 	return func(ctx context.Context, m *admit.Message, _ time.Time) (admit.Place, *admit.Wait) {
-		return rule(ctx, &deliveryOf(m).attempt.Attempt)
+		a := &deliveryOf(m).attempt.Attempt
+		if a.Skips(index) {
+			return nil, nil
+		}
+		return rule(ctx, a)
 	}
 }
 

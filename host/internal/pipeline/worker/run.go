@@ -26,11 +26,13 @@ func (a *attempt) fillInput() {
 	if w.Ledger != nil {
 		keepLog = a.Queue.Host.Config().Ledger.Logs
 	}
-	a.Input = engine.Input{
-		ID: a.ID, Job: a.Job, Queue: a.q.Name, Tally: a.Carry.Tally, MaxAttempts: budget, EnqueuedAt: a.EnqueuedAt,
-		Headers: a.Headers, Payload: a.Payload, State: a.Carry.State, Logger: w.Logger,
-		Bucket: w.Bucket(a.q.Name, a.Handler), Observer: a, KeepLog: keepLog,
-	}
+	in := &a.Input
+	*in = engine.Input{} // a literal with fields would be built elsewhere, and copied
+	in.ID, in.Job, in.Queue = a.ID, a.Job, a.q.Name
+	in.Tally, in.MaxAttempts, in.EnqueuedAt = a.Carry.Tally, budget, a.EnqueuedAt
+	in.Headers, in.Payload, in.State = a.Headers, a.Payload, a.Carry.State
+	in.Logger, in.Observer, in.KeepLog = w.Logger, a, keepLog
+	in.Bucket = w.Bucket(a.q.Name, a.Handler)
 	runtag.Of(&a.Input).QueueARN = a.Queue.Info.ARN
 	if subject := cmp.Or(a.Subject, a.Delivery.Job); subject != a.Job {
 		runtag.Of(&a.Input).Subject = subject
@@ -53,9 +55,13 @@ func (a *attempt) Run(ctx context.Context, p *plugindir.Plugin) *stage.Answer {
 }
 
 func (a *attempt) use(p *plugindir.Plugin) {
+	other := p != a.Plugin
 	a.Plugin = p
 	a.Handler = p.Handler()
 	a.Digest = p.Digest()
+	if other {
+		a.q.worker.Stages.Use(&a.Attempt)
+	}
 }
 
 func (a *attempt) prepareRun(ctx context.Context) *stage.Answer {
@@ -75,13 +81,15 @@ func (a *attempt) Interrupter() func() {
 // Discard implements stage.Steps.
 func (a *attempt) Discard() {
 	a.d.withdraw(false)
-	row := a.LedgerRow()
+	row := new(ledger.Row)
+	a.LedgerRow(row, time.Now())
 	row.Failures = a.Facts.Tally.Failures
 	row.Delays = a.Facts.Tally.Delays
 	row.Error = cmp.Or(a.End().Text, a.Decision().Reason)
 	row.Finished = time.Now()
 	row.Settlement = ledger.FellBack
-	a.q.worker.Ledger.Record(a.q.worker.Stages.Describe(&a.Attempt, row))
+	a.q.worker.Stages.Describe(&a.Attempt, row)
+	a.q.worker.Ledger.Record(*row)
 	a.q.worker.Stages.Discard(&a.Attempt)
 }
 

@@ -47,7 +47,7 @@ type settleHooks struct {
 	// refused may return another settlement in place of one that the broker can never carry out.
 	refused func(settlement, error) (settlement, bool)
 	// done is called exactly once for each settlement. The error is nil if the broker has confirmed the settlement.
-	done func(settlement, error)
+	done func(s *settlement, err error, now time.Time)
 }
 
 // settler hands settlements to the driver in batches, and does not wait for a batch to fill up.
@@ -217,7 +217,8 @@ func (c *call) reset() {
 func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement {
 	c.reset()
 	now := time.Now()
-	for _, one := range batch {
+	for i := range batch {
+		one := &batch[i]
 		// After the end of its lease, another worker may have the message. Then only a success may still be settled. A merged
 		// message is no success, because the other worker may merge further messages into it.
 		if (one.Verdict != drivers.Ack || one.merged) && !one.d.Lasts(now) {
@@ -227,7 +228,7 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 		if one.until.IsZero() {
 			one.until = until
 		}
-		c.asked = append(c.asked, one)
+		c.asked = append(c.asked, *one)
 	}
 	s.prepare(c, until)
 	if len(c.asked) == 0 {
@@ -243,9 +244,9 @@ func (s *settler) try(c *call, batch []settlement, until time.Time) []settlement
 	s.meters.calls.End()
 	cancel()
 	now = time.Now()
-	for i, one := range c.asked {
-		s.meters.note(one.Verdict, began, errs[i])
-		s.answer(c, one, errs[i], now)
+	for i := range c.asked {
+		s.meters.note(c.asked[i].Verdict, began, errs[i])
+		s.answer(c, &c.asked[i], errs[i], now.Add(time.Duration(i))) // the ledger keeps the order of runs by their times
 	}
 	s.leases.remove(c.settled...)
 	return c.again
@@ -260,20 +261,20 @@ func (s *settler) prepare(c *call, until time.Time) {
 			if c.asked[i].d.Lasts(time.Now()) {
 				c.asked[i].until = s.deadline()
 			}
-			s.answer(c, c.asked[i], err, time.Now())
+			s.answer(c, &c.asked[i], err, time.Now())
 			c.asked = slices.Delete(c.asked, i, i+1)
 		}
 	}
 }
 
 // answer handles the broker's answer to one settlement.
-func (s *settler) answer(c *call, one settlement, err error, now time.Time) {
+func (s *settler) answer(c *call, one *settlement, err error, now time.Time) {
 	switch {
 	case err == nil:
-		s.done(one, nil)
+		s.done(one, nil, now)
 		c.settled = append(c.settled, one.d)
 	case drivers.Refused(err):
-		other, ok := s.refused(one, err)
+		other, ok := s.refused(*one, err)
 		if !ok {
 			s.giveUp(one, err)
 			return
@@ -286,7 +287,7 @@ func (s *settler) answer(c *call, one settlement, err error, now time.Time) {
 	default:
 		one.err = err
 		one.d.settling.Store(false)
-		c.again = append(c.again, one)
+		c.again = append(c.again, *one)
 	}
 }
 
@@ -299,7 +300,7 @@ func lostBefore(cause error) error {
 	return fmt.Errorf("%w, before that: %w", drivers.ErrLeaseLost, cause)
 }
 
-func (s *settler) giveUp(one settlement, err error) {
-	s.done(one, err)
+func (s *settler) giveUp(one *settlement, err error) {
+	s.done(one, err, time.Now())
 	s.leases.remove(one.d)
 }

@@ -41,7 +41,8 @@ type desk struct {
 
 // hooks returns hooks that only report the end of each settlement.
 func hooks(done func(settlement, error)) settleHooks {
-	return settleHooks{done: done, before: func([]settlement, time.Time) []error { return nil },
+	return settleHooks{done: func(s *settlement, err error, _ time.Time) { done(*s, err) },
+		before:  func([]settlement, time.Time) []error { return nil },
 		refused: func(s settlement, _ error) (settlement, bool) { return s, false }}
 }
 

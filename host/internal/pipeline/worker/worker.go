@@ -80,12 +80,12 @@ func New(o Options) *Worker {
 		host: stage.Host{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: o.Stages, Queues: map[string]*stage.Queue{},
 			Customers: o.Customers, Past: o.Past}}
 	w.rooms.Memory = cmp.Or(o.Memory, w.rooms.Memory)
-	for _, s := range o.Stages {
+	for i, s := range o.Stages {
 		if s.EarlyRule != nil {
-			w.rooms.Early = append(w.rooms.Early, roomRule(s.EarlyRule))
+			w.rooms.Early = append(w.rooms.Early, roomRule(i, s.EarlyRule))
 		}
 		if s.Rule != nil {
-			w.rooms.Rules = append(w.rooms.Rules, roomRule(s.Rule))
+			w.rooms.Rules = append(w.rooms.Rules, roomRule(i, s.Rule))
 		}
 	}
 	return w

@@ -13,10 +13,10 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// A schedule with Skip sends no message while its last one is unfinished. That message has headerOverlap, so the host
-// on which it ends notes the end in the bucket, even if it does not have the schedule. The note has a key of its own,
+// HeaderOverlap marks the message of a schedule with Skip, which sends no other while that one is unfinished. The host
+// on which the message ends notes the end in the bucket, even if it does not have the schedule. The note has a key of its own,
 // because the message may end before its sender has written the state.
-const headerOverlap = "Schedule-Overlap"
+const HeaderOverlap = "Schedule-Overlap"
 
 // end is the note about the last message of a schedule that has ended.
 type end struct {
@@ -35,7 +35,7 @@ func openedKey(name string) []byte { return []byte(name + "/cohorts") }
 
 // Awaited reports whether a schedule waits for the end of the message with these headers.
 func Awaited(h drivers.Header) bool {
-	_, ok := h.Get(headerOverlap)
+	_, ok := h.Get(HeaderOverlap)
 	return ok
 }
 

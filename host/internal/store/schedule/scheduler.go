@@ -308,7 +308,7 @@ func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state 
 	}
 	m := c.Message(due)
 	if c.Skip {
-		m.Headers[headerOverlap] = []string{"skip"}
+		m.Headers[HeaderOverlap] = []string{"skip"}
 	}
 	id, err := s.o.Send(ctx, c.Queue, m, "schedule/"+c.Name+"@"+strconv.FormatInt(due.Unix(), 10))
 	if err != nil {

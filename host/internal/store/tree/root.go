@@ -61,7 +61,10 @@ func isTask(d *drivers.Delivery) bool { return taskID(d.Headers) == d.ID }
 
 // Alias returns Celery's id of a task that another task has sent, or "". The id of such a message is derived from its parent's.
 func Alias(d *drivers.Delivery) string {
-	if id := taskID(d.Headers); id != d.ID && len(d.Headers[abi.HeaderParent]) > 0 {
+	if len(d.Headers[abi.HeaderParent]) == 0 {
+		return ""
+	}
+	if id := taskID(d.Headers); id != d.ID {
 		return drivers.Shorten(id)
 	}
 	return ""

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
+	"github.com/guesthand/guesthand/host/internal/pipeline/followup"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
@@ -39,7 +40,9 @@ type Cohorts struct {
 
 // Stage returns the feature's stage.
 func (c *Cohorts) Stage() stage.Stage {
-	return stage.Stage{Place: stage.BeforeCommit, Arrive: c.arrive, Mark: c.Mark, BeforeRun: c.prepareRun, AfterRun: c.checkOrders,
+	return stage.Stage{Place: stage.BeforeCommit,
+		Headers: []string{abi.HeaderCohort, abi.HeaderCohortMember, abi.HeaderCohortEnd}, Uses: followup.MaySend,
+		Arrive: c.arrive, Mark: c.Mark, BeforeRun: c.prepareRun, AfterRun: c.checkOrders,
 		Publish: c.carryOrders, BeforeSettle: c.count, Describe: link}
 }
 
@@ -168,16 +171,15 @@ func memberEnd(a *stage.Attempt, ref cohort.Ref) cohort.End {
 }
 
 // link adds to a row of the ledger the cohort that its message belongs to, or closes.
-func link(a *stage.Attempt, row ledger.Row) ledger.Row {
+func link(a *stage.Attempt, row *ledger.Row) {
 	member, closes := stage.IDIn(a.Headers, abi.HeaderCohort), closedCohort(a.Headers)
 	if member == "" && closes == "" {
-		return row
+		return
 	}
 	if row.Links == nil {
 		row.Links = &ledger.Links{}
 	}
 	row.Links.Cohort, row.Links.Closes = member, closes
-	return row
 }
 
 // closedCohort returns the id of the cohort that a message closes, or "".

@@ -66,6 +66,9 @@ type reserved struct{ place *place }
 
 // awaitRoom is the waiting room's rule: a message that must run on the canary waits without a slot until the canary has room.
 func (f feature) awaitRoom(_ context.Context, a *stage.Attempt) (admit.Place, *admit.Wait) {
+	if !hasHistory(a) {
+		return nil, nil
+	}
 	h := historyOf(a)
 	if h.sender == "" && !h.waits && !h.offered && !h.replayed {
 		return nil, nil

@@ -82,10 +82,17 @@ func (h history) inheritance(c *Canary) string {
 	return noSender + " " + h.serving
 }
 
+// hasHistory reports whether a canary can have left a trace on the message. Most messages have none.
+func hasHistory(a *stage.Attempt) bool { return !a.Plain() || len(a.Carry.Errors) > 0 }
+
 func historyOf(a *stage.Attempt) history {
 	h := history{serving: short(a.Plugin.Digest()), errors: a.Carry.Errors}
-	h.replayed = len(a.Headers[abi.HeaderReplays]) > 0 && a.Carry.Attempt() == a.Carry.Prior+1
-	if values := a.Headers[abi.HeaderCanary]; len(values) > 0 {
+	headers := a.Headers
+	if a.Plain() {
+		headers = nil
+	}
+	h.replayed = len(headers[abi.HeaderReplays]) > 0 && a.Carry.Attempt() == a.Carry.Prior+1
+	if values := headers[abi.HeaderCanary]; len(values) > 0 {
 		sender, against, _ := strings.Cut(values[0], " ")
 		h.sender = sender
 		h.strange = against == h.serving
@@ -168,6 +175,9 @@ func stayed(a *stage.Attempt, c *Canary) bool {
 
 // holdBack keeps a message from a serving version that cannot run it, before the message takes anything of the job's limits.
 func (f feature) holdBack(_ context.Context, a *stage.Attempt) *stage.Answer {
+	if !hasHistory(a) {
+		return nil
+	}
 	a.PinNote(waitsPrefix) // the failures on later canaries must not make the wait begin again
 	switch h := historyOf(a); {
 	case h.committed && !h.overdue:

@@ -150,8 +150,9 @@ func (n *names) troubles() (all []Trouble) {
 // Stage keeps the messages of a removed handler from another customer who has taken its name. A deploy looks for such messages, but
 // not every broker can list them.
 func (o *Owners) Stage() stage.Stage {
-	return stage.Stage{BeforeAdmission: func(_ context.Context, a *stage.Attempt) *stage.Answer {
-		if a.Handler.Plan == "" || !o.Of(a.Job).CameAfter(tree.FirstSent(a.Delivery)) {
+	hasPlan := func(a *stage.Attempt) bool { return a.Handler.Plan != "" }
+	return stage.Stage{Uses: hasPlan, BeforeAdmission: func(_ context.Context, a *stage.Attempt) *stage.Answer {
+		if !hasPlan(a) || !o.Of(a.Job).CameAfter(tree.FirstSent(a.Delivery)) {
 			return nil
 		}
 		return stage.EndAs(stage.DeadLetter("the message was sent while the job's name belonged to another customer"))

@@ -68,6 +68,17 @@ type Meter struct {
 type pending struct {
 	mu      sync.Mutex
 	modules Modules
+	// latest is what modules lacks of the module with this digest. Nearly every run has the module of the run before it.
+	digest string
+	latest Usage
+}
+
+// fold moves latest into modules.
+func (p *pending) fold() {
+	if p.latest.Runs > 0 {
+		p.modules.Add(p.digest, p.latest)
+		p.latest = Usage{}
+	}
 }
 
 // Stage returns the stage that feeds a meter.
@@ -80,20 +91,24 @@ func (m *Meter) count(a *stage.Attempt) {
 		return
 	}
 	decision := a.Decision()
-	u := Usage{Runs: 1}
-	if decision.Failure {
-		u.Failures = 1
-	}
-	if a.Result.End.Cause == abi.Returned {
-		u.Lengths[min(bits.Len64(uint64(a.Result.Duration/time.Second)), len(u.Lengths)-1)] = 1
-	}
-	if a.Input.Journal != nil && decision.Verdict != drivers.Ack {
-		u.Wakes = time.Now().Add(decision.Delay).UTC()
-	}
 	p := m.of(a.Job)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.modules.Add(a.Digest, u)
+	if a.Digest != p.digest {
+		p.fold()
+		p.digest = a.Digest
+	}
+	u := &p.latest
+	u.Runs++
+	if decision.Failure {
+		u.Failures++
+	}
+	if a.Result.End.Cause == abi.Returned {
+		u.Lengths[min(bits.Len64(uint64(a.Result.Duration/time.Second)), len(u.Lengths)-1)]++
+	}
+	if a.Input.Journal != nil && decision.Verdict != drivers.Ack {
+		u.Wakes = clock.Later(u.Wakes, time.Now().Add(decision.Delay).UTC())
+	}
 }
 
 func (m *Meter) of(job string) *pending {
@@ -120,6 +135,7 @@ func (m *Meter) Peek(job string) Modules {
 	p := m.of(job)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.fold()
 	return maps.Clone(p.modules)
 }
 
@@ -128,6 +144,7 @@ func (m *Meter) Take(job string) Modules {
 	p := m.of(job)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.fold()
 	taken := p.modules
 	p.modules = Modules{}
 	return taken

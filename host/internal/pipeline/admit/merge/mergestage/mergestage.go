@@ -54,7 +54,8 @@ func Stage(storeOf func(queue string) *merge.Store, t *transaction.Transactions,
 			return nil, nil
 		}
 	}
-	return stage.Stage{EarlyRule: rule(false), Rule: rule(true)}
+	return stage.Stage{EarlyRule: rule(false), Rule: rule(true),
+		Uses: func(a *stage.Attempt) bool { return a.Handler.Unique != nil || a.Handler.Debounce != nil }}
 }
 
 // wait returns nil if the message may run. starts is true if all other rules have agreed to the run.
