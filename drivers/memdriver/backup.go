@@ -86,7 +86,7 @@ func (s *store) copyFrom(from *store) {
 
 // clone copies the messages of a heap. A leased one stays leased until its time is over, but no delivery has that lease.
 func (h *msgHeap) clone() msgHeap {
-	c := msgHeap{less: h.less}
+	c := msgHeap{less: h.less, shuffled: h.shuffled, offset: h.offset}
 	for _, old := range h.ms {
 		m := *old
 		if m.lease != nil {

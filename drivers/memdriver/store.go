@@ -1,7 +1,6 @@
 package memdriver
 
 import (
-	"container/heap"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -235,46 +234,6 @@ func (s *store) wakeAll() {
 func (s *store) rouse(q *queue) {
 	delete(s.waiters, q)
 	chans.Ring(q.wake)
-}
-
-// msgHeap is a heap of messages, which know their index in it.
-type msgHeap struct {
-	less func(a, b *message) bool
-	ms   []*message
-}
-
-func (h *msgHeap) add(m *message)    { heap.Push(h, m) }
-func (h *msgHeap) remove(m *message) { heap.Remove(h, m.index) }
-func (h *msgHeap) moved(m *message)  { heap.Fix(h, m.index) }
-
-func (h *msgHeap) first() *message {
-	if len(h.ms) == 0 {
-		return nil
-	}
-	return h.ms[0]
-}
-
-// Len, Less, Swap, Push and Pop are for container/heap.
-func (h *msgHeap) Len() int           { return len(h.ms) }
-func (h *msgHeap) Less(i, j int) bool { return h.less(h.ms[i], h.ms[j]) }
-
-func (h *msgHeap) Swap(i, j int) {
-	h.ms[i], h.ms[j] = h.ms[j], h.ms[i]
-	h.ms[i].index, h.ms[j].index = i, j
-}
-
-func (h *msgHeap) Push(x any) {
-	m := x.(*message)
-	m.index = len(h.ms)
-	h.ms = append(h.ms, m)
-}
-
-func (h *msgHeap) Pop() any {
-	last := len(h.ms) - 1
-	m := h.ms[last]
-	h.ms[last] = nil
-	h.ms = h.ms[:last]
-	return m
 }
 
 // keys are the keys of the last keyWindow.

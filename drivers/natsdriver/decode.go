@@ -126,11 +126,14 @@ func parseReply(s string) (m replyMeta, err error) {
 	}
 	var starts [14]int
 	n := 0
-	for i := len(prefix) - 1; i < len(s) && n < len(starts); i++ {
-		if s[i] == '.' {
-			starts[n] = i + 1
-			n++
+	for start := len(prefix); n < len(starts); {
+		starts[n] = start
+		n++
+		dot := strings.IndexByte(s[start:], '.')
+		if dot < 0 {
+			break
 		}
+		start += dot + 1
 	}
 	at := 2 // the numbers follow the names of stream and consumer
 	if n >= 9 {

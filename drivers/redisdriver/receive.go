@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -244,7 +245,7 @@ func (q *queue) ask(ctx context.Context, r *request) {
 
 // read decodes the script's answer.
 func (q *queue) read(r *request, owner string, begun time.Time, answer []any) error {
-	if len(answer) < 3 {
+	if len(answer) < 3 || (len(answer)-3)%messageFields != 0 {
 		return errAnswer
 	}
 	head, err := integers(answer[:3])
@@ -259,15 +260,18 @@ func (q *queue) read(r *request, owner string, begun time.Time, answer []any) er
 			slog.Int64("count", missing))
 	}
 	lease := owner + ":" + strconv.FormatInt(r.number, 10)
-	for _, m := range answer[3:] {
-		fields, ok := m.([]any)
-		if !ok || len(fields) < 7 {
-			return errAnswer
+	r.ds = slices.Grow(r.ds, len(answer)/messageFields)
+	for fields := range slices.Chunk(answer[3:], messageFields) {
+		if counts, again := fields[1].([]any); again && len(counts) > 0 {
+			fields = slices.Concat(fields[:1], counts[:1], fields[2:], counts[1:])
 		}
 		r.ds = append(r.ds, q.delivery(fields, lease, begun))
 	}
 	return nil
 }
+
+// messageFields is how many values the script's answer has for each message.
+const messageFields = 7
 
 // delivery decodes the fields id, n, payload, headers, job, message id and at. If the message was
 // delivered before, stalls, noticed, carry and state follow.
@@ -308,7 +312,10 @@ func (q *queue) ripe(ctx context.Context, ds []*drivers.Delivery) []*drivers.Del
 	var early []drivers.Settlement
 	kept := ds[:0]
 	for _, d := range ds {
-		until := time.Until(d.Token.(*token).notBefore)
+		var until time.Duration
+		if notBefore := d.Token.(*token).notBefore; !notBefore.IsZero() {
+			until = time.Until(notBefore)
+		}
 		if until <= 0 {
 			kept = append(kept, d)
 			continue

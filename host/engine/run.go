@@ -43,12 +43,13 @@ func (m *Module) Run(c *Call) (r Result) {
 			c.finish()
 		}
 		keep = inst != nil && inst.lifecycle.Recycle(keep)
-		r.CPU = c.run.processor.end(r.End.Cause == abi.Returned)
+		ended := clock.now()
+		r.CPU = c.run.processor.end(r.End.Cause == abi.Returned, ended)
 		if probe != nil {
 			inst.probe = nil
 			m.firstUse.add(probe, &r)
 		}
-		m.pool.leaveRecycled(inst, keep)
+		m.pool.leaveRecycled(inst, keep, nanotimeAt(ended))
 		if m.kind.Background {
 			m.line.leave()
 		}

@@ -2,13 +2,17 @@
 -- has ended.
 -- ARGV: 2 owner, 3 number of the request, 4 how many messages, 5 lease in ms, 6 largest total size
 -- in bytes, 7 '1' if the request is repeated because its answer was lost, 8 the subqueue to read, if any.
--- Returns now, when the next message is due (or 0), the number of ids without a message, then the
--- messages.
+-- Returns now, when the next message is due (or 0), the number of ids without a message, then seven
+-- values for each message: its id, its counts, and its fields payload, headers, job, id and at. The
+-- counts are 1 for a first delivery, and otherwise a list of n, stalls, noticed, carry and state.
 local owner, request, most, lease = ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5])
 local room, again = tonumber(ARGV[6]), ARGV[7] == '1'
 local token = owner .. ':' .. ARGV[3]
 local record = prefix .. ':r:' .. owner
-local handed, leases, seen = {}, {}, {}
+local handed, leases, seen, answer = {}, {}, {}, {now, 0, 0}
+-- Redis formats each number that a command gets, and searches each list of the answer for a
+-- type. Both are slow, so the work for one message uses texts, and adds no list.
+local leaseEnd = string.format('%.0f', now + lease + 1)
 
 local function hand(id, key, f, first)
   local n = (tonumber(f[1]) or 0) + (first and 1 or 0)
@@ -18,22 +22,33 @@ local function hand(id, key, f, first)
     redis.call('HSET', key, 'at', at)
   end
   if first then
-    redis.call('HSET', key, 'lease', token, 'ms', lease, 'n', n)
+    redis.call('HSET', key, 'lease', token, 'ms', ARGV[5], 'n', n == 1 and '1' or n)
   end
-  leases[#leases + 1] = now + lease + 1
-  leases[#leases + 1] = id
-  local m = {id, n, f[2], f[3], f[4], f[5], at}
+  local counts = 1
   if f[1] then
-    local c = redis.call('HMGET', key, 'stalls', 'noticed', 'carry', 'state')
-    m[8], m[9], m[10], m[11] = c[1], c[2], c[3], c[4]
+    counts = {n, unpack(redis.call('HMGET', key, 'stalls', 'noticed', 'carry', 'state'))}
   end
-  handed[#handed + 1] = m
-  seen[id] = true
+  local i = #handed
+  handed[i + 1], seen[id] = id, true
+  leases[2 * i + 1], leases[2 * i + 2] = leaseEnd, id
+  i = 3 + 7 * i
+  answer[i + 1] = id
+  answer[i + 2] = counts
+  answer[i + 3] = f[2]
+  answer[i + 4] = f[3]
+  answer[i + 5] = f[4]
+  answer[i + 6] = f[5]
+  answer[i + 7] = at
 end
 
 -- A key of another type is not a message. A producer's mistake must not stop the script half-way.
 local function read(key)
-  return redis.pcall('HMGET', key, 'n', 'payload', 'headers', 'job', 'id', 'at', 'lease')
+  return redis.pcall('HMGET', key, 'n', 'payload', 'headers', 'job', 'id', 'at')
+end
+
+-- Only a message that was delivered before can have a lease.
+local function leaseOf(key, f)
+  return f[1] and redis.call('HGET', key, 'lease')
 end
 
 -- Each request is answered once. If it is repeated, it gets the messages of the first answer. If
@@ -48,10 +63,10 @@ if last then
     for i = 2, #was do
       local key = messages .. was[i]
       local f = read(key)
-      if f[7] == token then hand(was[i], key, f, false) end
+      if leaseOf(key, f) == token then hand(was[i], key, f, false) end
     end
     if #leases > 0 then redis.call('ZADD', leased, unpack(leases)) end
-    return {now, 0, 0, unpack(handed)}
+    return answer
   end
 end
 
@@ -103,7 +118,7 @@ while #handed < most and not full do
     local f = read(key)
     if f.err or not (f[1] or f[2] or f[6]) and redis.call('EXISTS', key) == 0 then
       missing = missing + 1
-    elseif seen[id] or f[7] and redis.call('ZSCORE', leased, id) then
+    elseif seen[id] or leaseOf(key, f) and redis.call('ZSCORE', leased, id) then
       -- a producer listed the message twice, and a worker has it
     else
       hand(id, key, f, true)
@@ -117,9 +132,7 @@ if ahead then writeTurns(ahead) end
 
 if #handed > 0 or again then
   if #leases > 0 then redis.call('ZADD', leased, unpack(leases)) end
-  local was = {request}
-  for i, m in ipairs(handed) do was[i + 1] = m[1] end
-  redis.call('SET', record, cmsgpack.pack(was), 'PX', lease + 60000)
+  redis.call('SET', record, cmsgpack.pack({request, unpack(handed)}), 'PX', lease + 60000)
 end
 if due + #expired > (ARGV[8] and 0 or #handed) then wake() end
 
@@ -133,4 +146,5 @@ if #handed < most then
     end
   end
 end
-return {now, next, missing, unpack(handed)}
+answer[2], answer[3] = next, missing
+return answer

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -184,7 +185,14 @@ func RecordCopy(l *Ledger, r *Row) {
 	if whole := min(batchBytes, l.room(false)/8); n == batchRows || (bytes >= whole && bytes-size < whole) {
 		chans.Ring(l.full)
 	}
+	if n > batchRows && n%yieldRows == 0 {
+		runtime.Gosched()
+	}
 }
+
+// yieldRows is how often Record gives up its processor while a whole batch waits. Busy slots hand a processor on to each other, so
+// the writer would wait long for one after each of its system calls, and the buffer would fill up.
+const yieldRows = 128
 
 // room returns how many bytes all unwritten rows may have with a further one. Successes leave a quarter to the other rows.
 func (l *Ledger) room(success bool) int {

@@ -41,7 +41,7 @@ const (
 const longestBlock = time.Minute
 
 // Conclude says what becomes of a message after an attempt. rnd returns numbers in [0, 1); nil means no jitter.
-func Conclude(e Ending, m Message, p Policy, now time.Time, rnd func() float64) Decision {
+func Conclude(e *Ending, m *Message, p *Policy, now time.Time, rnd func() float64) Decision {
 	switch e.Kind {
 	case Hopeless:
 		return Decision{Verdict: drivers.Dead, Tally: m.Tally, Reason: e.Text}
@@ -50,7 +50,10 @@ func Conclude(e Ending, m Message, p Policy, now time.Time, rnd func() float64) 
 	case RejectedBefore:
 		return Decision{Verdict: drivers.Reject, Tally: m.Tally, Reason: e.Text}
 	}
-	d := Decide(e.End, m, p, now, rnd)
+	if e.Cause == abi.Returned && e.Outcome.Kind == abi.Success { // as Decide would say, after copying its arguments
+		return succeeded(m.Tally)
+	}
+	d := Decide(e.End, *m, *p, now, rnd)
 	switch {
 	case d.Verdict != drivers.Requeue:
 	case e.RetryRefused != "":

@@ -39,7 +39,7 @@ func TestConclude(t *testing.T) {
 			policy.Decision{Verdict: drivers.Ack, Reason: "cancelled"}},
 	} {
 		m := policy.Message{Tally: drivers.Tally{Interruptions: tc.interruptions}}
-		if got := policy.Conclude(tc.ending, m, retry, time.Now(), tc.rnd); got != tc.want {
+		if got := policy.Conclude(&tc.ending, &m, &retry, time.Now(), tc.rnd); got != tc.want {
 			t.Errorf("%s: Conclude() = %+v, want %+v", name, got, tc.want)
 		}
 	}

@@ -139,10 +139,15 @@ type decider struct {
 	tally drivers.Tally // the message's counts without this run; Unrouted is 0
 }
 
+func succeeded(t drivers.Tally) Decision {
+	t.Unrouted = 0
+	return Decision{Verdict: drivers.Ack, Tally: t}
+}
+
 func (d *decider) returned() Decision {
 	switch d.end.Outcome.Kind {
 	case abi.Success:
-		return Decision{Verdict: drivers.Ack, Tally: d.tally}
+		return succeeded(d.tally)
 	case abi.RetryAfter:
 		return d.failed(d.retryAfter)
 	case abi.Delay:

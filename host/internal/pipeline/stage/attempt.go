@@ -175,7 +175,7 @@ func (a *Attempt) decide() {
 	if !Succeeded(a.end.End) { // the decision for a success does not depend on the time
 		now = time.Now()
 	}
-	a.decision = policy.Conclude(a.end.Ending, a.Facts, a.Policy, now, rand.Float64)
+	a.decision = policy.Conclude(&a.end.Ending, &a.Facts, &a.Policy, now, rand.Float64)
 	a.decided = true
 	a.spareIfAsked()
 }

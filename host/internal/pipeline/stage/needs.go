@@ -52,19 +52,16 @@ func sameName(a, b string) bool { return len(a) == len(b) && strings.EqualFold(a
 // Use must follow each change of Attempt.Handler. A stage that one version of the handler needs stays for the whole attempt.
 func (l List) Use(a *Attempt) {
 	n := &a.needs
+	undecided := n.skipped
 	if !n.handled {
 		n.handled = true
-		for i := range l {
-			if l[i].Headers != nil || l[i].Uses != nil {
-				n.skipped |= 1 << i
-			}
-		}
-		n.skipped &^= n.named
+		undecided = ^n.named
 	}
-	for rest := n.skipped; rest != 0; rest &= rest - 1 {
+	n.skipped = 0
+	for rest := undecided & l.all(); rest != 0; rest &= rest - 1 {
 		i := bits.TrailingZeros64(uint64(rest))
-		if l[i].Uses != nil && l[i].Uses(a) {
-			n.skipped &^= 1 << i
+		if s := &l[i]; (s.Uses == nil && s.Headers != nil) || (s.Uses != nil && !s.Uses(a)) {
+			n.skipped |= 1 << i
 		}
 	}
 }
@@ -75,10 +72,12 @@ func (a *Attempt) Plain() bool { return a.needs.plain }
 // Skips reports whether an attempt does not need the stage at an index of its List.
 func (a *Attempt) Skips(index int) bool { return a.needs.skipped.has(index) }
 
+func (l List) all() set { return 1<<len(l) - 1 }
+
 // without yields the stages that are not in a set, in their order.
 func (l List) without(skipped set) iter.Seq[*Stage] {
 	return func(yield func(*Stage) bool) {
-		for rest := ^skipped & (1<<len(l) - 1); rest != 0; rest &= rest - 1 {
+		for rest := l.all() &^ skipped; rest != 0; rest &= rest - 1 {
 			if !yield(&l[bits.TrailingZeros64(uint64(rest))]) {
 				return
 			}
