@@ -1,6 +1,7 @@
 package drivers_test
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -54,6 +55,11 @@ func TestHeaderClone(t *testing.T) {
 	c.Set("B", "new")
 	if v, _ := h.Get("A"); v != "1" || len(h) != 1 {
 		t.Errorf("the original became %v", h)
+	}
+	shared := drivers.Header{"A": {"1"}, "B": {"2"}, "Empty": {}, "Nil": nil}.Clone()
+	shared["A"], shared["B"] = append(shared["A"], "3"), append(shared["B"], "4")
+	if want := (drivers.Header{"A": {"1", "3"}, "B": {"2", "4"}, "Empty": {}, "Nil": nil}); !reflect.DeepEqual(shared, want) {
+		t.Errorf("after appending to a copy: %v, want %v", shared, want)
 	}
 	if drivers.Header(nil).Clone() == nil {
 		t.Error("the clone of nil is nil")

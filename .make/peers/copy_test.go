@@ -3,6 +3,7 @@ package peers_test
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -27,56 +28,82 @@ func TestCopyTable(t *testing.T) {
 	fmt.Print(p.String())
 }
 
-// copyTable measures handlers that pass a download on as an upload.
-func copyTable(t *testing.T, host *measuredHost, p *page) {
-	mibs := scaled(1024)
-	from, to := copyServers(t, mibs)
+// copier runs handlers that pass a download on as an upload.
+type copier struct {
+	t                *testing.T
+	host             *measuredHost
+	config, from, to string
+	modules          map[string]string // by language
+}
+
+// copyClients are the languages and libraries of those handlers.
+var copyClients = []struct{ language, client string }{
+	{"Go", "net/http"}, {"JavaScript", "fetch"}, {"JavaScript", "node:http"}, {"Python", "http.client"},
+}
+
+func newCopier(t *testing.T, host *measuredHost, from, to string) *copier {
 	hosttest.ShareCache(t, filepath.Join(host.dir, "copy"))
-	config := host.configure("copy", fmt.Sprintf(`data = "copy"
+	c := &copier{t: t, host: host, from: from, to: to}
+	c.config = host.configure("copy", fmt.Sprintf(`data = "copy"
 [handlers.copy]
 timeout = "10m"
 http = { allow = [%q, %q], allow_private = ["127.0.0.1"] }
 [brokers.b]
 driver = "memory"
 `, from, to))
-	run := func(args ...string) []byte {
-		c := exec.Command(args[0], args[1:]...)
-		c.Dir, c.Stderr = filepath.Join(host.root, "cmd/guesthand/requeststest/testdata"), os.Stderr
-		c.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GUESTHAND_CONFIG="+config)
-		out, err := c.Output()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", args, err, out)
-		}
-		return out
-	}
 	module := func(build ...string) string {
 		file := filepath.Join(t.TempDir(), "copy.wasm")
-		run(append(build, "-o", file)...)
+		succeed(t, c.command(append(build, "-o", file)...))
 		return file
 	}
+	c.modules = map[string]string{
+		"Go":         module("go", "build", "-C", "go", "-buildvcs=false", "-ldflags=-s -w", "-buildmode=c-shared"),
+		"JavaScript": module(host.binary, "build", "javascript/handler.js"),
+		"Python":     module(host.binary, "build", "python/handler.py"),
+	}
+	return c
+}
+
+func (c *copier) command(args ...string) *exec.Cmd {
+	command := exec.Command(args[0], args[1:]...)
+	command.Dir = filepath.Join(c.host.root, "cmd/guesthand/requeststest/testdata")
+	command.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GUESTHAND_CONFIG="+c.config)
+	return command
+}
+
+// copied describes the run of one copy.
+type copied struct {
+	Result   string
+	Duration float64       `json:"duration_ms"`
+	Memory   float64       `json:"memory_bytes"`
+	cpu      time.Duration // of the whole command
+}
+
+func (c *copier) copy(language, client string) (r copied) {
+	payload := fmt.Sprintf(`{"do": "copy", "client": %q, "method": "GET", "url": %q, "to": %q, "headers": {}, "body": ""}`,
+		client, c.from, c.to)
+	command := c.command(c.host.binary, "invoke", c.modules[language], "--json", "--payload", payload)
+	command.Stderr = os.Stderr
+	out, err := command.Output()
+	if err = errors.Join(err, json.Unmarshal(out, &r)); err != nil || r.Result != "200|" {
+		c.t.Fatalf("%s with %s: %v\n%s", language, client, err, out)
+	}
+	r.cpu = command.ProcessState.UserTime() + command.ProcessState.SystemTime()
+	return r
+}
+
+// copyTable compares the handlers with a Go program.
+func copyTable(t *testing.T, host *measuredHost, p *page) {
+	mibs := scaled(1024)
+	from, to := copyServers(t, mibs)
+	handlers := newCopier(t, host, from, to)
 	const peer = "a Go program with net/http"
 	g, memory := newGroup(), newGroup()
 	g.add(peer, func() float64 { return float64(mibs) / plainCopy(t, from, to).Seconds() })
-	script := module(host.binary, "build", "javascript/handler.js")
-	for _, h := range []struct{ language, client, file string }{
-		{"Go", "net/http", module("go", "build", "-C", "go", "-buildvcs=false", "-ldflags=-s -w", "-buildmode=c-shared")},
-		{"JavaScript", "fetch", script},
-		{"JavaScript", "node:http", script},
-		{"Python", "http.client", module(host.binary, "build", "python/handler.py")},
-	} {
+	for _, h := range copyClients {
 		name := "host, " + h.language + " with " + h.client
-		payload := fmt.Sprintf(`{"do": "copy", "client": %q, "method": "GET", "url": %q, "to": %q, "headers": {}, "body": ""}`,
-			h.client, from, to)
 		g.add(name, func() float64 {
-			var r struct {
-				Result   string
-				Duration float64 `json:"duration_ms"`
-				Memory   float64 `json:"memory_bytes"`
-			}
-			out := run(host.binary, "invoke", h.file, "--json", "--payload", payload)
-			if err := json.Unmarshal(out, &r); err != nil || r.Result != "200|" {
-				t.Fatalf("%s: %v\n%s", name, err, out)
-			}
+			r := handlers.copy(h.language, h.client)
 			memory.record(name, r.Memory/(1<<20))
 			return float64(mibs) / (r.Duration / 1000)
 		})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -53,10 +54,10 @@ func TestPackagesTable(t *testing.T) {
 
 	store := redistest.Start(t).URL
 	module := renamed(modulesWithPackages(t, host))
-	site := newStoreSite(t, host, store)
+	site := newStoreSite(t, host, store, "")
 	first := site.start()
 	first.await("its API", func() bool { _, err := first.request("/healthz", ""); return err == nil })
-	site.deploy(scripts, module)
+	site.deploy(scripts, module, func(int) string { return "" })
 	first.awaitChecks(scripts)
 	first.rest()
 	wake := first.cpuOf(func() {
@@ -66,7 +67,7 @@ func TestPackagesTable(t *testing.T) {
 	}) / float64(some)
 	first.stop()
 
-	second := newStoreSite(t, host, store).start()
+	second := newStoreSite(t, host, store, "").start()
 	second.untilAnswer(scripts - 1)
 	second.awaitChecks(scripts)
 	second.rest()
@@ -128,35 +129,51 @@ func bundlesForWorkerd(t *testing.T) [][]byte {
 }
 
 // newStoreSite returns the folder of a host that has its handlers in Redis. Its cache has the compiled interpreter.
-func newStoreSite(t *testing.T, host *measuredHost, store string) *denseSite {
+// queue has more keys of the queue, and may go on with other tables.
+func newStoreSite(t *testing.T, host *measuredHost, store, queue string) *denseSite {
 	s := &denseSite{t: t, host: host, dir: t.TempDir(), address: freeAddress(t)}
-	writeIn(t, s.dir, "config.toml", fmt.Sprintf("[admin]\nlisten = %q\n[brokers.b]\ndriver = 'redis'\nurl = %q\n[queues.q]\nbroker = 'b'\n"+
-		"[store]\nbroker = 'b'\nhandlers = true\nkey = 'file:key'\n", s.address, store))
+	writeIn(t, s.dir, "config.toml", fmt.Sprintf("[admin]\nlisten = %q\n[brokers.b]\ndriver = 'redis'\nurl = %q\n[queues.q]\nbroker = 'b'\n%s\n"+
+		"[store]\nbroker = 'b'\nhandlers = true\nkey = 'file:key'\n", s.address, store, queue))
 	writeIn(t, s.dir, "key", "a key for the benchmark")
 	hosttest.ShareCache(t, filepath.Join(s.dir, "data"))
 	return s
 }
 
-// deploy uses the host's socket, for two scripts at a time.
-func (s *denseSite) deploy(scripts int, module func(i int) []byte) {
-	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(s.dir, "data", "guesthand.sock"))
-	}}}
+// deploy deploys two scripts at a time. query returns the parameters of a script's request.
+func (s *denseSite) deploy(scripts int, module func(i int) []byte, query func(i int) string) {
 	var deploys sync.WaitGroup
 	for first := range 2 {
 		deploys.Go(func() {
 			for i := first; i < scripts && !s.t.Failed(); i += 2 {
 				const boundary = "the-boundary-of-the-benchmarks-form"
 				form := fmt.Appendf(nil, "--%s\r\nContent-Disposition: form-data; name=module\r\n\r\n%s\r\n--%[1]s--\r\n", boundary, module(i))
-				res, err := client.Post("http://localhost/v1/handlers/"+scriptName(i)+"/versions", "multipart/form-data; boundary="+boundary,
-					bytes.NewReader(form))
-				if err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusOK {
-					s.t.Errorf("the deploy of %s: %v, %v", scriptName(i), res, err)
-				}
+				s.call(http.MethodPost, "/v1/handlers/"+scriptName(i)+"/versions?"+query(i), "multipart/form-data; boundary="+boundary, form)
 			}
 		})
 	}
 	if deploys.Wait(); s.t.Failed() {
 		s.t.FailNow()
+	}
+}
+
+// call makes a request through the host's socket.
+func (s *denseSite) call(method, path, contentType string, body []byte) {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(s.dir, "data", "guesthand.sock"))
+	}
+	request, err := http.NewRequest(method, "http://localhost"+path, bytes.NewReader(body))
+	if err != nil {
+		s.t.Error(err)
+		return
+	}
+	request.Header.Set("Content-Type", contentType)
+	res, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		s.t.Errorf("%s %s: %v", method, path, err)
+		return
+	}
+	defer res.Body.Close()
+	if text, err := io.ReadAll(res.Body); err != nil || res.StatusCode >= 300 {
+		s.t.Errorf("%s %s: %s, %v: %.500s", method, path, res.Status, err, text)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // raceWorker is a running worker with its child processes.
@@ -124,18 +126,9 @@ func (w *raceWorker) memory() (sum float64) {
 
 // cpuOf returns the CPU time of a process in seconds.
 func cpuOf(t *testing.T, pid int) float64 {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // Linux's number for the clock of a process, as from clock_getcpuclockid
 		t.Fatal(err)
 	}
-	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	ticks := 0.0
-	for _, f := range fields[11:13] { // utime, stime
-		n, err := strconv.ParseFloat(f, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ticks += n
-	}
-	return ticks / 100 // USER_HZ is 100 on every Linux that Go runs on
+	return float64(used.Nano()) / 1e9
 }

@@ -5,9 +5,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
@@ -17,6 +22,39 @@ const (
 	releaseEnd       = "<!-- make bench release: end -->"
 )
 
+// pair is one figure of the last release and of this tree.
+type pair [2]float64
+
+// releaseTable has the rows of TestReleaseTable.
+type releaseTable struct {
+	page
+	hosts [2]*measuredHost
+}
+
+// row prints the medians of some rounds. The noise is half the distance between the lowest and the highest ratio.
+func (r *releaseTable) row(what, unit string, rounds []pair) {
+	var old, now, ratios []float64
+	for _, p := range rounds {
+		old, now, ratios = append(old, p[0]), append(now, p[1]), append(ratios, p[1]/p[0])
+	}
+	r.line("| %s | %s %s | %s %s | %.2f | ±%.2f |", what, number(median(old)), unit, number(median(now)), unit,
+		median(ratios), (slices.Max(ratios)-slices.Min(ratios))/2)
+}
+
+// atOnce measures both versions at the same time, so that they meet the same disturbances.
+func atOnce(rounds int, measure func(version int) float64) (all []pair) {
+	for range rounds {
+		var p pair
+		var both sync.WaitGroup
+		for version := range p {
+			both.Go(func() { p[version] = measure(version) })
+		}
+		both.Wait()
+		all = append(all, p)
+	}
+	return all
+}
+
 // TestReleaseTable compares this tree with the last release. Each builds its own modules. The test writes its own part of
 // docs/reference/benchmarks.md, if all rows were measured. `.make/bench release` runs it.
 func TestReleaseTable(t *testing.T) {
@@ -25,31 +63,41 @@ func TestReleaseTable(t *testing.T) {
 	if old.host.binary = os.Getenv(releasedVariable); old.host.binary == "" {
 		t.Skip("it needs " + releasedVariable + ": .make/bench runs this")
 	}
-	old.round, now.round = 400, 400
-	var p page
-	p.line("\nMeasured on %s\n", machineLine(now.host.bench(100, "--broker", "memory", "--rate", "0"), "both hosts at the same time"))
-	p.table("CPU time", "last release", "guesthand", "ratio", "target")
-	row := func(what string, ms [2]float64, target float64) {
-		p.line("| %s | %s ms | %s ms | %s | %v |", what, number(ms[0]), number(ms[1]), number(ms[1]/ms[0]), target)
-		now.rows++
-	}
-	for _, job := range raceJobs {
-		t.Run(job.file, func(t *testing.T) { row("a job with "+job.packages, jobSideBySide(t, job, [2]*race{old, now}), 0.9) })
-	}
-	hosts := [2]*measuredHost{old.host, now.host}
-	t.Run("start", func(t *testing.T) {
-		row("the first message for a new script with packages", messagesSideBySide(t, hosts, false, modulesWithPackages), 0.5)
-	})
-	for _, language := range idleHandlers {
-		t.Run(language.name, func(t *testing.T) {
-			row("a message for an idle handler in "+language.name, messagesSideBySide(t, hosts, true, language.modules), 0.6)
+	old.round, now.round = 100, 100
+	r := &releaseTable{hosts: [2]*measuredHost{old.host, now.host}}
+	r.line("\nMeasured on %s\n", machineLine(now.host.bench(100, "--broker", "memory", "--rate", "0"), "medians of 3 to 5 rounds"))
+	r.table("CPU time, unless the row says otherwise", "last release", "guesthand", "ratio", "noise")
+	parts := 0
+	part := func(name string, f func(t *testing.T)) {
+		parts++
+		t.Run(name, func(t *testing.T) {
+			f(t)
+			now.rows++
 		})
 	}
-	now.publish(t, &p, len(raceJobs)+1+len(idleHandlers), releaseBegin, releaseEnd)
+	part("nats", func(t *testing.T) { r.drains("NATS", "nats", natstest.Start(t).URL) })
+	part("redis", func(t *testing.T) { r.drains("Redis", "redis", redistest.Start(t).URL) })
+	part("postgres", func(t *testing.T) { r.drains("PostgreSQL", "postgres", pgtest.Start(t).URL) })
+	part("fresh", r.freshRuns)
+	part("copy", r.copies)
+	for _, job := range raceJobs {
+		part(job.file, func(t *testing.T) { r.row("a job with "+job.packages, "ms", jobSideBySide(t, job, [2]*race{old, now})) })
+	}
+	part("check", r.checks)
+	part("start", func(t *testing.T) {
+		r.row("the first message for a new script with packages", "ms", messagesSideBySide(t, r.hosts, false, modulesWithPackages))
+	})
+	for _, language := range smallHandlers[1:] {
+		part(language.name, func(t *testing.T) {
+			r.row("a message for an idle handler in "+language.name, "ms", messagesSideBySide(t, r.hosts, true, language.modules))
+		})
+	}
+	part("idle", r.idleHosts)
+	now.publish(t, &r.page, parts, releaseBegin, releaseEnd)
 }
 
 // jobSideBySide returns the milliseconds for each message on two hosts that work at the same time.
-func jobSideBySide(t *testing.T, job raceJob, races [2]*race) (ms [2]float64) {
+func jobSideBySide(t *testing.T, job raceJob, races [2]*race) (rounds []pair) {
 	var workers [2]*raceWorker
 	var mails [2]*mailService
 	commands := [2]*exec.Cmd{races[0].guesthand(t, races[0].folder(t), job, "fresh"), races[1].guesthand(t, races[1].folder(t), job, "fresh")}
@@ -67,19 +115,27 @@ func jobSideBySide(t *testing.T, job raceJob, races [2]*race) (ms [2]float64) {
 		}
 		return cpu, done
 	}
-	cpuBefore, before := progress(races[0].round / 4)
-	cpuAfter, after := progress(races[0].round)
-	for i, w := range workers {
-		ms[i] = 1000 * (cpuAfter[i] - cpuBefore[i]) / (after[i] - before[i])
+	cpuBefore, before := progress(races[0].round)
+	for range 3 {
+		cpu, done := progress(races[0].round)
+		var ms pair
+		for i := range ms {
+			ms[i] = 1000 * (cpu[i] - cpuBefore[i]) / (done[i] - before[i])
+		}
+		rounds, cpuBefore, before = append(rounds, ms), cpu, done
+	}
+	for _, w := range workers {
 		w.stop()
 	}
-	return ms
+	return rounds
 }
 
-// idleHandler is a small handler that answers as the scripts of TestDensityTable do.
-type idleHandler struct{ name, file, source string }
+// smallHandler answers as the scripts of TestDensityTable do.
+type smallHandler struct{ name, file, source string }
 
-var idleHandlers = []idleHandler{
+var smallHandlers = []smallHandler{
+	{"JavaScript", "job.js", "export default (message) => { const order = message.json(); return " +
+		fmt.Sprintf(densityAnswer, scriptName(0)) + "; };"},
 	{"Python", "job.py", "import json\n\ndef handle(message):\n" +
 		"    return json.dumps({'who': 's00000', 'total': sum(message.json()['items'])}, separators=(',', ':'))\n"},
 	{"Go", "main.go", `package main
@@ -101,7 +157,7 @@ func main() {
 `},
 }
 
-func (h idleHandler) modules(t *testing.T, host *measuredHost) [][]byte {
+func (h smallHandler) modules(t *testing.T, host *measuredHost) [][]byte {
 	dir := t.TempDir()
 	writeIn(t, dir, h.file, h.source)
 	writeIn(t, dir, "go.mod", "module job\n")
@@ -120,8 +176,8 @@ func (h idleHandler) modules(t *testing.T, host *measuredHost) [][]byte {
 
 // messagesSideBySide returns the milliseconds for a message on two hosts that keep one handler loaded, and take turns. If idle is
 // false, each message is for a handler whose file is new.
-func messagesSideBySide(t *testing.T, hosts [2]*measuredHost, idle bool, modules func(*testing.T, *measuredHost) [][]byte) (ms [2]float64) {
-	const messages = 16
+func messagesSideBySide(t *testing.T, hosts [2]*measuredHost, idle bool, modules func(*testing.T, *measuredHost) [][]byte) []pair {
+	const inRound, messages = 4, 16 // a round has one script with each set of packages
 	handlers := 2
 	if idle {
 		handlers = messages
@@ -143,13 +199,14 @@ func messagesSideBySide(t *testing.T, hosts [2]*measuredHost, idle bool, modules
 		running[n].awaitChecks(handlers)
 	}
 	running[1].rest() // meanwhile the handlers become idle
+	rounds := make([]pair, messages/inRound)
 	for m := range messages {
 		for n, d := range running {
 			i := m
 			if !idle {
 				i = handlers + m
 			}
-			ms[n] += 1000.0 / messages * d.cpuOf(func() {
+			rounds[m/inRound][n] += 1000.0 / inRound * d.cpuOf(func() {
 				if !idle {
 					add[n](i)
 				}
@@ -160,5 +217,5 @@ func messagesSideBySide(t *testing.T, hosts [2]*measuredHost, idle bool, modules
 	for _, d := range running {
 		d.stop()
 	}
-	return ms
+	return rounds
 }

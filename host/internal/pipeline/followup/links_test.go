@@ -19,11 +19,11 @@ func TestOnlyConfirmedMessagesAreLinked(t *testing.T) {
 	}
 	a, _ := running(s, drivers.Delivery{})
 	afterRun(a, engine.Result{End: success, Sends: sends("a", "b", "c", "d")})
-	stagetest.Equal(t, "the links before anything was sent", a.LedgerRow().Links, nil)
+	stagetest.Equal(t, "the links before anything was sent", stagetest.LedgerRow(a).Links, nil)
 	if err := s.Host.Stages.Publish(t.Context(), a); err == nil {
 		t.Error("Publish() = nil, want the broker's refusal")
 	}
-	stagetest.Equal(t, "the links", a.LedgerRow().Links.FollowUps, []ledger.Link{
+	stagetest.Equal(t, "the links", stagetest.LedgerRow(a).Links.FollowUps, []ledger.Link{
 		{Queue: "q", Job: "a", ID: "m.0"}, {Queue: "q", Job: "c", ID: "first", Duplicate: true}, {Queue: "q", Job: "d", ID: "m.3"}})
 	stagetest.Equal(t, "the links for the sender", a.Row().Links, nil)
 }
@@ -35,11 +35,11 @@ func TestAFailedRunLinksItsFirstFlushedMessages(t *testing.T) {
 		stagetest.OK(t, "a flush", flush(send.Batch{Sends: sends("leaf")}))
 	}
 	afterRun(a, engine.Result{End: stagetest.Returned(abi.Retry), Sends: sends("dropped")})
-	links := a.LedgerRow().Links
+	links := stagetest.LedgerRow(a).Links
 	stagetest.Equal(t, "the numbers of linked and further messages", []int{len(links.FollowUps), links.More}, []int{50, 3})
 }
 
 func TestARunWithoutLinksAllocatesNothing(t *testing.T) {
 	a := afterRun(stagetest.New(t, senders, "").Attempt(drivers.Delivery{Headers: drivers.Header{"X-A": {"b"}}}), engine.Result{End: success})
-	stagetest.Equal(t, "the allocations", testing.AllocsPerRun(10, func() { a.LedgerRow() }), testing.AllocsPerRun(10, func() { a.Row() }))
+	stagetest.Equal(t, "the allocations", testing.AllocsPerRun(10, func() { stagetest.LedgerRow(a) }), testing.AllocsPerRun(10, func() { a.Row() }))
 }

@@ -51,7 +51,7 @@ func attempt(s *stagetest.Site, job, payload string, headers drivers.Header) *st
 }
 
 func describe(a *stage.Attempt) ledger.Row {
-	return payloads.Stage().Describe(a, ledger.Row{})
+	return stagetest.Described(payloads.Stage(), a, ledger.Row{})
 }
 
 func TestPayloads(t *testing.T) {
@@ -125,11 +125,11 @@ func TestPlansKnowOnlyTheirOwnSecrets(t *testing.T) {
 
 func TestSecretsFollowAReload(t *testing.T) {
 	s := site(t)
-	kept := payloads.Stage().Describe
-	kept(attempt(s, "job", "", nil), ledger.Row{})
+	keeps := payloads.Stage()
+	stagetest.Described(keeps, attempt(s, "job", "", nil), ledger.Row{})
 	s.Config = new(*s.Config)
 	s.Config.Admin.Token = "the-next-token"
-	stagetest.Equal(t, "the payload", string(kept(attempt(s, "job", "the-next-token", nil), ledger.Row{}).Message.Payload), "[secret.admin.token]")
+	stagetest.Equal(t, "the payload", string(stagetest.Described(keeps, attempt(s, "job", "the-next-token", nil), ledger.Row{}).Message.Payload), "[secret.admin.token]")
 }
 
 func TestLogs(t *testing.T) {
@@ -151,7 +151,7 @@ func TestMaskingCountsForACustomer(t *testing.T) {
 			if ran {
 				masks.Persist(a)
 			}
-			row := masks.Describe(a, ledger.Row{CPU: a.Result.CPU})
+			row := stagetest.Described(masks, a, ledger.Row{CPU: a.Result.CPU})
 			stagetest.Equal(t, "the payload", string(row.Message.Payload), `{"card":"redacted"}`)
 			if (row.CPU > 0) != counts || row.CPU != a.Result.CPU {
 				t.Errorf("plan %q: the row has %s and the result %s; want the same, and over 0: %v", plan, row.CPU, a.Result.CPU, counts)
@@ -174,7 +174,7 @@ func TestACustomersMessageIsMaskedInItsSlot(t *testing.T) {
 		}
 		masks.Persist(a)
 		inSlot := a.Result.CPU
-		row := masks.Describe(a, ledger.Row{})
+		row := stagetest.Described(masks[0], a, ledger.Row{})
 		if row.Message == nil || strings.Contains(string(row.Message.Payload), "4111") || inSlot == 0 || a.Result.CPU != inSlot {
 			t.Errorf("after %s, the row has %+v; the slot has used %s of %s", history, row.Message, inSlot, a.Result.CPU)
 		}

@@ -40,9 +40,9 @@ func TestFirstAnswerCounts(t *testing.T) {
 			return tc.with(func(context.Context, *stage.Attempt) *stage.Answer { asked++; return answer })
 		}
 		list := stage.List{{}, answers(nil), answers(stage.PutBack(time.Second)), answers(stage.PutBack(time.Hour))}
-		stagetest.Equal(t, name+"()", tc.ask(list, t.Context(), nil), &stage.Answer{Delay: time.Second})
+		stagetest.Equal(t, name+"()", tc.ask(list, t.Context(), &stage.Attempt{}), &stage.Answer{Delay: time.Second})
 		stagetest.Equal(t, "stages asked by "+name, asked, 2)
-		stagetest.GoesOn(t, name+"() without an answer", tc.ask(list[:2], t.Context(), nil))
+		stagetest.GoesOn(t, name+"() without an answer", tc.ask(list[:2], t.Context(), &stage.Attempt{}))
 	}
 }
 

@@ -271,3 +271,21 @@ func TestASparedMessageOutlivesARefusedDelay(t *testing.T) {
 		`requeue 1h0m0s "" noted: delay refused: `+drivers.ErrTooLarge.Error())
 	stagetest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{Interruptions: 1})
 }
+
+func TestMessagesPassOnlyTheirStages(t *testing.T) {
+	var calls stagetest.Log
+	s := witness(&calls)
+	s.Headers = []string{"Wanted"}
+	s.Uses = func(a *stage.Attempt) bool { return a.Handler.Concurrency == 3 }
+	const fromAdmission = "BeforeAdmission EarlyRule Rule BeforeRun Run AfterRun Persist:success BeforeSettle Settled:true. "
+	for _, tc := range []struct{ settings, header, want string }{
+		{"", "Other", "Run "},
+		{"", "wanted", "Arrive " + fromAdmission},
+		{"[handlers.job]\nconcurrency = 3", "Other", fromAdmission},
+	} {
+		before := len(calls.String())
+		r := start(t, setup{top: tc.settings, stages: stage.List{s}})
+		r.handle(drivers.Delivery{Headers: drivers.Header{tc.header: {"1"}}})
+		stagetest.Equal(t, "the calls for "+tc.header+" with "+tc.settings, calls.String()[before:], tc.want)
+	}
+}

@@ -315,7 +315,7 @@ func TestWhatOtherStagesLearn(t *testing.T) {
 		a := r.Attempt(tc.d)
 		stagetest.GoesOn(t, "Arrive()", r.stage.Arrive(t.Context(), a))
 		stagetest.Equal(t, "MustRun", a.MustRun, tc.links != nil)
-		stagetest.Equal(t, "the links", r.stage.Describe(a, ledger.Row{}).Links, tc.links)
+		stagetest.Equal(t, "the links", stagetest.Described(r.stage, a, ledger.Row{}).Links, tc.links)
 	}
 	a := r.Attempt(drivers.Delivery{})
 	a.FollowUps = []stage.FollowUp{{Queue: "q"}, {Queue: "q", Message: drivers.Message{Job: "job", Headers: drivers.Header{abi.HeaderCohort: {id}}}}}

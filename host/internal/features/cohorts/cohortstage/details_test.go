@@ -49,7 +49,7 @@ func TestLinksOfARow(t *testing.T) {
 		`{"id":"` + longest + `"}`: longest, `{"id":"c` + longest + `"}`: "", `{"id":"c","id":1}`: "",
 	} {
 		a := r.Attempt(drivers.Delivery{Headers: drivers.Header{abi.HeaderCohortEnd: {text}}})
-		stagetest.Equal(t, "the links with "+text, r.stage.Describe(a, ledger.Row{Links: &ledger.Links{More: 1}}).Links,
+		stagetest.Equal(t, "the links with "+text, stagetest.Described(r.stage, a, ledger.Row{Links: &ledger.Links{More: 1}}).Links,
 			&ledger.Links{More: 1, Closes: want})
 	}
 	a := r.Attempt(drivers.Delivery{})
@@ -65,7 +65,7 @@ func TestLedgerLearnsOfCohortsAndMembers(t *testing.T) {
 	r.cohorts.Opened = func(context.Context, string, *drivers.Delivery, []string) error { calls++; return nil }
 	a := r.sending(drivers.Delivery{}, r.opens(id), stage.FollowUp{Queue: "q"}, joins("q", id, "member"))
 	stagetest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
-	stagetest.Equal(t, "the links", a.LedgerRow().Links,
+	stagetest.Equal(t, "the links", stagetest.LedgerRow(a).Links,
 		&ledger.Links{Opened: []string{id}, FollowUps: []ledger.Link{{Queue: "q", Job: "job", ID: "member"}}})
 
 	other := cohort.ID("other")

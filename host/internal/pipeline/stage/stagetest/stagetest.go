@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/plugindir"
 )
@@ -276,4 +277,16 @@ func Returned(kind abi.Kind) abi.End {
 // Again returns a delivery whose message has had earlier runs with these counts.
 func Again(tally drivers.Tally) drivers.Delivery {
 	return drivers.Delivery{Carry: drivers.Carry{Tally: tally}}
+}
+
+// LedgerRow returns the ledger's row of an attempt, without what stages add.
+func LedgerRow(a *stage.Attempt) (row ledger.Row) {
+	a.LedgerRow(&row, time.Now())
+	return row
+}
+
+// Described returns a row with what a stage adds to it.
+func Described(s stage.Stage, a *stage.Attempt, row ledger.Row) ledger.Row {
+	s.Describe(a, &row)
+	return row
 }

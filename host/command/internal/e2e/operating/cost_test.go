@@ -1,0 +1,90 @@
+package operating_test
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+)
+
+// countingBroker starts a broker. It returns the broker's settings, and a function that counts its calls once the host has ended.
+type countingBroker func(t *testing.T) (settings string, calls func() int)
+
+// A message that uses no feature has a bounded cost. Each bound lies less than one above what a message needs, so one more
+// allocation or call for each message fails the test. The rest is for what a whole batch costs.
+func TestCostOfOneMessage(t *testing.T) {
+	t.Parallel()
+	const messages = 20_000
+	for driver, tc := range map[string]struct {
+		start              countingBroker
+		allocations, calls float64
+	}{
+		"memory":   {func(*testing.T) (string, func() int) { return "", func() int { return 0 } }, 7, 0},
+		"nats":     {countingNATS, 11.5, 2.9},    // a publish and an acknowledgement
+		"redis":    {countingRedis, 24.5, 6.9},   // three commands to send, two to receive, and one to acknowledge
+		"postgres": {countingPostgres, 100, 0.9}, // only batches have transactions
+	} {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			settings, calls := tc.start(t)
+			s := sitetest.New(t, fmt.Sprintf("[brokers.b]\ndriver = %q\n%s\n[queues.q]\nbroker = \"b\"\nlease = \"10m\"\n", driver, settings))
+			s.Env = append(s.Env, "GOMAXPROCS=1") // with more, the size of batches depends on the speed of the machine
+			r := benched(t, s.Must("bench", "--queue", "q", "--json", "--ledger", "--count", strconv.Itoa(messages), "--rate", "0"))
+			each := float64(calls()) / messages
+			t.Logf("%.2f allocations and %.2f calls", r.Drain.Allocs, each)
+			if r.Drain.Allocs > tc.allocations || each > tc.calls || (each == 0) != (tc.calls == 0) {
+				t.Errorf("a message may take %v allocations and %v calls", tc.allocations, tc.calls)
+			}
+		})
+	}
+}
+
+func countingNATS(t *testing.T) (string, func() int) {
+	server := natstest.Start(t)
+	nc := stagetest.Must(nats.Connect(server.URL))(t)
+	t.Cleanup(nc.Close)
+	var requests atomic.Int64
+	all := stagetest.Must(nc.Subscribe(">", func(m *nats.Msg) {
+		if !strings.HasPrefix(m.Subject, nats.InboxPrefix) && !strings.HasPrefix(m.Reply, "$JS.ACK.") { // no answer, and no delivery
+			requests.Add(1)
+		}
+	}))(t)
+	stagetest.OK(t, "lifting the limits", all.SetPendingLimits(-1, -1))
+	stagetest.OK(t, "subscribing", nc.Flush())
+	return fmt.Sprintf("url = %q", server.URL), func() int {
+		stagetest.OK(t, "draining the subscription", all.Drain())
+		hosttest.Eventually(t, sitetest.Patience, "the subscription ends", func() bool { return !all.IsValid() })
+		return int(requests.Load())
+	}
+}
+
+func countingRedis(t *testing.T) (string, func() int) {
+	server := redistest.Start(t, "appendonly no")
+	client := redis.NewClient(&redis.Options{Addr: server.Addr})
+	t.Cleanup(func() { stagetest.OK(t, "closing the client", client.Close()) })
+	return fmt.Sprintf("url = %q", server.URL), func() int {
+		stats := stagetest.Must(client.InfoMap(t.Context(), "stats").Result())(t)
+		return stagetest.Must(strconv.Atoi(stats["Stats"]["total_commands_processed"]))(t)
+	}
+}
+
+func countingPostgres(t *testing.T) (string, func() int) {
+	server := pgtest.Start(t)
+	return fmt.Sprintf("url = %q", server.URL), func() int {
+		hosttest.Eventually(t, sitetest.Patience, "the host's sessions have reported and ended", func() bool {
+			return server.Query("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'") == "1"
+		})
+		return stagetest.Must(strconv.Atoi(server.Query("SELECT sum(xact_commit + xact_rollback) FROM pg_stat_database")))(t)
+	}
+}
