@@ -31,6 +31,9 @@ type bucket struct {
 	keys  []string
 	guard headroom.Guard // for LeaveRoom
 	used  atomic.Bool    // a value was stored, or all were deleted
+	// purgeAt is when the purger must look at the bucket, in Unix ms: 0 after a write, or else when the next value expires.
+	purgeAt atomic.Int64
+	purged  time.Time // when the purger has last looked; only the purger uses it
 }
 
 // OpenBucket implements drivers.KeyValue. It stores nothing.
@@ -77,7 +80,11 @@ func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := c.Text()
+	return b.value(c.Text())
+}
+
+// value converts the answer to a read.
+func (b *bucket) value(s string, err error) ([]byte, error) {
 	switch {
 	case errors.Is(err, redis.Nil):
 		return nil, drivers.ErrNotFound
@@ -85,6 +92,17 @@ func (b *bucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 		return nil, b.d.wrap("get from bucket "+b.o.Name, err)
 	}
 	return []byte(s), nil
+}
+
+// Peek is Get for a value that never expires and only tells hosts when to read something else. It costs one command, where Get
+// costs three. Unlike Get, it also takes the answer of a server that has become a replica.
+func (b *bucket) Peek(ctx context.Context, key []byte) ([]byte, error) {
+	if err := b.check(ctx, key); err != nil {
+		return nil, err
+	}
+	get := redis.NewStringCmd(ctx, "hget", b.keys[0], key)
+	b.d.do(ctx, get)
+	return b.value(get.Result())
 }
 
 // TimeLeft implements drivers.Expirer.
@@ -178,6 +196,7 @@ func (b *bucket) putResult(c *call, full error) error {
 		return drivers.ErrQuota
 	}
 	b.used.Store(true)
+	b.purgeAt.Store(0)
 	b.d.purger.buckets.Store(b.o.Name, b)
 	return nil
 }
@@ -205,6 +224,7 @@ func (b *bucket) Clear(ctx context.Context) error {
 	b.used.Store(true)
 	c := &call{script: kvClearScript, keys: b.keys}
 	b.d.run(ctx, c)
+	b.purgeAt.Store(0)
 	return b.d.wrap("clear bucket "+b.o.Name, c.cmd.Err())
 }
 

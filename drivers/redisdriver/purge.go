@@ -3,12 +3,19 @@ package redisdriver
 import (
 	"context"
 	"log/slog"
+	"math"
+	"slices"
 	"sync"
 	"time"
 )
 
-// purgeStep is the most expired values that one call deletes, so that it never blocks the server.
-const purgeStep = 1000
+const (
+	// purgeStep is the most expired values that one call deletes, so that it never blocks the server.
+	purgeStep = 1000
+	// purgesInTurn is how many buckets a round looks at although they are not due. So the values that a stopped host has
+	// written are deleted too, and a round costs the same with thousands of handlers.
+	purgesInTurn = 2
+)
 
 // purger deletes the expired values of the buckets that the driver has opened. Writes do that too, but they may stop,
 // and a full server refuses them. It forgets a bucket that has become empty, until the next write.
@@ -36,19 +43,46 @@ func (d *Driver) purge() {
 	}
 }
 
-// purgeOnce takes one step in each bucket, and reports whether one of them may have more.
+// purgeOnce takes one step in each bucket that is due, and in the few others that it has left alone for the longest time. It reports
+// whether one of them may have more.
 func (d *Driver) purgeOnce() (more bool) {
-	for name, b := range d.purger.buckets.Range {
-		c := &call{script: kvPurgeScript, keys: b.(*bucket).keys, args: []any{purgeStep}}
-		d.run(context.Background(), c)
-		n, err := c.cmd.Int64()
-		if err != nil {
-			d.log.Debug("could not delete expired values, trying again", slog.Any("bucket", name), slog.Any("error", err))
+	var others []*bucket
+	for _, value := range d.purger.buckets.Range {
+		if b := value.(*bucket); b.purgeAt.Load() <= time.Now().UnixMilli() {
+			more = b.purge() || more
+		} else {
+			others = append(others, b)
 		}
-		if n < 0 && b.(*bucket).used.Load() { // such as the bucket of a removed handler
-			d.purger.buckets.Delete(name)
-		}
-		more = more || n == purgeStep
+	}
+	slices.SortFunc(others, func(a, b *bucket) int { return a.purged.Compare(b.purged) })
+	for _, b := range others[:min(len(others), purgesInTurn)] {
+		more = b.purge() || more
 	}
 	return more
+}
+
+// purge takes one step, notes when the next one is due, and reports whether the bucket may have more expired values.
+func (b *bucket) purge() (more bool) {
+	const never = math.MaxInt64
+	b.purged = time.Now()
+	b.purgeAt.Store(never) // before the call, so that a write during the call makes the bucket due again
+	c := &call{script: kvPurgeScript, keys: b.keys, args: []any{purgeStep}}
+	b.d.run(context.Background(), c)
+	answer, err := c.cmd.Int64Slice()
+	if err == nil && len(answer) != 2 {
+		err = errAnswer
+	}
+	if err != nil {
+		b.purgeAt.Store(0)
+		b.d.log.Debug("could not delete expired values, trying again", slog.String("bucket", b.o.Name), slog.Any("error", err))
+		return false
+	}
+	deleted, next := answer[0], answer[1]
+	if next >= 0 {
+		b.purgeAt.CompareAndSwap(never, b.purged.UnixMilli()+next)
+	}
+	if deleted < 0 && b.used.Load() && b.purgeAt.Load() == never { // such as the bucket of a removed handler
+		b.d.purger.buckets.CompareAndDelete(b.o.Name, b)
+	}
+	return deleted == purgeStep
 }

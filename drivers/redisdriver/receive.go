@@ -25,6 +25,9 @@ const (
 	reserveBytes = 16 << 20
 	// answerGrace is how long Receive still waits for an answer after its context has ended.
 	answerGrace = 100 * time.Millisecond
+	// One in fullPollEvery polls of a quiet queue runs the script. Only the script reads the server's clock, and is refused by a
+	// server that has become a replica.
+	fullPollEvery = 10
 )
 
 const notGivenBack = "could not give back messages, they come again after their lease"
@@ -35,13 +38,20 @@ type request struct {
 	number int64
 	most   int
 	again  bool
+	quiet  *outlook // that of the request before, if this one is only a poll of a queue that had no messages
 
 	done  chan struct{} // closed when the request has ended
 	ds    []*drivers.Delivery
-	next  time.Duration // until another message is due; 0 if unknown
+	next  outlook
 	err   error
 	lost  bool // the answer was lost, so the server may have handed out messages
 	alone bool // no Receive waits for it; guarded by requests.mu
+}
+
+// outlook says when another message is due, or a lease ends. It is zero if that is unknown.
+type outlook struct {
+	at    time.Time // by this machine's clock
+	score int64     // by the server's clock, in Unix ms
 }
 
 // requests is the state of the requests that Receive makes.
@@ -65,14 +75,16 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 	}
 	q.receiving.Lock()
 	defer q.receiving.Unlock()
-	for {
+	var quiet *outlook
+	for round := 1; ; round++ {
 		if q.closing.Load() {
 			return nil, drivers.ErrClosed
 		}
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		r := q.begin(max)
+		r := q.begin(max, quiet)
+		quiet = nil
 		if r == nil || !q.await(ctx, r) {
 			continue
 		}
@@ -83,7 +95,9 @@ func (q *queue) Receive(ctx context.Context, max int) ([]*drivers.Delivery, erro
 		if len(ds) > 0 || err != nil {
 			return ds, err
 		}
-		q.sleep(ctx, r)
+		if q.sleep(ctx, r) && q.celery == nil && round%fullPollEvery != 0 {
+			quiet = &r.next
+		}
 	}
 }
 
@@ -95,7 +109,7 @@ func (s *requests) shutDown() {
 }
 
 // begin sends a request, or joins the current one. It returns nil if the queue is closing.
-func (q *queue) begin(most int) *request {
+func (q *queue) begin(most int, quiet *outlook) *request {
 	s := &q.requests
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +125,7 @@ func (q *queue) begin(most int) *request {
 		r.number, r.most, r.again = u.number, u.most, true
 	} else {
 		s.number++
-		r.number = s.number
+		r.number, r.quiet = s.number, quiet
 	}
 	s.open = r
 	q.working.Go(func() {
@@ -192,11 +206,11 @@ func (q *queue) answered(ctx context.Context, r *request, max int) ([]*drivers.D
 	return ds, nil
 }
 
-// sleep waits until there may be messages.
-func (q *queue) sleep(ctx context.Context, r *request) {
+// sleep waits until there may be messages. It reports whether it has no reason to expect any, so that the next request is only a poll.
+func (q *queue) sleep(ctx context.Context, r *request) (polls bool) {
 	wait := pollEvery
-	if r.next > 0 {
-		wait = min(wait, r.next)
+	if r.next.score > 0 {
+		wait = min(wait, time.Until(r.next.at))
 	}
 	if q.celery != nil {
 		wait = min(wait, q.celery.pollAfter())
@@ -214,13 +228,41 @@ func (q *queue) sleep(ctx context.Context, r *request) {
 	select {
 	case <-wake:
 	case <-t.C:
+		return r.err == nil && wait == pollEvery
 	case <-ctx.Done():
 	case <-q.done:
 	}
+	return false
+}
+
+// isStillQuiet reports whether the queue has no ready message, and none that is due before the outlook says. It needs one to three
+// commands, where the script needs eight to find nothing, and hosted servers charge for each.
+func (q *queue) isStillQuiet(ctx context.Context, next outlook) (bool, error) {
+	ready, delayed, leased := q.prefix+":ready", q.prefix+":delayed", q.prefix+":lease"
+	counts := []redis.Cmder{redis.NewIntCmd(ctx, "exists", ready, delayed, leased)}
+	if next.score > 0 {
+		before := "(" + strconv.FormatInt(next.score, 10)
+		counts = []redis.Cmder{redis.NewIntCmd(ctx, "exists", ready),
+			redis.NewIntCmd(ctx, "zcount", delayed, "-inf", before), redis.NewIntCmd(ctx, "zcount", leased, "-inf", before)}
+	}
+	q.d.do(ctx, counts...)
+	for _, c := range counts {
+		if n, err := c.(*redis.IntCmd).Result(); n > 0 || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // ask sends a request to the server and stores the answer in it.
 func (q *queue) ask(ctx context.Context, r *request) {
+	if r.quiet != nil {
+		var still bool
+		if still, r.err = q.isStillQuiet(ctx, *r.quiet); still || r.err != nil {
+			r.next = *r.quiet
+			return
+		}
+	}
 	again := ""
 	if r.again {
 		again = "1"
@@ -253,7 +295,7 @@ func (q *queue) read(r *request, owner string, begun time.Time, answer []any) er
 		return err
 	}
 	if next := head[1]; next > 0 {
-		r.next = time.Duration(max(1, next-head[0])) * time.Millisecond
+		r.next = outlook{at: time.Now().Add(time.Duration(max(1, next-head[0])) * time.Millisecond), score: next}
 	}
 	if missing := head[2]; missing > 0 {
 		q.log.Warn("skipped ids without a message: the message was evicted or deleted, or its id was listed twice",

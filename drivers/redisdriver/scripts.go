@@ -39,7 +39,7 @@ var (
 	foundScript     = load(drains, "common", "subqueues", "levels", "found")
 	sendScript      = load("#!lua\n", "common", "subqueues", "levels", "send")
 	sendSpareScript = load(drains, "common", "subqueues", "levels", "send")
-	kvGetScript     = load(drains, "kv_common", "kv_get")
+	kvGetScript     = load(drains, "kv_get")
 	kvPutScript     = load("#!lua\n", "kv_common", "kv_put")
 	kvSpareScript   = load(drains, "kv_common", "kv_put")
 	kvDeleteScript  = load(drains, "kv_common", "kv_delete")

@@ -12,17 +12,16 @@ if there and ARGV[7] == 'create' then return 0 end
 if ARGV[7] == 'replace' and not (there and redis.call('HGET', values, key) == ARGV[8]) then return 0 end
 if not there then remove(key) end
 
+local grown = #value
+if there then grown = grown - redis.call('HSTRLEN', values, key) else grown = grown + #key end
+
 local function fits()
-  local keys = redis.call('HLEN', values) + (there and 0 or 1)
-  local bytes = tonumber(redis.call('GET', size) or 0) + #value
-  if there then bytes = bytes - redis.call('HSTRLEN', values, key) else bytes = bytes + #key end
-  return (maxkeys <= 0 or keys <= maxkeys) and (maxbytes <= 0 or bytes <= maxbytes)
+  return (maxkeys <= 0 or redis.call('HLEN', values) + (there and 0 or 1) <= maxkeys)
+    and (maxbytes <= 0 or tonumber(redis.call('GET', size) or 0) + grown <= maxbytes)
 end
 while not fits() do
   if purge(1000) == 0 then return -1 end
 end
-local grown = #value
-if there then grown = grown - redis.call('HSTRLEN', values, key) else grown = grown + #key end
 if reserve > 0 then
   local perkey = 200 -- about what the server needs for a key beside its bytes
   local used = tonumber(redis.call('GET', size) or 0) + perkey * redis.call('HLEN', values)

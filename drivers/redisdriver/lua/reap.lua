@@ -12,8 +12,16 @@ if redis.call('LLEN', ready) <= 1000 then
   listed = {}
   for _, id in ipairs(redis.call('LRANGE', ready, 0, -1)) do listed[id] = true end
 end
-for i = 4, #ARGV do
-  local id, key = ARGV[i], messages .. ARGV[i]
+-- Delayed messages can wait for days. So one command finds many of them, and they cost no others.
+local others = {}
+for from = 4, #ARGV, 1000 do
+  local ids = {unpack(ARGV, from, math.min(from + 999, #ARGV))}
+  for i, score in ipairs(redis.call('ZMSCORE', delayed, unpack(ids))) do
+    if not score then others[#others + 1] = ids[i] end
+  end
+end
+for _, id in ipairs(others) do
+  local key = messages .. id
   local there = redis.call('TYPE', key).ok == 'hash'
   local f = there and redis.call('HMGET', key, 'lease', 'ms') or {}
   local subqueue = there and subqueueOf(id)
