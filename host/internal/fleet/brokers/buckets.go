@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/journal"
 )
@@ -105,6 +106,18 @@ func (k *Bucket) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	b, err := k.get(ctx)
 	if err != nil {
 		return nil, err
+	}
+	return b.Get(ctx, key)
+}
+
+// Peek implements cas.Peeker.
+func (k *Bucket) Peek(ctx context.Context, key []byte) ([]byte, error) {
+	b, err := k.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p, ok := b.(cas.Peeker); ok {
+		return p.Peek(ctx, key)
 	}
 	return b.Get(ctx, key)
 }

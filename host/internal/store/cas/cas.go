@@ -32,7 +32,10 @@ type ReadBucket interface {
 
 // Read returns the value of a key as Swap needs it: nil if the key has none.
 func Read(ctx context.Context, b drivers.Bucket, key []byte) ([]byte, error) {
-	value, err := b.Get(ctx, key)
+	return forSwap(b.Get(ctx, key))
+}
+
+func forSwap(value []byte, err error) ([]byte, error) {
 	switch {
 	case errors.Is(err, drivers.ErrNotFound):
 		return nil, nil
@@ -40,6 +43,19 @@ func Read(ctx context.Context, b drivers.Bucket, key []byte) ([]byte, error) {
 		return []byte{}, nil
 	}
 	return value, err
+}
+
+// Peeker is a bucket that has a cheaper Get for a value that never expires. Its answer may come from a replica that lags.
+type Peeker interface {
+	Peek(ctx context.Context, key []byte) ([]byte, error)
+}
+
+// Peek is Read for a value that never expires, and that hosts poll only to learn when they must read other values.
+func Peek(ctx context.Context, b drivers.Bucket, key []byte) ([]byte, error) {
+	if p, ok := b.(Peeker); ok {
+		return forSwap(p.Peek(ctx, key))
+	}
+	return Read(ctx, b, key)
 }
 
 // Swap stores value if the key still has the value old. A nil old means that the key had no value.

@@ -392,3 +392,34 @@ func TestFormat1(t *testing.T) {
 		t.Errorf("the record has %s, want %s", got, want)
 	}
 }
+
+// peeking counts the cheap reads of a bucket.
+type peeking struct {
+	*shippingtest.Bucket
+	peeks int
+}
+
+func (b *peeking) Peek(ctx context.Context, key []byte) ([]byte, error) {
+	b.peeks++
+	return b.Get(ctx, key)
+}
+
+// Only the poll that is repeated all the time may take the answer of a replica.
+func TestOnlyFollowPeeks(t *testing.T) {
+	store := &peeking{Bucket: &shippingtest.Bucket{}}
+	c, err := catalog.Open(t.Context(), catalog.Options{Bucket: store, Keys: seal.Keys{seal.Key(key)}, Own: filebucket.New(t.TempDir()),
+		Changed: func(record.Record) {}, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, other := &host{Catalog: c, t: t}, join(t, store.Bucket, key)
+	h.poll(false)
+	h.deploy("own", 1)
+	for version := 1; version <= 3; version++ {
+		other.deploy(fmt.Sprint("job", version), version)
+		if err := h.Follow(t.Context()); err != nil || store.peeks != version {
+			t.Fatalf("Follow() = %v after %d peeks, want %d", err, store.peeks, version)
+		}
+		h.serves("after Follow", fmt.Sprint("job", version), version)
+	}
+}

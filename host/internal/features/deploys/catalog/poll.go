@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
@@ -32,6 +34,7 @@ func (c *Catalog) ReportLoss(ctx context.Context) error { return c.ring(ctx, los
 // poller remembers what a host has read.
 type poller struct {
 	bell    bell                // nil until all shards were read
+	text    []byte              // of bell
 	watched map[shard]time.Time // until when
 	sums    map[shard][sha256.Size]byte
 	swept   shard
@@ -57,45 +60,61 @@ func (p *poller) taken(v *value) {
 	}
 }
 
-func (c *Catalog) readBell(ctx context.Context) (b bell, text []byte, err error) {
+// reader is cas.Read or cas.Peek.
+type reader func(context.Context, drivers.Bucket, []byte) ([]byte, error)
+
+func (c *Catalog) readBell(ctx context.Context, read reader) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	text, err = cas.Read(ctx, c.o.Bucket, []byte(bellKey))
+	return read(ctx, c.o.Bucket, []byte(bellKey))
+}
+
+func decodeBell(text []byte) bell {
 	var all bell
 	if json.Unmarshal(text, &all) != nil { // the next write replaces a damaged bell
 		all = nil
 	}
-	b = bell{}
+	b := bell{}
 	for _, s := range append([]shard{lossBell}, allShards...) {
 		if all[s] != "" {
 			b[s] = all[s]
 		}
 	}
-	return b, text, err
+	return b
 }
 
 // ring tells all hosts to watch a shard.
 func (c *Catalog) ring(ctx context.Context, s shard) error {
 	return cas.Retry(cas.Jitter(ctx), func() error {
-		b, old, err := c.readBell(ctx)
+		old, err := c.readBell(ctx, cas.Read)
 		if err != nil {
 			return err
 		}
+		b := decodeBell(old)
 		b[s] = rand.Text()[:8]
 		return cas.SwapJSON(ctx, c.o.Bucket, []byte(bellKey), old, b, 0)
 	})
 }
 
 // Poll reads the shards that have changed since the last call. The first call reads all shards, and so does each call with all.
-func (c *Catalog) Poll(ctx context.Context, all bool) error {
+func (c *Catalog) Poll(ctx context.Context, all bool) error { return c.pollWith(ctx, cas.Read, all) }
+
+// Follow is Poll for a caller that repeats it all the time. It costs the store less, but may find a change only at a later call.
+func (c *Catalog) Follow(ctx context.Context) error { return c.pollWith(ctx, cas.Peek, false) }
+
+func (c *Catalog) pollWith(ctx context.Context, read reader, all bool) error {
 	unlock, err := c.lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	rung, _, err := c.readBell(ctx)
+	text, err := c.readBell(ctx, read)
 	if err != nil {
 		return err
+	}
+	rung := c.poll.bell
+	if rung == nil || !bytes.Equal(text, c.poll.text) {
+		rung = decodeBell(text)
 	}
 	now := time.Now()
 	due := c.due(rung, now)
@@ -108,7 +127,7 @@ func (c *Catalog) Poll(ctx context.Context, all bool) error {
 	if loss := rung[lossBell]; c.o.Lost != nil && c.poll.bell != nil && loss != "" && loss != c.poll.bell[lossBell] {
 		c.o.Lost()
 	}
-	c.poll.bell = rung
+	c.poll.bell, c.poll.text = rung, text
 	maps.DeleteFunc(c.poll.watched, func(_ shard, until time.Time) bool { return now.After(until) }) // that was their last read
 	return nil
 }

@@ -45,7 +45,7 @@ func modulesBucket(c *config.Config) drivers.BucketOptions {
 func (st *store) poll(ctx context.Context) {
 	failed := false
 	for wait := tick; clock.Sleep(ctx, wait); {
-		err := st.catalog.Poll(ctx, false)
+		err := st.catalog.Follow(ctx)
 		wait = tick
 		if err != nil {
 			wait = troubleTick
