@@ -131,7 +131,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 		Stores: feature.NewBoard(features.Stores())}}
 	h.status = status.New(h.ops, o.Version)
 	h.ops.JoinFleets(fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
-		Entry: func() any { return h.Features().Entry(peers.EntryOf(h.status.Status())) }, Answer: h.answer}, h.sharedChanged)
+		Entry: func() any { return h.Features().Entry(h.status.Entry()) }, Answer: h.answer}, h.sharedChanged)
 	for broker := range h.ops.Peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker)
 		h.gaugeBoard(broker)

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -323,6 +324,7 @@ func TestFailedWakeIsTriedAgainLater(t *testing.T) {
 	if got, s := c.loadedJobs(), c.status("a"); len(got) > most || s.State != plugindir.Broken {
 		t.Errorf("50 messages have loaded %q, and the state is %v; want at most %d loads, and broken", got, s.State, most)
 	}
+	c.readyAgreesWithStatus()
 	c.swap.Store(nil)
 	hosttest.Eventually(t, patience, "the next try", func() bool {
 		got, _ := c.message("a")
@@ -330,6 +332,20 @@ func TestFailedWakeIsTriedAgainLater(t *testing.T) {
 	})
 	if s := c.status("a"); s.State != plugindir.Ready || s.Error != "" {
 		t.Errorf("afterwards: %+v", s)
+	}
+	c.readyAgreesWithStatus()
+}
+
+func (c *crowd) readyAgreesWithStatus() {
+	c.t.Helper()
+	want := map[string]string{}
+	for _, s := range c.Status() {
+		if s.State == plugindir.Ready {
+			want[s.Job] = s.Digest
+		}
+	}
+	if got := maps.Collect(runtag.Of[runtag.Directory](c.Directory).Ready); !maps.Equal(got, want) {
+		c.t.Errorf("the ready jobs are %v, want %v", got, want)
 	}
 }
 

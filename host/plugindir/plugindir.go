@@ -96,7 +96,10 @@ type Options struct {
 	hostTag
 }
 
-type hostTag = runtag.Tag[runtag.Host]
+type (
+	hostTag      = runtag.Tag[runtag.Host]
+	directoryTag = runtag.Tag[runtag.Directory]
+)
 
 func (o Options) withDefaults() Options {
 	if o.Still <= 0 {
@@ -131,6 +134,7 @@ func (o Options) Validate() error {
 // Directory is a plug-in directory in use. Its methods may be called concurrently.
 type Directory struct {
 	o Options
+	directoryTag
 
 	table  table
 	opened time.Time
@@ -257,6 +261,7 @@ func newDirectory(o Options) *Directory {
 		loaded:   map[string]*job{},
 	}
 	d.open.versions = map[string]int{}
+	runtag.Of(&d.directoryTag).Ready = d.ready
 	return d
 }
 

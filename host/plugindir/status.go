@@ -67,6 +67,17 @@ func (d *Directory) Status() []Status {
 	return all
 }
 
+// ready implements runtag.Directory.Ready. It agrees with statusLocked, and allocates nothing.
+func (d *Directory) ready(yield func(job, digest string) bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, j := range d.jobs {
+		if j.serving != nil && j.wakeErr == nil && !yield(name, j.serving.version.facts.Digest) {
+			return
+		}
+	}
+}
+
 // Len returns the length of Status.
 func (d *Directory) Len() int {
 	d.mu.Lock()

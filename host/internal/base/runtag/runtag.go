@@ -5,6 +5,7 @@ package runtag
 import (
 	"context"
 	"io"
+	"iter"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -68,6 +69,12 @@ type StartLog struct {
 type Status struct {
 	// OwnFault reports that the module itself causes the error, and not the host or its configuration.
 	OwnFault bool
+}
+
+// Directory is the host's part of a plugindir.Directory.
+type Directory struct {
+	// Ready yields each job whose state is ready, with its digest. It holds the directory's lock meanwhile.
+	Ready iter.Seq2[string, string]
 }
 
 // Images has one image for each job. about stands for everything that the image depends on.

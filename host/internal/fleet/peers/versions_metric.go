@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -22,8 +24,28 @@ type Entry struct {
 	Serving string `json:"serving"`
 }
 
-// EntryOf returns the entry for a host's status.
-func EntryOf(s HostStatus) Entry { return Entry{Brief(s), servingOf(s)} }
+// ServingHash computes Entry.Serving, and keeps it until the versions change. Its method may be called concurrently.
+type ServingHash struct {
+	mu       sync.Mutex
+	handlers map[string]string
+	hash     string
+}
+
+// Of returns the hash for the digests of a host's jobs.
+func (s *ServingHash) Of(digests iter.Seq2[string, string]) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	jobs, same := 0, s.hash != ""
+	for job, digest := range digests {
+		jobs++
+		same = same && s.handlers[job] == digest
+	}
+	if !same || jobs != len(s.handlers) {
+		s.handlers = maps.Collect(digests)
+		s.hash = servingOf(HostStatus{Handlers: s.handlers})
+	}
+	return s.hash
+}
 
 func servingOf(s HostStatus) string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, s.Handlers))) // fmt sorts the jobs

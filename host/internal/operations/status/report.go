@@ -3,11 +3,13 @@ package status
 import (
 	"context"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
@@ -43,18 +45,32 @@ func (h *Host) FullReport(ctx context.Context) peers.Report {
 
 // Status returns the line of this host in `guesthand hosts`.
 func (h *Host) Status() peers.HostStatus {
+	r := h.brief()
+	for i, q := range r.Queues {
+		r.Queues[i].Jobs = h.Worker.QueueMetrics(q.Queue).Totals()
+	}
+	maps.Insert(r.Handlers, h.ready())
+	return r
+}
+
+// Entry returns what describes this host to the others. A host writes it every few seconds, so it must stay cheap with many handlers.
+func (h *Host) Entry() peers.Entry {
+	return peers.Entry{HostStatus: peers.Brief(h.brief()), Serving: h.serving.Of(h.ready())}
+}
+
+func (h *Host) ready() iter.Seq2[string, string] {
+	return runtag.Of[runtag.Directory](h.shipping.Plugins).Ready
+}
+
+// brief is Status without the handlers and the totals of jobs.
+func (h *Host) brief() peers.HostStatus {
 	c := h.Config()
 	r := peers.HostStatus{Worker: h.Name(), Version: h.Version, Address: c.Admin.Listen, Started: h.Started.UTC(),
 		Unready: append([]string{}, h.Unready(nil)...), Handlers: map[string]string{}, Queues: []peers.HostQueue{}}
 	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
 		m := h.Worker.QueueMetrics(name)
-		r.Queues = append(r.Queues, peers.HostQueue{Queue: name, Running: m.Running(), Jobs: m.Totals()})
+		r.Queues = append(r.Queues, peers.HostQueue{Queue: name, Running: m.Running()})
 		r.Running += m.Running()
-	}
-	for _, s := range h.shipping.Plugins.Status() {
-		if s.State == plugindir.Ready {
-			r.Handlers[s.Job] = s.Digest
-		}
 	}
 	return r
 }
@@ -81,8 +97,12 @@ func (h *Host) Unready(away map[string]error) []string {
 		}
 		p.Release()
 	}
-	ready := func(s plugindir.Status) bool { return s.State == plugindir.Ready }
-	if anyJob && !slices.ContainsFunc(h.shipping.Plugins.Status(), ready) {
+	serves := false
+	for range h.ready() {
+		serves = true
+		break
+	}
+	if anyJob && !serves {
 		why = append(why, fmt.Sprintf("no handler serves: %s has no module that loads", h.Config().Plugins))
 	}
 	slices.Sort(why)

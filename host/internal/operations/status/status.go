@@ -36,6 +36,7 @@ type Host struct {
 	shipping *shipping.Shipper
 	states   stateCache
 	sections sectionCache
+	serving  peers.ServingHash
 	dead     map[string]*dead.Index // by queue
 	indexing *lazy.Refresher        // updates dead
 	surveyed atomic.Pointer[peers.Survey]
