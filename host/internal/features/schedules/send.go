@@ -52,10 +52,18 @@ func (s *Schedules) serveStored(ctx context.Context) {
 func (s *store) takeDue(now time.Time) (due []*slot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if now.Before(s.restsUntil) {
+		return nil
+	}
+	s.restsUntil = now.Add(longestRest).Round(0) // by the wall clock, like the times of schedules
 	for _, sl := range s.slots {
-		if !sl.running && !sl.next.IsZero() && !sl.next.After(now) {
+		switch {
+		case sl.running || sl.next.IsZero():
+		case !sl.next.After(now):
 			sl.running = true
 			due = append(due, sl)
+		case sl.next.Before(s.restsUntil):
+			s.restsUntil = sl.next.Round(0)
 		}
 	}
 	return due
@@ -90,6 +98,7 @@ func (s *Schedules) work(ctx context.Context, sl *slot) {
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
 	sl.running, sl.next, sl.last, sl.failure = false, next, latest(last, sl.last), err
+	s.store.restsUntil = time.Time{}
 	if err == nil {
 		sl.failures = 0
 		return

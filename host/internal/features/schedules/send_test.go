@@ -255,3 +255,14 @@ func TestWhichTimesAreMissed(t *testing.T) {
 		stagetest.Equal(t, "missedUntil() if "+name, e.missedUntil(at(1000)), tc.want)
 	}
 }
+
+func TestSchedulesAreNotSearchedUntilOneIsDue(t *testing.T) {
+	now := time.Now()
+	first, hidden := &slot{next: now.Add(10 * time.Second)}, &slot{next: now}
+	s := &store{slots: map[string]*slot{"first": first, "later": {next: now.Add(time.Hour)}}}
+	stagetest.Equal(t, "takeDue()", s.takeDue(now), nil)
+	s.slots["hidden"] = hidden // only a search can find it
+	stagetest.Equal(t, "takeDue() before the first time", s.takeDue(first.next.Add(-1)), nil)
+	delete(s.slots, "hidden")
+	stagetest.Equal(t, "takeDue() at the first time", s.takeDue(first.next), []*slot{first})
+}

@@ -68,6 +68,8 @@ type store struct {
 	byCustomer map[string]map[string]*entry // those of the slots that belong to plans
 	unreadable map[string]error
 	failure    error // of the last poll
+	// restsUntil is a time before which no slot is due. Each change of a slot's time sets it to zero.
+	restsUntil time.Time
 }
 
 // slot is a schedule as this host knows it. A change makes a new slot.
@@ -136,6 +138,7 @@ func (s *store) take(name string, e *entry) {
 		return
 	}
 	s.slots[name] = &slot{entry: e, next: e.nextLook(time.Now()), last: e.State.Last}
+	s.restsUntil = time.Time{}
 	if e.OfPlan {
 		if s.byCustomer[e.Customer] == nil {
 			s.byCustomer[e.Customer] = map[string]*entry{}

@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
@@ -63,6 +64,9 @@ func (m Modules) AddAll(other Modules) {
 // Meter collects the usage on this host until it is stored. Its methods may be called concurrently.
 type Meter struct {
 	jobs sync.Map // has a *pending for each job that has run
+	// unstored is false if no job has usage, so that an idle host need not go through all jobs. It is set after each addition.
+	unstored atomic.Bool
+	listing  sync.Mutex // held by Jobs, which clears unstored for a moment
 }
 
 type pending struct {
@@ -109,6 +113,9 @@ func (m *Meter) count(a *stage.Attempt) {
 	if a.Input.Journal != nil && decision.Verdict != drivers.Ack {
 		u.Wakes = clock.Later(u.Wakes, time.Now().Add(decision.Delay).UTC())
 	}
+	if !m.unstored.Load() { // a store for each run would make the slots contend
+		m.unstored.Store(true)
+	}
 }
 
 func (m *Meter) of(job string) *pending {
@@ -121,9 +128,15 @@ func (m *Meter) of(job string) *pending {
 
 // Jobs returns the jobs that have usage which is not stored yet.
 func (m *Meter) Jobs() (jobs []string) {
+	m.listing.Lock()
+	defer m.listing.Unlock()
+	if !m.unstored.Swap(false) {
+		return nil
+	}
 	m.jobs.Range(func(job, _ any) bool {
 		if len(m.Peek(job.(string))) > 0 {
 			jobs = append(jobs, job.(string))
+			m.unstored.Store(true)
 		}
 		return true
 	})
@@ -156,4 +169,5 @@ func (m *Meter) GiveBack(job string, taken Modules) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.modules.AddAll(taken)
+	m.unstored.Store(true)
 }
