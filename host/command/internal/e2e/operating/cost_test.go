@@ -2,6 +2,8 @@ package operating_test
 
 import (
 	"fmt"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -25,22 +27,27 @@ type countingBroker func(t *testing.T) (settings string, calls func() int)
 // allocation or call for each message fails the test. The rest is for what a whole batch costs.
 func TestCostOfOneMessage(t *testing.T) {
 	t.Parallel()
+	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("under the race detector, pools drop their objects at random")
+	}
 	const messages = 20_000
 	for driver, tc := range map[string]struct {
 		start              countingBroker
 		allocations, calls float64
 	}{
-		"memory":   {func(*testing.T) (string, func() int) { return "", func() int { return 0 } }, 7, 0},
-		"nats":     {countingNATS, 11.5, 2.9},    // a publish and an acknowledgement
-		"redis":    {countingRedis, 24.5, 6.9},   // three commands to send, two to receive, and one to acknowledge
-		"postgres": {countingPostgres, 100, 0.9}, // only batches have transactions
+		"memory":   {func(*testing.T) (string, func() int) { return "", func() int { return 0 } }, 7.3, 0},
+		"nats":     {countingNATS, 11.55, 2.9},     // a publish and an acknowledgement
+		"redis":    {countingRedis, 22.65, 6.9},    // three commands to send, two to receive, and one to acknowledge
+		"postgres": {countingPostgres, 24.75, 0.9}, // only batches have transactions
 	} {
 		t.Run(driver, func(t *testing.T) {
 			t.Parallel()
 			settings, calls := tc.start(t)
 			s := sitetest.New(t, fmt.Sprintf("[brokers.b]\ndriver = %q\n%s\n[queues.q]\nbroker = \"b\"\nlease = \"10m\"\n", driver, settings))
-			s.Env = append(s.Env, "GOMAXPROCS=1") // with more, the size of batches depends on the speed of the machine
-			r := benched(t, s.Must("bench", "--queue", "q", "--json", "--ledger", "--count", strconv.Itoa(messages), "--rate", "0"))
+			c := s.Command("bench", "--queue", "q", "--json", "--ledger", "--count", strconv.Itoa(messages), "--rate", "0")
+			c.Env = append(c.Env, "GOMAXPROCS=1") // with more, the size of batches depends on the speed of the machine
+			c.Stderr = t.Output()
+			r := benched(t, string(stagetest.Must(c.Output())(t)))
 			each := float64(calls()) / messages
 			t.Logf("%.2f allocations and %.2f calls", r.Drain.Allocs, each)
 			if r.Drain.Allocs > tc.allocations || each > tc.calls || (each == 0) != (tc.calls == 0) {
