@@ -18,7 +18,17 @@ const (
 	censusRest = 50
 	// longestRest bounds that time, and the harm of a host whose clock is ahead.
 	longestRest = time.Hour
+	// trustPerMessage is how long a listing is used again, for each of its messages, while nothing seems to change. So a backlog of
+	// delayed or paused messages costs the broker the same whatever its size.
+	trustPerMessage = time.Second
 )
+
+// listing is what a census has found in the messages of a queue.
+type listing struct {
+	depth int
+	found bytesOf
+	until time.Time // how long it may be used again
+}
 
 // serve measures the brokers and takes the censuses that are due, until ctx ends. It needs the owners of jobs, so it begins
 // when the handlers are loaded.
@@ -84,7 +94,7 @@ func (q *Quota) census(ctx context.Context, c *count) error {
 		})
 	}
 	renewed := began
-	found, err := q.find(ctx, c.queue, before, func() error {
+	found, err := q.find(ctx, c, before, func() error {
 		if time.Since(renewed) < censusEvery/3 {
 			return nil
 		}
@@ -103,8 +113,8 @@ func (q *Quota) census(ctx context.Context, c *count) error {
 }
 
 // find returns the bytes that wait in a queue. counted is what the hosts believe. It calls paged after each page.
-func (q *Quota) find(ctx context.Context, name string, counted bytesOf, paged func() error) (bytesOf, error) {
-	queue, err := q.site.Queue(ctx, name)
+func (q *Quota) find(ctx context.Context, c *count, counted bytesOf, paged func() error) (bytesOf, error) {
+	queue, err := q.site.Queue(ctx, c.queue)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +128,10 @@ func (q *Quota) find(ctx context.Context, name string, counted bytesOf, paged fu
 	if !ok {
 		return withinDepth(counted, counts.Depth, queue.Info().MaxPayload), nil
 	}
-	found, settings := bytesOf{}, q.site.Config().Queues[name]
+	if last := c.listed; last.depth == counts.Depth && maps.Equal(last.found, counted) && time.Now().Before(last.until) {
+		return last.found, nil
+	}
+	found, settings := bytesOf{}, q.site.Config().Queues[c.queue]
 	for _, delayed := range []bool{true, false} { // in this order, a message that becomes due meanwhile is not missed
 		for o := (drivers.ListOptions{Delayed: delayed}); ; {
 			ask, cancel := context.WithTimeout(ctx, censusEvery/3)
@@ -137,6 +150,7 @@ func (q *Quota) find(ctx context.Context, name string, counted bytesOf, paged fu
 			}
 		}
 	}
+	c.listed = listing{counts.Depth, found, time.Now().Add(min(time.Duration(counts.Depth)*trustPerMessage, longestRest))}
 	return found, nil
 }
 

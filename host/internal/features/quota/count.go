@@ -61,6 +61,7 @@ type count struct {
 	shared  bytesOf       // as last seen in the store
 	sending bytesOf       // what the exchange in flight adds to that
 	unsent  bytesOf
+	listed  listing // by this host's last census; only the census uses it
 }
 
 func newCount(queue string, b cas.ReadBucket) *count {

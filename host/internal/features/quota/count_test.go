@@ -263,3 +263,34 @@ func TestCensusOfAQueueThatCannotBeListed(t *testing.T) {
 	f.counts("the counts", a, "map[eve:3]")
 	stagetest.Equal(t, "the count without a bound for payloads", withinDepth(bytesOf{"eve": 1 << 30}, 1, 0), bytesOf{"eve": 1 << 30})
 }
+
+func TestUnchangedBacklogIsListedRarely(t *testing.T) {
+	const backlog = 100
+	inBubble(t, func(t *testing.T, f fleet) {
+		a, queue, pages := f.host("a"), f.Queues["q"], 0
+		delay := func(n int) {
+			for range n {
+				sent := queue.Send(t.Context(), []drivers.Message{{Job: "job", Payload: payload, NotBefore: time.Now().Add(24 * time.Hour)}})
+				stagetest.OK(t, "the send", drivers.FirstError(sent))
+			}
+		}
+		f.Queues["q"] = slowList{Queue: queue, before: func() error { pages++; return nil }}
+		census := func(what string, after time.Duration, lists bool, want string) {
+			t.Helper()
+			pages = 0
+			pass(after)
+			stagetest.OK(t, what, a.census(t.Context(), a.counts["q"]))
+			stagetest.Equal(t, what+" lists the queue", pages > 0, lists)
+			f.counts(what, a, want)
+		}
+		delay(backlog)
+		census("the first census", 0, true, "map[eve:100]")
+		census("a census without a change", censusEvery, false, "map[eve:100]")
+		delay(1)
+		census("a census after a send that no host has counted", censusEvery, true, "map[eve:101]")
+		add(a, unit)
+		census("a census of a wrong count", censusEvery, true, "map[eve:101]")
+		census("a census just before the listing is too old", backlog*trustPerMessage, false, "map[eve:101]")
+		census("the next census", censusEvery, true, "map[eve:101]")
+	})
+}
