@@ -52,8 +52,12 @@ func (m Message) Outgoing(newID string) (Message, error) {
 			return m, fmt.Errorf("%s of %d bytes, at most %d: %w", name.what, len(name.value), MaxName, ErrInvalid)
 		}
 	}
-	h.Set(abi.HeaderID, m.ID)
-	h.Set(abi.HeaderJob, m.Job)
+	if asked.namesItself {
+		h.Del(abi.HeaderID)
+		h.Del(abi.HeaderJob)
+	}
+	names := []string{m.ID, m.Job}
+	h[abi.HeaderID], h[abi.HeaderJob] = names[:1:1], names[1:]
 	if m.Key != "" {
 		h.Set(abi.HeaderKey, m.Key)
 	}
@@ -142,6 +146,7 @@ type steering struct {
 	id, job, key, replyTo string
 	eventID, eventType    string // from CloudEvents, used if id or job is empty
 	priority              string // "" unless it names a level
+	namesItself           bool   // there is a header for the id or the job, perhaps an empty one
 	due                   time.Time
 	attempts, delays      int
 }
@@ -159,9 +164,9 @@ func (h Header) steering() (s steering, err error) {
 		var wrong error
 		switch {
 		case is(name, abi.HeaderID):
-			s.id = h.value(name, values, abi.HeaderID)
+			s.id, s.namesItself = h.value(name, values, abi.HeaderID), true
 		case is(name, abi.HeaderJob):
-			s.job = h.value(name, values, abi.HeaderJob)
+			s.job, s.namesItself = h.value(name, values, abi.HeaderJob), true
 		case is(name, abi.HeaderKey):
 			s.key = h.value(name, values, abi.HeaderKey)
 		case is(name, abi.HeaderReplyTo):

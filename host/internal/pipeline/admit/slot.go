@@ -61,13 +61,17 @@ func (s *Slot) Admit(ctx context.Context, m *Message, h *config.Handler, now tim
 			continue
 		}
 		place, w := rule(ctx, m, now)
-		s.places[i] = place
+		if place != nil {
+			s.places[i] = place
+		}
 		if w != nil {
 			s.release()
 			return s.wait(ctx, m, i, w)
 		}
 	}
-	m.status.Store(nil)
+	if m.status.Load() != nil { // a load is much cheaper than a store
+		m.status.Store(nil)
+	}
 	m.countStart()
 	s.gate = m.gate
 	s.customer = r.fair.begin(m)

@@ -51,7 +51,7 @@ func (b *batcher) close() {
 
 // add queues one settlement, and blocks while the batcher is full. Runs end almost in the order in which their messages were
 // received, so the search for the settlement's position is short.
-func (b *batcher) add(one settlement) {
+func (b *batcher) add(one *settlement) {
 	b.mu.Lock()
 	for len(b.pending) >= settleBacklog {
 		b.room.Wait()
@@ -60,7 +60,11 @@ func (b *batcher) add(one settlement) {
 	for at > 0 && b.pending[at-1].d.number > one.d.number {
 		at--
 	}
-	b.pending = slices.Insert(b.pending, at, one)
+	b.pending = append(b.pending, *one)
+	if later := b.pending[at:]; len(later) > 1 {
+		copy(later[1:], later)
+		later[0] = *one
+	}
 	due := b.due()
 	b.mu.Unlock()
 	if due {

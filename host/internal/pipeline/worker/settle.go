@@ -86,10 +86,10 @@ func newSettler(q drivers.Queue, l *leases, hooks settleHooks) *settler {
 // add queues one settlement. It blocks while too many settlements wait for the broker.
 func (s *settler) add(one settlement) {
 	if one.Verdict == drivers.Ack {
-		s.acks.add(one)
+		s.acks.add(&one)
 		return
 	}
-	s.others.add(one)
+	s.others.add(&one)
 }
 
 // addInOrder queues a settlement that must not overtake earlier ones. It never waits.
