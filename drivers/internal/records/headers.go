@@ -47,6 +47,11 @@ func first(h drivers.Header, names ...string) string {
 func Steer(d *drivers.Delivery, id string) (notBefore time.Time) {
 	ownJob, ownID := d.Job != "", d.ID != ""
 	notBefore = d.Steer()
+	if ownJob && ownID && len(d.Headers) == 0 { // no other spelling can be there
+		values := []string{d.Job, d.ID}
+		d.Headers[abi.HeaderJob], d.Headers[abi.HeaderID] = values[:1:1], values[1:]
+		return notBefore
+	}
 	if ownJob {
 		d.Headers.Set(abi.HeaderJob, d.Job)
 	}

@@ -9,27 +9,29 @@ local owner, request, most, lease = ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]
 local room, again = tonumber(ARGV[6]), ARGV[7] == '1'
 local token = owner .. ':' .. ARGV[3]
 local record = prefix .. ':r:' .. owner
-local handed, leases, seen, answer = {}, {}, {}, {now, 0, 0}
+local handed, count, leases, seen, answer = {}, 0, {}, {}, {now, 0, 0}
+local call, try, leaseLength = redis.call, redis.pcall, ARGV[5]
 -- Redis formats each number that a command gets, and searches each list of the answer for a
 -- type. Both are slow, so the work for one message uses texts, and adds no list.
 local leaseEnd = string.format('%.0f', now + lease + 1)
 
 local function hand(id, key, f, first)
-  local n = (tonumber(f[1]) or 0) + (first and 1 or 0)
+  local n = (f[1] and tonumber(f[1]) or 0) + (first and 1 or 0)
   local at = f[6]
   if not at then
     at = now
     redis.call('HSET', key, 'at', at)
   end
   if first then
-    redis.call('HSET', key, 'lease', token, 'ms', ARGV[5], 'n', n == 1 and '1' or n)
+    call('HSET', key, 'lease', token, 'ms', leaseLength, 'n', n == 1 and '1' or n)
   end
   local counts = 1
   if f[1] then
     counts = {n, unpack(redis.call('HMGET', key, 'stalls', 'noticed', 'carry', 'state'))}
   end
-  local i = #handed
-  handed[i + 1], seen[id] = id, true
+  local i = count
+  count = count + 1
+  handed[count], seen[id] = id, true
   leases[2 * i + 1], leases[2 * i + 2] = leaseEnd, id
   i = 3 + 7 * i
   answer[i + 1] = id
@@ -43,7 +45,7 @@ end
 
 -- A key of another type is not a message. A producer's mistake must not stop the script half-way.
 local function read(key)
-  return redis.pcall('HMGET', key, 'n', 'payload', 'headers', 'job', 'id', 'at')
+  return try('HMGET', key, 'n', 'payload', 'headers', 'job', 'id', 'at')
 end
 
 -- Only a message that was delivered before can have a lease.
@@ -106,8 +108,8 @@ local function pop(n)
 end
 
 local missing, bytes, full = 0, 0, false
-while #handed < most and not full do
-  local ids = pop(math.min(most - #handed, 64))
+while count < most and not full do
+  local ids = pop(math.min(most - count, 64))
   if not ids then break end
   for i, id in ipairs(ids) do
     if full then
@@ -130,14 +132,14 @@ end
 
 if ahead then writeTurns(ahead) end
 
-if #handed > 0 or again then
+if count > 0 or again then
   if #leases > 0 then redis.call('ZADD', leased, unpack(leases)) end
   redis.call('SET', record, cmsgpack.pack({request, unpack(handed)}), 'PX', lease + 60000)
 end
-if due + #expired > (ARGV[8] and 0 or #handed) then wake() end
+if due + #expired > (ARGV[8] and 0 or count) then wake() end
 
 local next = 0
-if #handed < most then
+if count < most then
   for _, set in ipairs({delayed, leased}) do
     local first = redis.call('ZRANGE', set, 0, 0, 'WITHSCORES')
     if first[2] then
