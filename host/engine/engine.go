@@ -37,6 +37,7 @@ type Engine struct {
 	gate      *memoryGate
 	bases     bases
 	cores     memo.Map[[sha256.Size]byte, [sha256.Size]byte] // the digest of a file's core, by that of the file
+	coreSums  memo.Sums
 	sampler   profile.Sampler
 	profiles  bool // Options.Profile
 	scheduler cpu.Scheduler

@@ -82,7 +82,7 @@ func (e *Engine) splitKnown(wasm []byte, digest [sha256.Size]byte) (file, error)
 	}
 	var seen bool
 	if f.coreDigest, seen = e.cores.Get(digest); !seen {
-		f.coreDigest = sha256.Sum256(m.Core)
+		f.coreDigest = e.coreSums.Of(m.Core)
 		e.cores.Set(digest, f.coreDigest)
 	}
 	return f, nil

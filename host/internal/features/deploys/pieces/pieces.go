@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/memo"
 )
 
 // MaxContent is the size of the largest content, in bytes.
@@ -42,11 +43,14 @@ type Content struct {
 	pieces [][]byte
 }
 
+// sums has the digests of recent pieces. The modules of scripts share most of theirs.
+var sums memo.Sums
+
 // Cut cuts bytes into pieces. The result refers to the bytes.
 func Cut(content []byte) Content {
 	c := Content{pieces: cut(content)}
 	for _, piece := range c.pieces {
-		sum := sha256.Sum256(piece)
+		sum := sums.Of(piece)
 		c.list = append(c.list, sum[:]...)
 	}
 	c.ID = keyOf(c.list)
