@@ -63,7 +63,7 @@ func TestReleaseTable(t *testing.T) {
 	if old.host.binary = os.Getenv(releasedVariable); old.host.binary == "" {
 		t.Skip("it needs " + releasedVariable + ": .make/bench runs this")
 	}
-	old.round, now.round = 100, 100
+	old.round, now.round = 400, 400 // their backlogs must last even if one version is much faster
 	r := &releaseTable{hosts: [2]*measuredHost{old.host, now.host}}
 	r.line("\nMeasured on %s\n", machineLine(now.host.bench(100, "--broker", "memory", "--rate", "0"), "medians of 3 to 5 rounds"))
 	r.table("CPU time, unless the row says otherwise", "last release", "guesthand", "ratio", "noise")
@@ -98,6 +98,7 @@ func TestReleaseTable(t *testing.T) {
 
 // jobSideBySide returns the milliseconds for each message on two hosts that work at the same time.
 func jobSideBySide(t *testing.T, job raceJob, races [2]*race) (rounds []pair) {
+	const inRound = 100
 	var workers [2]*raceWorker
 	var mails [2]*mailService
 	commands := [2]*exec.Cmd{races[0].guesthand(t, races[0].folder(t), job, "fresh"), races[1].guesthand(t, races[1].folder(t), job, "fresh")}
@@ -106,18 +107,18 @@ func jobSideBySide(t *testing.T, job raceJob, races [2]*race) (rounds []pair) {
 		workers[i] = startRaceWorker(t, commands[i])
 	}
 	progress := func(more int) (cpu, done [2]float64) {
+		goals := [2]int{len(mails[0].arrived()) + more, len(mails[1].arrived()) + more}
 		for i, w := range workers {
-			goal := len(mails[i].arrived()) + more
-			w.await("more mails", func() bool { return len(mails[i].arrived()) >= goal })
+			w.await("more mails", func() bool { return len(mails[i].arrived()) >= goals[i] })
 		}
 		for i, w := range workers {
 			cpu[i], done[i] = w.cpu(), float64(len(mails[i].arrived()))
 		}
 		return cpu, done
 	}
-	cpuBefore, before := progress(races[0].round)
+	cpuBefore, before := progress(inRound)
 	for range 3 {
-		cpu, done := progress(races[0].round)
+		cpu, done := progress(inRound)
 		var ms pair
 		for i := range ms {
 			ms[i] = 1000 * (cpu[i] - cpuBefore[i]) / (done[i] - before[i])

@@ -19,6 +19,9 @@ func TestHandlerDoesNotSeeTheTicket(t *testing.T) {
 	for _, keeps := range []stage.Stage{kept.Stage(nil), kept.Stage(func(string) *kept.Store { return nil })} {
 		sent := drivers.Header{abi.HeaderTicket: {"t"}, "A": {"b"}}
 		a := &stage.Attempt{Input: engine.Input{Headers: sent}, Queue: &stage.Queue{}}
+		for want, headers := range []drivers.Header{{"A": {"b"}}, sent} {
+			stagetest.Equal(t, "the need of the stage", stagetest.Needed(&stage.Attempt{Delivery: &drivers.Delivery{Headers: headers}}, keeps), want)
+		}
 		stagetest.GoesOn(t, "BeforeRun()", keeps.BeforeRun(t.Context(), a))
 		stagetest.Equal(t, "the handler's headers", a.Input.Headers, drivers.Header{"A": {"b"}})
 		stagetest.Equal(t, "the message's ticket", sent[abi.HeaderTicket], []string{"t"})

@@ -323,3 +323,14 @@ func TestWhatOtherStagesLearn(t *testing.T) {
 	r.stage.AfterRun(a)
 	stagetest.Equal(t, "which messages are claimed", []bool{sent[0].Claimed, sent[1].Claimed}, []bool{false, true})
 }
+
+func TestWhoNeedsTheStage(t *testing.T) {
+	r := newRig(t)
+	stagetest.Equal(t, "a handler that may send", stagetest.Needed(r.Attempt(drivers.Delivery{}), r.stage), 1)
+	for header, want := range map[string]int{abi.HeaderParent: 0, abi.HeaderCohort: 1, abi.HeaderCohortMember: 1, abi.HeaderCohortEnd: 1} {
+		a := r.Attempt(drivers.Delivery{Headers: drivers.Header{header: {"x"}}})
+		a.Handler = new(*a.Handler)
+		a.Handler.Send = nil
+		stagetest.Equal(t, "a message with "+header, stagetest.Needed(a, r.stage), want)
+	}
+}

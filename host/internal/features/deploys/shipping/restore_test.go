@@ -87,6 +87,7 @@ func TestNameOfARemovedHandler(t *testing.T) {
 	sentAt := func(at time.Time) *stage.Answer {
 		attempt := site.Attempt(drivers.Delivery{Job: "job", EnqueuedAt: at})
 		attempt.Handler = new(a.Plugins.Handlers()["job"])
+		stagetest.Equal(t, "the need of the stage", stagetest.Needed(attempt, a.Owners.Stage()) == 1, attempt.Handler.Plan != "")
 		return a.Owners.Stage().BeforeAdmission(t.Context(), attempt)
 	}
 	early := time.Now().Add(-time.Minute)

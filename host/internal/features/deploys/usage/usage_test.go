@@ -35,6 +35,15 @@ func TestMeter(t *testing.T) {
 	stagetest.Between(t, "the time until the durable message wakes", time.Until(u.Wakes), 50*time.Minute, time.Hour)
 }
 
+func TestMeterTellsModulesApart(t *testing.T) {
+	site, m := stagetest.New(t, "", ""), &usage.Meter{}
+	a := site.Attempt(drivers.Delivery{})
+	for _, a.Digest = range []string{"old", "new", "old", "old"} {
+		usage.Stage(m).Settled(stagetest.Ran(a, engine.Result{End: abi.End{Cause: abi.Interrupted}}))
+	}
+	stagetest.Equal(t, "Take()", m.Take("job"), usage.Modules{"old": {Runs: 3}, "new": {Runs: 1}})
+}
+
 func TestSlow(t *testing.T) {
 	site, m := stagetest.New(t, "", ""), &usage.Meter{}
 	a := site.Attempt(drivers.Delivery{})

@@ -290,3 +290,15 @@ func Described(s stage.Stage, a *stage.Attempt, row ledger.Row) ledger.Row {
 	s.Describe(a, &row)
 	return row
 }
+
+// Needed returns how many of the stages an attempt does not skip.
+func Needed(a *stage.Attempt, stages ...stage.Stage) (n int) {
+	stage.List(stages).Select(a)
+	stage.List(stages).Use(a)
+	for i := range stages {
+		if !a.Skips(i) {
+			n++
+		}
+	}
+	return n
+}
