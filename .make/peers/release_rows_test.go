@@ -1,6 +1,7 @@
 package peers_test
 
 import (
+	"encoding/base64"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -80,7 +81,7 @@ func (r *releaseTable) checks(t *testing.T) {
 
 // idleHosts measures hosts whose customers each have a deployed handler and a daily schedule, and have had a message in a fair queue.
 func (r *releaseTable) idleHosts(t *testing.T) {
-	const settling, period = 45 * time.Second, 10 * time.Second
+	const settling, period = 150 * time.Second, 10 * time.Second
 	customers := scaled(2000)
 	var servers [2]*redis.Client
 	var running [2]*dense
@@ -94,7 +95,9 @@ func (r *releaseTable) idleHosts(t *testing.T) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	time.Sleep(settling) // the hosts store what the messages have used, and unload the handlers
+	idleAt := time.Now().Add(settling) // the hosts store the counts of each handler's run
+	t.Parallel()                       // meanwhile the other rows are measured
+	time.Sleep(time.Until(idleAt))
 	var cpu, commands []pair
 	for range 3 {
 		var share, rate pair
@@ -122,13 +125,14 @@ func startWithCustomers(t *testing.T, host *measuredHost, url string, customers 
 	d := site.start()
 	d.await("its API", func() bool { _, err := d.request("/healthz", ""); return err == nil })
 	site.deploy(customers, func(int) []byte { return module }, func(i int) string { return "plan=basic&customer=" + scriptName(i) })
+	payload := base64.StdEncoding.EncodeToString([]byte(densityOrder))
 	hour := (time.Now().UTC().Hour() + 12) % 24
-	for i := range customers {
+	for i := 0; i < customers && !t.Failed(); i++ {
 		name := scriptName(i)
 		site.call(http.MethodPut, "/v1/schedules/"+name, "application/json",
 			fmt.Appendf(nil, `{"cron": "%d %d * * *", "queue": "q", "job": %q}`, i%60, hour, name))
 		site.call(http.MethodPost, "/v1/queues/q/messages", "application/json",
-			fmt.Appendf(nil, `{"messages": [{"job": %q, "payload": %s, "headers": {"Customer": [%[1]q]}}]}`, name, densityOrder))
+			fmt.Appendf(nil, `{"messages": [{"job": %q, "payload_base64": %q, "headers": {"Customer": [%[1]q]}}]}`, name, payload))
 	}
 	d.await("a run for each customer", func() bool { return t.Failed() || successesOf(d) >= customers })
 	return d

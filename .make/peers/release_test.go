@@ -75,6 +75,7 @@ func TestReleaseTable(t *testing.T) {
 			now.rows++
 		})
 	}
+	part("idle", r.idleHosts)
 	part("nats", func(t *testing.T) { r.drains("NATS", "nats", natstest.Start(t).URL) })
 	part("redis", func(t *testing.T) { r.drains("Redis", "redis", redistest.Start(t).URL) })
 	part("postgres", func(t *testing.T) { r.drains("PostgreSQL", "postgres", pgtest.Start(t).URL) })
@@ -92,8 +93,7 @@ func TestReleaseTable(t *testing.T) {
 			r.row("a message for an idle handler in "+language.name, "ms", messagesSideBySide(t, r.hosts, true, language.modules))
 		})
 	}
-	part("idle", r.idleHosts)
-	now.publish(t, &r.page, parts, releaseBegin, releaseEnd)
+	t.Cleanup(func() { now.publish(t, &r.page, parts, releaseBegin, releaseEnd) }) // after the parallel part
 }
 
 // jobSideBySide returns the milliseconds for each message on two hosts that work at the same time.
@@ -178,10 +178,10 @@ func (h smallHandler) modules(t *testing.T, host *measuredHost) [][]byte {
 // messagesSideBySide returns the milliseconds for a message on two hosts that keep one handler loaded, and take turns. If idle is
 // false, each message is for a handler whose file is new.
 func messagesSideBySide(t *testing.T, hosts [2]*measuredHost, idle bool, modules func(*testing.T, *measuredHost) [][]byte) []pair {
-	const inRound, messages = 4, 16 // a round has one script with each set of packages
+	const inRound = 12 // each set of packages comes equally often
 	handlers := 2
 	if idle {
-		handlers = messages
+		handlers = inRound
 	}
 	var running [2]*dense
 	var add [2]func(i int)
@@ -199,14 +199,16 @@ func messagesSideBySide(t *testing.T, hosts [2]*measuredHost, idle bool, modules
 		running[n].untilAnswer(0)
 		running[n].awaitChecks(handlers)
 	}
-	running[1].rest() // meanwhile the handlers become idle
-	rounds := make([]pair, messages/inRound)
-	for m := range messages {
+	rounds := make([]pair, 3)
+	for m := range len(rounds) * inRound {
+		if m == 0 || (idle && m%inRound == 0) {
+			running[1].rest() // meanwhile the handlers become idle
+		}
+		i := handlers + m
+		if idle {
+			i = m % inRound
+		}
 		for n, d := range running {
-			i := m
-			if !idle {
-				i = handlers + m
-			}
 			rounds[m/inRound][n] += 1000.0 / inRound * d.cpuOf(func() {
 				if !idle {
 					add[n](i)

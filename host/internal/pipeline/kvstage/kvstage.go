@@ -13,10 +13,10 @@ import (
 	"github.com/guesthand/guesthand/host/logkey"
 )
 
-// Stage returns the feature's stage. It must be the last one, because earlier stages can still change the verdict.
+// Stage returns the feature's stage. It must be the last one, because earlier stages can still change the verdict. Every
+// message passes it, because a program with its own worker may give a bucket to a handler without the setting kv.
 func Stage() stage.Stage {
 	return stage.Stage{
-		Uses: func(a *stage.Attempt) bool { return a.Handler.KV != nil },
 		BeforeRun: func(_ context.Context, a *stage.Attempt) *stage.Answer {
 			if a.Input.Bucket != nil {
 				a.Input.Bucket = &Bucket{Bucket: a.Input.Bucket}

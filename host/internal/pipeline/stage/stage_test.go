@@ -64,9 +64,9 @@ func TestOrderOfCalls(t *testing.T) {
 	list := stage.List{named("a", nil), {}, named("b", nil)}
 	list.Wrap(func(*stage.Attempt, *plugindir.Plugin) { calls = append(calls, "run") })(nil, nil)
 	expect("Wrap", "a", "b", "run")
-	list.AfterRun(nil)
+	list.AfterRun(&stage.Attempt{})
 	expect("AfterRun", "a", "b")
-	list.Settled(nil)
+	list.Settled(&stage.Attempt{})
 	expect("Settled", "a", "b")
 	stagetest.OK(t, "Publish", list.Publish(t.Context(), nil))
 	expect("Publish", "b", "a")

@@ -17,13 +17,12 @@ import (
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 func TestEachSettingBringsOneStage(t *testing.T) {
-	const always = 3 // follow-up messages, Celery's revocations, and records
+	const always = 4 // follow-up messages, Celery's revocations, records, and stored values
 	site := stagetest.New(t, "", "")
 	stages := builtin.New(builtin.Stores{Celery: celeryresults.New(nil), Merges: func(string) *merge.Store { return nil }}).With()
 	stagetest.Equal(t, "the stages of an ordinary message", stagetest.Needed(site.Attempt(drivers.Delivery{}), stages...), always)
 	for setting, set := range map[string]func(*stage.Attempt){
 		"durable":  func(a *stage.Attempt) { a.Handler.Durable = &config.Durable{} },
-		"kv":       func(a *stage.Attempt) { a.Handler.KV = &config.KV{} },
 		"unique":   func(a *stage.Attempt) { a.Handler.Unique = &config.Merge{} },
 		"debounce": func(a *stage.Attempt) { a.Handler.Debounce = &config.Merge{} },
 		"sql":      func(a *stage.Attempt) { stagetest.Grant(a.Handler, "main") },
