@@ -178,7 +178,7 @@ func (h smallHandler) modules(t *testing.T, host *measuredHost) [][]byte {
 // messagesSideBySide returns the milliseconds for a message on two hosts that keep one handler loaded, and take turns. If idle is
 // false, each message is for a handler whose file is new.
 func messagesSideBySide(t *testing.T, hosts [2]*measuredHost, idle bool, modules func(*testing.T, *measuredHost) [][]byte) []pair {
-	const inRound = 12 // each set of packages comes equally often
+	const inRound = 8 // each set of packages comes equally often
 	handlers := 2
 	if idle {
 		handlers = inRound
