@@ -45,7 +45,7 @@ func (m metered) raw(args ...any) { m.t.Helper(); m.check(m.rdb.Do(m.t.Context()
 
 var commandCalls = regexp.MustCompile(`cmdstat_([a-z]+)[^:]*:calls=(\d+)`)
 
-// calls returns how often the server has run each command, without those that only keep connections open.
+// calls returns how often the server has run each command, without the commands that only keep connections open.
 func (m metered) calls() map[string]int {
 	m.t.Helper()
 	text, err := m.rdb.Info(m.t.Context(), "commandstats").Result()

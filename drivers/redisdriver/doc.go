@@ -25,7 +25,7 @@
 // Lua scripts do all the work in batches, by the server's clock. The script that hands out
 // messages first puts back messages that are due, and messages whose lease has ended, which
 // counts as a stall. Waiting workers are woken by a published message. Without one they ask every
-// second, mostly with plain commands that only tell whether the script has anything to do.
+// second, mostly with plain commands that only show whether the script has anything to do.
 //
 // A request for messages has a number. If its answer is lost, the driver repeats it with the same
 // number and gets the same messages. A lease is named after the opened queue and that number, and

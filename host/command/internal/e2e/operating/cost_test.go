@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/redis/go-redis/v9"
@@ -31,14 +32,16 @@ func TestCostOfOneMessage(t *testing.T) {
 		t.Skip("under the race detector, pools drop their objects at random")
 	}
 	const messages = 20_000
+	// A slow machine gives timers more turns. Most of this allowance is for Redis's search for orphans, and the ledger's writes.
+	const allocationsASecond, callsASecond = 6000, 5000
 	for driver, tc := range map[string]struct {
 		start              countingBroker
 		allocations, calls float64
 	}{
-		"memory":   {func(*testing.T) (string, func() int) { return "", func() int { return 0 } }, 7.3, 0},
-		"nats":     {countingNATS, 11.55, 2.9},     // a publish and an acknowledgement
-		"redis":    {countingRedis, 22.65, 6.9},    // three commands to send, two to receive, and one to acknowledge
-		"postgres": {countingPostgres, 24.75, 0.9}, // only batches have transactions
+		"memory":   {func(*testing.T) (string, func() int) { return "", func() int { return 0 } }, 7.1, 0},
+		"nats":     {countingNATS, 11.3, 2.1},     // a publish and an acknowledgement
+		"redis":    {countingRedis, 21.4, 6.5},    // three commands to send, two to receive, and one to acknowledge
+		"postgres": {countingPostgres, 23.5, 0.4}, // only batches have transactions
 	} {
 		t.Run(driver, func(t *testing.T) {
 			t.Parallel()
@@ -47,11 +50,14 @@ func TestCostOfOneMessage(t *testing.T) {
 			c := s.Command("bench", "--queue", "q", "--json", "--ledger", "--count", strconv.Itoa(messages), "--rate", "0")
 			c.Env = append(c.Env, "GOMAXPROCS=1") // with more, the size of batches depends on the speed of the machine
 			c.Stderr = t.Output()
+			began := time.Now()
 			r := benched(t, string(stagetest.Must(c.Output())(t)))
-			each := float64(calls()) / messages
-			t.Logf("%.2f allocations and %.2f calls", r.Drain.Allocs, each)
-			if r.Drain.Allocs > tc.allocations || each > tc.calls || (each == 0) != (tc.calls == 0) {
-				t.Errorf("a message may take %v allocations and %v calls", tc.allocations, tc.calls)
+			took, each := time.Since(began).Seconds(), float64(calls())/messages
+			mostAllocations := tc.allocations + allocationsASecond*r.Drain.Seconds/messages
+			mostCalls := tc.calls + callsASecond*took/messages
+			t.Logf("%.2f of %.2f allocations, and %.2f of %.2f calls", r.Drain.Allocs, mostAllocations, each, mostCalls)
+			if r.Drain.Allocs > mostAllocations || each > mostCalls || (each == 0) != (tc.calls == 0) {
+				t.Error("a message costs more than it may, or its calls were not counted")
 			}
 		})
 	}
