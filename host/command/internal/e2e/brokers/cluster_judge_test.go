@@ -3,7 +3,6 @@ package brokers_test
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -43,7 +42,7 @@ type clusterOutage struct {
 	from, to time.Time
 }
 
-func newWitness(t *testing.T, address string) *witness {
+func newWitness(t *testing.T) *witness {
 	w := &witness{t: t, began: time.Now(), sent: map[string]string{}, ended: map[string]bool{}, wrong: map[string]bool{}}
 	report := http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -62,12 +61,7 @@ func newWitness(t *testing.T, address string) *witness {
 		}
 		out.WriteHeader(http.StatusNoContent)
 	})
-	l, err := net.Listen("tcp", address+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.Server = &httptest.Server{Listener: l, Config: &http.Server{Handler: report}}
-	w.Start()
+	w.Server = httptest.NewServer(report)
 	t.Cleanup(w.Close)
 	return w
 }

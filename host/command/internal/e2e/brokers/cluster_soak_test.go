@@ -42,7 +42,7 @@ lease = "10s"
 retry = { max_attempts = %d, base = "200ms", max = "2s" }
 [handlers.witness]
 config = { url = %[3]q }
-http = { allow = [%[3]q], allow_private = [%[4]q] }
+http = { allow = [%[3]q], allow_private = ["127.0.0.1"] }
 [admin]
 listen = "none"
 `
@@ -51,7 +51,6 @@ listen = "none"
 type clusterSoak struct {
 	t     *testing.T
 	span  time.Duration // of the faults
-	here  string        // the address at which hosts reach the test
 	wasm  []byte
 	hosts []*clusterHost
 	queue drivers.Queue    // sends, counts and reads dead letters
@@ -65,7 +64,7 @@ type clusterSoak struct {
 //
 //	make soak-cluster T=30m
 func TestClusterSoak(t *testing.T) {
-	s := newClusterSoak(t, "127.0.0.1")
+	s := newClusterSoak(t)
 	c := natstest.StartCluster(t, 3)
 	defer keepStores(t, c)
 	var urls []string
@@ -90,9 +89,9 @@ func soakSpan(t *testing.T) time.Duration {
 	return span
 }
 
-func newClusterSoak(t *testing.T, here string) *clusterSoak {
-	return &clusterSoak{t: t, span: soakSpan(t), here: here, wasm: sitetest.BuildGuest(t, "witness"), await: func(testing.TB) {},
-		witness: newWitness(t, here), stop: make(chan struct{})}
+func newClusterSoak(t *testing.T) *clusterSoak {
+	return &clusterSoak{t: t, span: soakSpan(t), wasm: sitetest.BuildGuest(t, "witness"), await: func(testing.TB) {},
+		witness: newWitness(t), stop: make(chan struct{})}
 }
 
 // soak sends messages and causes faults, one from each list at a time. When everything is well again, it sends some
@@ -159,7 +158,7 @@ func (s *clusterSoak) must(err error) {
 
 // addHost prepares a host with these settings of its broker.
 func (s *clusterSoak) addHost(broker string) *clusterHost {
-	h := &clusterHost{Site: sitetest.New(s.t, fmt.Sprintf(clusterConfig, broker, clusterAttempts, s.URL, s.here))}
+	h := &clusterHost{Site: sitetest.New(s.t, fmt.Sprintf(clusterConfig, broker, clusterAttempts, s.URL))}
 	h.ExpectOutage()
 	h.Restless("a failover may repeat or lose a settlement", resttest.Unfinished, resttest.Trees)
 	h.ExpectError("the broker has lost data") // a failover may lose the last writes

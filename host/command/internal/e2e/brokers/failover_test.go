@@ -19,7 +19,7 @@ import (
 //	make soak-failover T=5m
 
 func TestFailoverSoakPostgres(t *testing.T) {
-	s := newClusterSoak(t, "127.0.0.1")
+	s := newClusterSoak(t)
 	primary, standby, url := pgtest.StartPair(t)
 	s.startHosts(fmt.Sprintf("driver = \"postgres\"\nurl = %q", url))
 	failOver := func() {
@@ -42,7 +42,7 @@ func TestFailoverSoakPostgres(t *testing.T) {
 }
 
 func TestFailoverSoakRedis(t *testing.T) {
-	s := newClusterSoak(t, "127.0.0.1")
+	s := newClusterSoak(t)
 	g := redistest.StartGroup(t, 5*time.Second) // replacing a primary that is only slow can lose messages
 	s.startHosts(fmt.Sprintf("driver = \"redis\"\nurl = \"redis://%s/0\"\nsentinels = [\"%s\"]",
 		redistest.GroupName, strings.Join(g.Addrs(), `", "`)))
@@ -66,7 +66,7 @@ func TestFailoverSoakRedis(t *testing.T) {
 }
 
 func TestFailoverSoakRabbitMQ(t *testing.T) {
-	s := newClusterSoak(t, "127.0.0.1")
+	s := newClusterSoak(t)
 	c := rabbittest.StartCluster(t, rabbittest.Options{Erlang: "-rabbit dead_letter_worker_publisher_confirm_timeout 10000"})
 	s.startHosts(fmt.Sprintf("driver = \"rabbitmq\"\nurl = %q", c.URL()))
 	leader := func(fail func(*rabbittest.Node) error) func(*rand.Rand) {

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -22,19 +24,19 @@ import (
 // network namespace and disk. Then the test also cuts the network and the power.
 func TestTrioSoak(t *testing.T) {
 	soakSpan(t)
-	net, err := newNetwork(t)
-	here, peers := "127.0.0.1", sitetest.TrioPeers(t)
+	lan, err := newNetwork(t)
+	peers := sitetest.TrioPeers(t)
 	if err == nil {
-		here, peers = net.address(outside), []string{net.address(0) + ":6222", net.address(1) + ":6222", net.address(2) + ":6222"}
+		peers = []string{lan.address(0) + ":6222", lan.address(1) + ":6222", lan.address(2) + ":6222"}
 	}
-	s := newClusterSoak(t, here)
+	s := newClusterSoak(t)
 	s.await = func(testing.TB) { s.hosts[0].Must("cluster", "status", "--wait", "10m") }
 	for i := range peers {
 		s.addHost(sitetest.TrioBroker(peers, i)).Write("cluster.key", sitetest.TrioSecret+"\n")
 	}
 	faults := append(s.hostFaults(), s.lostDisk(peers))
 	if err == nil {
-		faults = append(faults, s.partition(net))
+		faults = append(faults, s.partition(lan))
 	} else {
 		t.Logf("SKIPPED: partitions, because they need network namespaces: %v", err)
 	}
@@ -66,6 +68,19 @@ func (s *clusterSoak) lostDisk(peers []string) clusterFault {
 func (s *clusterSoak) partition(n network) clusterFault {
 	for i, h := range s.hosts {
 		h.through = []string{"nsenter", "--net=/var/run/netns/" + n.name(i)} // "ip netns exec" would keep the disks mounted
+		// Handlers may only dial loopback, and each namespace has its own.
+		l, err := listenIn(n.name(i), s.Listener.Addr().String())
+		s.must(err)
+		var serving sync.WaitGroup
+		serving.Go(func() {
+			if err := s.witness.Config.Serve(l); !errors.Is(err, net.ErrClosed) {
+				s.t.Errorf("the witness in %s: %v", n.name(i), err)
+			}
+		})
+		s.t.Cleanup(func() {
+			s.must(l.Close())
+			serving.Wait()
+		})
 	}
 	return clusterFault{"a host is cut off from the others", func(r *rand.Rand) {
 		i := r.IntN(3)
