@@ -27,6 +27,3 @@ var clockStart = time.Now()
 
 // nanotime returns the host's monotonic clock, in ns. It is never 0, because Go guests treat 0 as a broken clock.
 func nanotime() int64 { return int64(time.Since(clockStart)) + 1 }
-
-// nanotimeAt is nanotime for a caller that has just read the clock.
-func nanotimeAt(now time.Time) int64 { return int64(now.Sub(clockStart)) + 1 }

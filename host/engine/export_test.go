@@ -203,5 +203,5 @@ func MeterOnly(m *Module, c *Call) {
 	p := &c.run.ownProcessor
 	m.engine.scheduler.NoteRun(m.cfg.Job, began)
 	p.begin(m, began)
-	p.end(true, clock.now())
+	p.end(true)
 }

@@ -101,15 +101,15 @@ func (p *pool) takeLocked() *instance {
 // leave ends a user's registration. It keeps the instance if another message may use it, and closes it otherwise. inst may
 // be nil. The user counts until the instance is closed, because closing needs the image, which release frees.
 func (p *pool) leave(inst *instance, keep bool) {
-	p.leaveRecycled(inst, inst != nil && inst.lifecycle.Recycle(keep), nanotime())
+	p.leaveRecycled(inst, inst != nil && inst.lifecycle.Recycle(keep))
 }
 
-// leaveRecycled is leave for a caller that has already recycled the instance, and has read the nanotime.
-func (p *pool) leaveRecycled(inst *instance, keep bool, now int64) {
+// leaveRecycled is leave for a caller that has already recycled the instance.
+func (p *pool) leaveRecycled(inst *instance, keep bool) {
 	p.mu.Lock()
 	needed := !p.closed || p.booked > len(p.idle)
 	if keep && needed && !p.images.isStandby(inst.snapshot) {
-		p.putLocked(inst, now)
+		p.putLocked(inst)
 	} else if inst != nil {
 		p.mu.Unlock()
 		inst.lifecycle.Close()
@@ -129,8 +129,8 @@ func (p *pool) leaveRecycled(inst *instance, keep bool, now int64) {
 	}
 }
 
-func (p *pool) putLocked(inst *instance, now int64) {
-	inst.idleSince = now
+func (p *pool) putLocked(inst *instance) {
+	inst.idleSince = nanotime()
 	p.idle = append(p.idle, inst)
 	if p.trimmer == nil && !p.closed {
 		p.trimmer = time.AfterFunc(idleTime, p.trim)

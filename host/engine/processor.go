@@ -38,9 +38,9 @@ func (p *processor) begin(m *Module, now time.Time) {
 }
 
 // end returns the processor time that take has not returned. returned is true if the guest has ended by itself.
-func (p *processor) end(returned bool, now time.Time) time.Duration {
+func (p *processor) end(returned bool) time.Duration {
 	if p.meter.Running() {
-		p.meter.Stop(now)
+		p.meter.Stop(clock.now())
 	}
 	p.collect()
 	p.leaveTurns(returned)
@@ -167,7 +167,7 @@ func (m *Module) measureStart(ctx context.Context, start func(context.Context) e
 	p := new(processor)
 	p.begin(m, clock.now())
 	defer func() {
-		used := p.end(err == nil, clock.now())
+		used := p.end(err == nil)
 		m.startCPU.Add(int64(used))
 		m.reportCPU(used)
 	}()

@@ -43,13 +43,12 @@ func (m *Module) Run(c *Call) (r Result) {
 			c.finish()
 		}
 		keep = inst != nil && inst.lifecycle.Recycle(keep)
-		ended := clock.now()
-		r.CPU = c.run.processor.end(r.End.Cause == abi.Returned, ended)
+		r.CPU = c.run.processor.end(r.End.Cause == abi.Returned)
 		if probe != nil {
 			inst.probe = nil
 			m.firstUse.add(probe, &r)
 		}
-		m.pool.leaveRecycled(inst, keep, nanotimeAt(ended))
+		m.pool.leaveRecycled(inst, keep)
 		if m.kind.Background {
 			m.line.leave()
 		}

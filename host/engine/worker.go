@@ -288,7 +288,7 @@ func (w *worker) runWithoutMessage(p phase, deadline time.Time) {
 	}
 	defer w.recoverBug()
 	w.own.run.processor.begin(w.m, clock.now())
-	defer func() { w.m.reportCPU(w.own.run.processor.end(!w.dead, clock.now())) }()
+	defer func() { w.m.reportCPU(w.own.run.processor.end(!w.dead)) }()
 	w.enter(p)
 	w.own.stop.MoveDeadline(deadline)
 	err := w.callGuest()
