@@ -162,5 +162,5 @@ func useSamples(ctx context.Context, m *Module) error {
 }
 
 func warnOfCold(m *Module, why string) {
-	m.report.warn("messages get no warm image, see docs/handlers/warm-images.md", logkey.Reason, why)
+	m.report.warn("messages get no warm image, see docs/handlers/instances.md#warm-images", logkey.Reason, why)
 }

@@ -97,7 +97,7 @@ func TestWarmUpLeavesTheColdImage(t *testing.T) {
 	durable.Durable = true
 	for want, cfg := range map[string]Config{"the samples would bring": secret, "the runs of a handler with durable": durable} {
 		r := warmingRig(t, cfg, "a", "b").started()
-		r.wantLog("messages get no warm image, see docs/handlers/warm-images.md job=rig reason=" + want)
+		r.wantLog("messages get no warm image, see docs/handlers/instances.md#warm-images job=rig reason=" + want)
 		rigWant(t, "whether Refused begins with "+want, strings.HasPrefix(r.Info().Warm.Refused, want), true)
 		rigWant(t, "the runs and the garbage collections", r.Run(&Call{Input: Input{Payload: []byte("n")}}).Output, []byte{1, 0})
 	}

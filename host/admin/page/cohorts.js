@@ -12,7 +12,7 @@
 /** @param {Cohort} c */
 function cohortState(c) {
   if (c.state !== 'sealed') return badge(c.state, c.state === 'done' && !c.dead ? 'good' : 'warn');
-  return c.waiting ? badge('running', 'good') : badge('held by dead letters', 'bad');
+  return [badge(c.state, c.waiting ? 'good' : 'bad'), muted(c.waiting ? ' waits for its members' : ' waits for its dead letters')];
 }
 
 /** @param {Cohort} c */
@@ -27,16 +27,25 @@ const cohortRow = (c) => el('tr', {key: c.id}, cell(el('a', {href: '#/cohorts/' 
 const memberRow = (m) => el('tr', {key: m.number}, num(m.number), cell(badge(m.state, kinds[m.state])), cell(clip(m.job || '')),
   cell(m.id && messageLink(m.id, m.queue)), prose(m.error ? m.summary || reasonOf(m.error) : firstLine(m.result || m.reason || '')));
 
-/** @param {Cohort} c */
-async function replayCohort(c) {
-  if (!await sure(`Replay ${many(c.dead, 'dead member')}?`, 'They will run again, with all their attempts.', 'Replay')) return;
+/**
+ * replayIn asks, and then replays the dead letters that a filter selects in some queues.
+ * @param {string[]} queues
+ * @param {{cohort: string} | {tree: string}} filter
+ * @param {string} what names the dead letters in the question
+ * @param {string} none is the note if there are none
+ */
+async function replayIn(queues, filter, what, none) {
+  if (!await sure(`Replay ${what}?`, 'They will run again, with all their attempts.', 'Replay')) return;
   let total = 0;
-  for (const queue of c.queues) {
-    total += await api('/v1/batches', 'POST', {verb: 'replay', queue, cohort: c.id})
+  for (const queue of queues) {
+    total += await api('/v1/batches', 'POST', {verb: 'replay', queue, ...filter})
       .then((batch) => batch.total, (err) => (err.code === 'not_found' ? 0 : Promise.reject(err)));
   }
-  note(total ? `Replaying ${many(total, 'dead letter')}.` : 'These members have no dead letters: they were rejected or dropped.', '');
+  note(total ? `Replaying ${many(total, 'dead letter')}.` : none, '');
 }
+
+/** @param {Cohort} c */
+const replayCohort = (c) => replayIn(c.queues, {cohort: c.id}, many(c.dead, 'dead member'), 'These members have no dead letters: they were rejected or dropped.');
 
 /** @param {Cohort} c */
 async function cancelCohort(c) {

@@ -18,7 +18,7 @@ const callList = (t) => el('div', {class: 'calls'}, t.calls.map(callItem), t.mor
 function step(r, transcript, isLast) {
   return el('li', {key: r.attempt + r.finished, class: verdict(r)[1]},
     el('div', {}, el('strong', {}, r.attempt ? `Attempt ${r.attempt}` : 'Before the first attempt', `: ${verdict(r)[0]}`), r.cause && r.cause !== 'returned' && ` (${r.cause})`,
-      r.settlement === 'failed' && el('span', {class: 'bad'}, ', and the broker did not confirm the settlement'),
+      r.settlement === 'failed' && el('span', {class: 'bad'}, ', and the broker did not confirm its end'), skipNote(r) && ` (${skipNote(r)})`,
       r.settlement === 'fell-back' ? '. Its failure cost no attempt: the message went to the serving version.' : r.awaits ? [', asked for the signal ', el('code', {}, r.awaits), ` within ${length(r.delay_ms)}`] : r.delay_ms > 0 && `, asked to wait ${length(r.delay_ms)}`),
     el('div', {class: 'muted'}, when(r.finished), r.started && ', took ' + took(r), r.cpu_ms > 0 && ', computed for ' + length(r.cpu_ms), ', on ', r.worker, r.digest && [', version ', version(r.digest)]),
     transcript && callList(transcript), r.error && !r.awaits && pre(r.error), r.log && el('details', {open: isLast}, el('summary', {}, 'Log'), pre(r.log)),

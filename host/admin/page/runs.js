@@ -14,7 +14,7 @@ function shortID(id) {
 const messageLink = (id, queue) => el('a', {class: 'mono', href: address('#/runs/' + q(id), {queue}), title: id}, shortID(id));
 
 const runHeads = [['Finished'], ['Result'], ['Job'], ['Customer'], ['Queue', 'minor'], ['Attempt', 'number minor'],
-  ['Took', 'number minor', 'From the start of the run until the broker confirmed the settlement'], ['Message'], ['Error']];
+  ['Took', 'number minor', 'From the start of the run until the broker confirmed its end'], ['Message'], ['Error']];
 
 /**
  * headsOf returns the heads of a list of runs.
@@ -29,19 +29,21 @@ function headsOf(rows, customers) {
 // reasonOf leaves out what the host puts before the error of a last attempt, so that a short line shows the error.
 const reasonOf = (text) => firstLine(text.replace(/^(max attempts \(\d+\) exhausted[^:]*: )?((retry(-after)?|permanent): )?/, ''));
 
-// verdict returns the final result of a run in words, with its colour: what became of the message counts more than the
-// outcome.
+// verdict returns what a run has made of its message, with a colour. The words are those that the commands print.
 function verdict(r) {
-  if (r.settlement === 'failed') return [`${r.outcome}, not settled`, 'bad'];
-  if (r.settlement === 'fell-back') return ['canary fell back', ''];
-  if (r.settlement === 'dead') return [r.outcome === 'permanent' ? 'failed for good' : 'gave up', 'bad'];
-  return [{success: 'succeeded', retry: 'failed, retried', 'retry-after': 'failed, retried', reject: 'rejected', delay: 'delayed', pause: 'paused its job'}[r.outcome] || r.outcome, kinds[r.outcome]];
+  if (r.settlement === 'failed') return [`${r.outcome}, not confirmed`, 'bad'];
+  if (r.settlement === 'fell-back') return ['fell-back', ''];
+  if (r.settlement === 'dead') return ['dead', 'bad'];
+  return [{success: 'succeeded', retry: 'retried', 'retry-after': 'retried', reject: 'rejected', delay: 'delayed'}[r.outcome] || r.outcome, kinds[r.outcome]];
 }
+
+// skipNote explains a success for which no handler has run.
+const skipNote = (r) => r.outcome === 'success' && !r.started && 'skipped: an earlier delivery has done the work';
 
 function runRow(r, customers, filter) {
   const [word, kind] = verdict(r);
   return el('tr', {key: [r.id, r.attempt, r.finished].join()}, cell(when(r.finished)), el('td', {title: 'outcome: ' + r.outcome}, badge(word, kind)),
-    cell(clip(r.name || r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), r.match ? el('td', {class: 'mono match'}, r.match) : prose(r.summary || reasonOf(r.error)));
+    cell(clip(r.name || r.job)), customers && cell(customerLink(r.customer, '#/runs', filter)), cell(r.queue), num(r.attempt), num(took(r)), cell(messageLink(r.id, r.queue)), r.match ? el('td', {class: 'mono match'}, r.match) : prose(skipNote(r) || r.summary || reasonOf(r.error)));
 }
 
 let pointed = 0; // when the pointer last moved
@@ -133,12 +135,12 @@ function steer(w, done) {
 }
 
 const whys = {signal: ['signal', 'warn', 'Its handler waits for a signal'], running: ['running', 'good', 'A host runs it now'], cancelled: ['cancelled', '', 'It was cancelled, and ends at its next delivery'],
-  paused: ['paused', 'bad', 'Its queue or job is paused'], 'no-handler': ['no handler', 'bad', 'Its job has no working handler'],
-  'customer-paused': ['customer paused', 'bad', 'Its customer is paused'],
+  paused: ['paused', 'bad', 'Its queue or job is paused'], 'no-handler': ['no-handler', 'bad', 'Its job has no working handler'],
+  'customer-paused': ['customer-paused', 'bad', 'Its customer is paused'],
   delayed: ['delayed', 'warn', 'Its sender or handler asked for a later time'], retry: ['retry', 'warn', 'Its last run failed or was interrupted'], limit: ['limit', '', 'Others of its group run, and a limit over all hosts allows no more'],
   unique: ['unique', '', 'Other messages with its key are being merged into it'], debounce: ['debounce', '', 'It runs only if no newer message with its key arrives'],
   budget: ['budget', 'warn', 'Its job or customer has used up the processor time for this period'],
-  database: ['database', 'warn', 'Its handler’s database has no free connection, or does not answer'], turn: ['its turn', '', 'There is no free slot, or its handler has reached its concurrency or rate limit']};
+  database: ['database', 'warn', 'Its handler’s database has no free connection, or does not answer'], turn: ['turn', '', 'There is no free slot, or its handler has reached its concurrency or rate limit']};
 
 // A message that waits for room is only looked at again at its time.
 const hasTime = (w) => known(w.until) && !['limit', 'budget', 'database', 'debounce', 'turn'].includes(w.why);

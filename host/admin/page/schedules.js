@@ -85,9 +85,8 @@ async function schedulesView(show, below, params) {
   const onchange = (/** @type {{target: HTMLInputElement}} */ e) => { location.hash = address('#/schedules', {search: e.target.value.trim()}); };
   /** @type {{items: Schedule[], more?: boolean}} */
   let all = {items: []};
-  const draw = () => show(heading('Schedules'), el('div', {key: 'filters', class: 'filters'},
-    el('label', {}, 'Name, job or customer', el('input', {type: 'search', value: search, onchange})),
-    may('send') && el('a', {class: 'button', href: '#/schedules/new'}, 'New schedule')),
+  const draw = () => show(heading('Schedules', may('send') && el('a', {class: 'button strong', href: '#/schedules/new'}, 'New schedule')),
+  el('div', {key: 'filters', class: 'filters'}, el('label', {}, 'Name, job or customer', el('input', {type: 'search', value: search, onchange}))),
   all.items.length ? table('Schedules', [['Schedule'], ['Next'], ['Job'], ['Last'], ['']], all.items.map((s) => scheduleRow(s, refresh))) : empty('There is no such schedule.'),
   all.more && el('p', {class: 'muted'}, 'More are not shown. ', el('code', {}, 'guesthand schedules'), ' lists all.'));
   const refresh = async () => {

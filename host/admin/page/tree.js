@@ -6,7 +6,7 @@
  * @typedef {Record<TreeState | 'total', number>} TreeCounts
  * @typedef {{id: string, queue: string, job: string, state: TreeState, attempts: number, error?: string, began: string, ended?: string}} TreeMessage
  * @typedef {{depth: number, queue: string, job: string, state: TreeState, count: number, began: string, ended?: string,
- *   messages: TreeMessage[]}} TreeGroup
+ *   messages: TreeMessage[], waits_for?: string}} TreeGroup
  * @typedef {TreeCounts & {tree: string, state: string, ended: boolean, cancelled_at?: string, jobs: (TreeCounts & {queue: string, job: string})[],
  *   failures: TreeMessage[], follow_ups: TreeMessage[], groups: TreeGroup[], more_groups?: number, silent?: string[], missing?: string[]}} Tree
  */
@@ -46,7 +46,7 @@ const treePanel = (t) => t && t.total > 1 && el('p', {key: 'tree', class: 'panel
   el('a', {href: '#/tree/' + t.tree}, 'Show the tree'));
 
 /** @param {TreeMessage} m */
-const failureRow = (m) => el('tr', {key: m.queue + ' ' + m.id}, cell(badge(m.ended ? m.state : 'will be retried', stateKinds[m.state])), cell(jobText(m)),
+const failureRow = (m) => el('tr', {key: m.queue + ' ' + m.id}, cell(badge(m.state, stateKinds[m.state]), !m.ended && muted(' for a retry')), cell(jobText(m)),
   num(m.attempts), cell(messageLink(m.id, m.queue)), prose(reasonOf(m.error || '')));
 
 /**
@@ -60,7 +60,9 @@ function waterfall(groups) {
   const line = (/** @type {TreeGroup | TreeMessage} */ g, /** @type {number} */ depth, /** @type {unknown[]} */ ...name) => {
     const from = Date.parse(g.began) - first;
     const took = Math.max(0, end(g) - first - from);
-    return [el('span', {class: 'name', style: `padding-left: ${Math.min(depth, 8)}rem`}, name), el('span', {}, badge(g.state, stateKinds[g.state])),
+    const start = [el('span', {class: 'name', style: `padding-left: ${Math.min(depth, 8)}rem`}, name), el('span', {}, badge(g.state, stateKinds[g.state]))];
+    if ('waits_for' in g) return [start, el('span', {class: 'reason muted'}, `closing job: waits for its cohort\u2019s ${g.waits_for}`)];
+    return [start,
       el('span', {class: 'track ' + (stateKinds[g.state] || 'plain'), title: `began ${timeText(from)} after the first message`},
         el('i', {style: `left: ${100 * from / whole}%; width: ${100 * took / whole}%`})), el('span', {class: 'number muted'}, timeText(took))];
   };
@@ -69,7 +71,7 @@ function waterfall(groups) {
     const [one] = g.messages;
     if (g.count === 1 || !one) {
       return el('div', {key, class: 'step'}, line(g, g.depth, one ? el('a', {href: address('#/runs/' + q(one.id), {queue: one.queue})}, jobText(g))
-        : [jobText(g), muted(` \u00d7 ${count(g.count)}`)]));
+        : [jobText(g), g.count > 1 && muted(` \u00d7 ${count(g.count)}`)]));
     }
     return el('details', {key}, el('summary', {class: 'step'}, line(g, g.depth, jobText(g), muted(` \u00d7 ${count(g.count)}`))),
       g.messages.map((m) => el('div', {class: 'step'}, line(m, g.depth + 1, messageLink(m.id, m.queue)))),
@@ -88,8 +90,31 @@ async function cancelTree(t) {
 }
 
 /** @param {Tree} t */
+const queuesWithDead = (t) => [...new Set(t.jobs.filter((j) => j.dead > 0 && may('operate', j.queue)).map((j) => j.queue))];
+
+/** @param {Tree} t */
+async function replayTree(t) {
+  await replayIn(queuesWithDead(t), {tree: t.tree}, many(t.dead, 'dead letter'), 'Its dead letters were dropped, or are being replayed already.');
+}
+
+/**
+ * treeTitle names the first message of a tree. If an application has opened a cohort, that is the cohort's first member.
+ * @param {Tree} t
+ */
+function treeTitle(t) {
+  const first = t.groups[0]?.messages[0];
+  if (!first) return 'Tree';
+  const others = sum(t.groups.filter((g) => g.depth === 0).map((g) => g.count)) - 1;
+  return [`Tree of ${jobText(first)} `, el('a', {class: 'mono', href: address('#/runs/' + q(first.id), {queue: first.queue})}, clip(first.id)),
+    others > 0 && ` and ${count(others)} more`];
+}
+
+/** @param {Tree} t */
 const treePage = (t) => [
-  heading('Tree', !t.ended && t.tree && !t.cancelled_at && (may('operate') || may('send')) && act('Cancel the tree', () => cancelTree(t), 'danger')),
+  el('div', {key: 'title', class: 'row'}, el('h2', {}, treeTitle(t)),
+    // A replay in a cancelled tree would only die again.
+    t.tree && !t.cancelled_at && [queuesWithDead(t).length > 0 && act(`Replay ${many(t.dead, 'dead letter')}`, () => replayTree(t), 'strong'),
+      !t.ended && (may('operate') || may('send')) && act('Cancel the tree', () => cancelTree(t), 'danger')]),
   el('p', {}, treeSummary(t)), unanswered(t.silent), incomplete(t.missing),
   t.failures.length > 0 && table('Failures', [['State'], ['Job'], ['Attempts', 'number minor'], ['Message'], ['Error']], t.failures.map(failureRow), 'list'),
   t.groups.length > 0 && waterfall(t.groups), t.more_groups && el('p', {class: 'muted'}, `${count(t.more_groups)} more lines are left out.`),

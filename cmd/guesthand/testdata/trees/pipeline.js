@@ -4,7 +4,7 @@ const queue = "q";
 const jobs = {
   webhook: (order) => guesthand.send({ queue, job: "split", payload: order }),
   split(order) {
-    const cohort = guesthand.openCohort({ queue, job: "summary", payload: {} });
+    const cohort = guesthand.openCohort({ queue, job: "summary", payload: {} }, { hold: order.hold });
     for (let part = 0; part < order.parts; part++) guesthand.send({ queue, job: "embed", payload: { part, bad: order.bad }, cohort });
   },
   fan(order) {

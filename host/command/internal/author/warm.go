@@ -119,7 +119,7 @@ func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file
 	}
 	info, err := s.check(ctx)
 	if err != nil {
-		return cli.Fail(cli.ExitNotFine, file+" is unchanged; see docs/handlers/warm-images.md", fmt.Errorf("no warm image: %w", err))
+		return cli.Fail(cli.ExitNotFine, file+" is unchanged; see docs/handlers/instances.md#warm-images", fmt.Errorf("no warm image: %w", err))
 	}
 	if wasm, err = engine.WithSamples(wasm, s.kept); err != nil {
 		return err

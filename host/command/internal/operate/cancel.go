@@ -72,6 +72,6 @@ func NewCancel(g *cli.Globals) *cobra.Command {
 		},
 	}
 	addTargetFlags(cmd, &target)
-	cmd.Flags().StringVar(&tree, "tree", "", "cancel a whole tree: give the `ID` of any message in it, or the tree's mark")
+	cmd.Flags().StringVar(&tree, "tree", "", "cancel a whole tree: give the `ID` of any message in it, or the tree's own id")
 	return cmd
 }

@@ -73,7 +73,7 @@ func NewRuns(g *cli.Globals) *cobra.Command {
 	fl.StringVar(&f.filter.Job, "job", "", "only this `job`")
 	fl.StringVar(&f.filter.Outcome, "outcome", "", "only this `outcome`: "+strings.Join(append(abi.Words(), ledger.Merged), ", "))
 	fl.StringVar(&f.filter.ID, "id", "", "only the message with this `id`, which may be Celery's")
-	fl.StringVar(&f.tree, "tree", "", "everything that follows from a message: give the `id` of any message in it, or the tree's mark")
+	fl.StringVar(&f.tree, "tree", "", "everything that follows from a message: give the `id` of any message in it, or the tree's own id")
 	fl.StringVar(&f.filter.Customer, "customer", "", "only the messages of this `customer`")
 	fl.StringVar(&f.filter.Text, "search", "", "only runs with this `text` in their payload, headers, log, result, error, id or idempotency key, in any case")
 	f.period.addFlags(c, "runs that ended")
@@ -156,7 +156,7 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 			if several {
 				cells = append(cells, cli.OrDash(r.Worker))
 			}
-			add(append(cells, cmp.Or(r.Match, causes.First(r.Error)))...)
+			add(append(cells, cmp.Or(r.Match, remarkOf(r)))...)
 		}
 	})
 }
@@ -330,8 +330,16 @@ func printRun(g *cli.Globals, out io.Writer, r ledger.Row) error {
 		return cli.JSONLine(out, r)
 	}
 	_, err := fmt.Fprintf(out, "%s  %s  %s  attempt %d  %s  %s  %v ms  %s  %s\n", cli.Clock(r.Finished), r.Queue, cli.Printable(jobOf(r)), r.Attempt,
-		r.Outcome, r.Settlement, tookMS(r), cli.Printable(r.ID), cli.Printable(causes.First(r.Error)))
+		r.Outcome, r.Settlement, tookMS(r), cli.Printable(r.ID), cli.Printable(remarkOf(r)))
 	return err
+}
+
+// remarkOf returns the first line of a run's error, or explains a success for which no handler has run.
+func remarkOf(r ledger.Row) string {
+	if r.Outcome == abi.Success.String() && r.Started.IsZero() {
+		return "skipped: an earlier delivery has done the work"
+	}
+	return causes.First(r.Error)
 }
 
 // attemptOf names a run. A canary's failed run has the same attempt number as the run that follows it.
@@ -339,7 +347,7 @@ func attemptOf(r ledger.Row) string {
 	if r.Settlement == ledger.FellBack {
 		return fmt.Sprintf("attempt %d, on the canary, before the serving version took the message", r.Attempt)
 	}
-	if r.Attempt == 0 { // the message was cancelled or merged
+	if r.Attempt == 0 { // the message was cancelled, merged or skipped
 		return "before the first attempt"
 	}
 	return fmt.Sprintf("attempt %d", r.Attempt)

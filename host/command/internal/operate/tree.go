@@ -41,7 +41,7 @@ func withTrees(c *cobra.Command, g *cli.Globals, q trees.Query, use func(trees.S
 		}
 	}
 	if q.ID == "" {
-		err = errors.New("--tree needs the id of a message, or the mark of a tree")
+		err = errors.New("--tree needs the id of a message or of a tree")
 	}
 	if err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
@@ -147,6 +147,9 @@ func printTree(out io.Writer, t trees.Tree) error {
 			}
 			if len(g.Messages) > 0 {
 				first = g.Messages[0].ID
+			}
+			if g.WaitsFor != "" {
+				first = "(waits for its cohort's " + g.WaitsFor + ")"
 			}
 			add(strings.Repeat("| ", min(g.Depth, 20))+placeOf(g.Queue, g.Job), g.State, g.Count, cli.Clock(g.Began), took, first)
 		}

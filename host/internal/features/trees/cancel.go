@@ -34,9 +34,9 @@ func (t *Trees) CancelTree(ctx context.Context, q Query) (Cancelled, error) {
 	case err != nil:
 		return Cancelled{}, err
 	case f.mark == "" && f.Items[0].Final():
-		return Cancelled{}, fmt.Errorf("%w: message %.300q is %s, and no run of it has a tree's mark", ErrEnded, q.ID, stateOf(f.Items[0]))
+		return Cancelled{}, fmt.Errorf("%w: message %.300q is %s, and no run of it belongs to a tree", ErrEnded, q.ID, stateOf(f.Items[0]))
 	case f.mark == "":
-		return Cancelled{}, notYet(fmt.Sprintf("message %.300q gets the mark of a tree only with its next delivery, so cancel the message itself", q.ID))
+		return Cancelled{}, notYet(fmt.Sprintf("message %.300q becomes a tree only with its next delivery, so cancel the message itself", q.ID))
 	}
 	if err := t.add(ctx, cancellation{f.mark, time.Now().UnixMilli(), limitOf(q.Caller), t.customerOf(q, f)}); err != nil {
 		return Cancelled{}, err

@@ -156,7 +156,7 @@ func ambiguous(id string, trees [][]ledger.Row) error {
 		names = append(names, fmt.Sprintf("%s (%s/%s, %s at %s)", cmp.Or(r.Tree, "a single message"), r.Queue, cmp.Or(r.Name, r.Job),
 			stateOf(r), r.Finished.UTC().Format(time.RFC3339)))
 	}
-	return fmt.Errorf("%w: %d messages have the id %.300q; give the mark of a tree in its place: %s", ErrAmbiguous, len(trees), id,
+	return fmt.Errorf("%w: %d messages have the id %.300q; give the id of a tree in its place: %s", ErrAmbiguous, len(trees), id,
 		strings.Join(names, ", "))
 }
 
@@ -239,7 +239,7 @@ func (t *Trees) read(ctx context.Context, q Query, f *found) (all []*message, er
 	}
 	all = withUnrun(all, t.handlerOf)
 	all = append(all, t.ofOpenCohorts(ctx, all, &f.Missing)...)
-	t.askCohorts(ctx, all)
+	t.askCohorts(ctx, q.Caller, all)
 	return all, nil
 }
 

@@ -186,7 +186,7 @@ func TestSingleMessageWithoutAMark(t *testing.T) {
 		got := treeOf(a.Client, "id=m")
 		stagetest.Equal(t, "the tree", []any{got.Mark, got.State, got.Ended, got.Total, len(got.Missing)},
 			[]any{"", trees.Succeeded, true, 1, 0})
-		a.Call("POST /v1/tree/cancel?id=m", nil).Refused(http.StatusConflict, `is succeeded, and no run of it has a tree's mark`)
+		a.Call("POST /v1/tree/cancel?id=m", nil).Refused(http.StatusConflict, `is succeeded, and no run of it belongs to a tree`)
 	})
 }
 

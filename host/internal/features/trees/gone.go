@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
@@ -52,8 +53,8 @@ func (t *Trees) firstMessage(ctx context.Context, q Query) (*message, error) {
 
 func (m *message) endAs(state, reason string) { m.State, m.Reason, m.Ended = state, reason, m.Began }
 
-// askCohorts ends the closing messages that were erased, and notes which others no broker has yet.
-func (t *Trees) askCohorts(ctx context.Context, all []*message) {
+// askCohorts ends the closing messages that were erased, and notes which others no broker has yet, and what they wait for.
+func (t *Trees) askCohorts(ctx context.Context, caller api.Caller, all []*message) {
 	asked := 0
 	for _, m := range all {
 		if m.State != Waiting || m.closes == "" || m.Attempts > 0 {
@@ -68,7 +69,21 @@ func (t *Trees) askCohorts(ctx context.Context, all []*message) {
 			m.endAs(Stopped, peers.ReasonErased)
 		}
 		m.unsent = !errors.Is(err, drivers.ErrNotFound) && (err != nil || t.cohorts.Unsent(ctx, c.Queue, cohort.ClosingID(m.closes)))
+		if err == nil && sees(caller, c.Queue, t.handlerOf(c.Queue, c.Then), m.customer) {
+			m.Queue, m.Job, m.waitsFor = c.Queue, c.Then, awaitedBy(c)
+		}
 	}
+}
+
+// awaitedBy returns what the closing message of a cohort waits for, or "" if the cohort has ended.
+func awaitedBy(c cohort.Status) string {
+	switch {
+	case !c.Ended.IsZero() || c.Reason != "":
+		return ""
+	case c.Hold && c.Dead > 0 && c.Waiting == 0:
+		return ForDeadLetters
+	}
+	return ForMembers
 }
 
 // goneOf returns the waiting messages that no broker and no host has.

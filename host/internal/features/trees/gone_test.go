@@ -75,3 +75,44 @@ func TestClosingMessageWaitsInItsCohortUntilItIsErased(t *testing.T) {
 		stagetest.Equal(t, "the tree has ended", treeOf(a.Client, "id=m").Ended, true)
 	})
 }
+
+func TestClosingMessageSaysWhatItWaitsFor(t *testing.T) {
+	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		s.Restless("the cohort is held")
+		a := s.Start("a")
+		id := stagetest.Must(a.OpenCohort(t.Context(),
+			host.NewCohort{Queue: "q", Then: drivers.Message{Job: "effects"}, CohortSettings: host.CohortSettings{Hold: true}}))(t).ID
+		stagetest.Must(a.AddMembers(t.Context(), id,
+			host.NewMembers{Messages: []drivers.Message{featuretest.Message("m", "", dies), delayed("n")}, Seal: true}))(t)
+		lastLine := func() string {
+			groups := treeOf(a.Client, "id=m").Groups
+			g := groups[len(groups)-1]
+			return fmt.Sprint(g.Job, " ", g.State, " ", g.WaitsFor)
+		}
+		s.Pass(5 * time.Second)
+		stagetest.Equal(t, "the last line while a member waits", lastLine(), "effects waiting members")
+		s.Pass(5 * time.Minute)
+		stagetest.Equal(t, "the last line after that member's end", lastLine(), "effects waiting dead letters")
+		a.Call("POST /v1/batches", map[string]string{"verb": "drop", "queue": "q"}).OK()
+		s.Pass(time.Minute)
+		stagetest.Equal(t, "the last line after the drop", lastLine(), "effects succeeded ")
+	})
+}
+
+// A first message has its tree from a ticket or from its own content, and a follow-up message from a header.
+func TestReplayTakesTheDeadLettersOfOneTree(t *testing.T) {
+	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		a.Put(sending("parent", dies, dies), featuretest.Message("ticket", "", dies))
+		produce(s, featuretest.Message("plain", "", dies))
+		s.Pass(5 * time.Second)
+		for range 2 { // a replayed message stays in its tree
+			for id, want := range map[string]int{"parent": 2, "ticket": 1, "plain": 1} {
+				batch := featuretest.Read[host.Batch](a.Call("POST /v1/batches",
+					map[string]string{"verb": "replay", "queue": "q", "tree": treeOf(a.Client, "id="+id).Mark}))
+				stagetest.Equal(t, "the replayed letters of "+id, batch.Total, want)
+				s.Pass(5 * time.Second)
+			}
+		}
+	})
+}

@@ -50,6 +50,8 @@ type message struct {
 	// sender is set if only its parent's run knows of the message, and has not noted its job.
 	sender *message
 	unsent bool // its cohort still has it, or has not counted it yet
+	// waitsFor is as in a Group.
+	waitsFor string
 }
 
 func (m *message) unfinished() bool { return m.State == Waiting || m.State == Running }

@@ -126,8 +126,8 @@ func TestGroupSpansItsMessages(t *testing.T) {
 	}
 	all := []*message{one("x", "other", 2, 3), one("a", "q", 4, 5), one("b", "q", 1, 9), one("", "q", 6, 7)}
 	stagetest.Equal(t, "the groups", shape(all, "").Groups, []Group{
-		{0, "q", "job", Dead, 3, at(1), at(9), []Message{all[1].Message, all[2].Message}},
-		{0, "other", "job", Dead, 1, at(2), at(3), []Message{all[0].Message}}})
+		{0, "q", "job", Dead, 3, at(1), at(9), []Message{all[1].Message, all[2].Message}, ""},
+		{0, "other", "job", Dead, 1, at(2), at(3), []Message{all[0].Message}, ""}})
 }
 
 func TestRowsOfAnIDByTheirTrees(t *testing.T) {
@@ -145,7 +145,7 @@ func TestErrorsForAnID(t *testing.T) {
 	named := []ledger.Row{{Tree: "x", Queue: "q", Job: "handler", Name: "name", Finished: at(0)}}
 	single := []ledger.Row{{Queue: "q", Job: "job", Settlement: ledger.Acked, Finished: at(1)}}
 	stagetest.Equal(t, "ambiguous()", ambiguous("m", [][]ledger.Row{named, single, single, single, single, named}).Error(),
-		`the id fits several trees: 6 messages have the id "m"; give the mark of a tree in its place: `+
+		`the id fits several trees: 6 messages have the id "m"; give the id of a tree in its place: `+
 			"x (q/name, waiting at 1970-01-01T00:00:00Z)"+
 			strings.Repeat(", a single message (q/job, succeeded at 1970-01-01T00:00:01Z)", 4))
 	stagetest.Equal(t, "notFound()", notFound("m", ask.Gathered[ledger.Row]{Missing: []string{"a host is gone"}}).Error(),

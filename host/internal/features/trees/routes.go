@@ -9,8 +9,8 @@ import (
 
 var (
 	own = map[string]api.Parameter{
-		"id":     api.Query("string", "The id of any message in the tree, or the tree's mark"),
-		"of":     api.Query("string", "With a mark as id: the message whose follow_ups the answer has"),
+		"id":     api.Query("string", "The id of any message in the tree, or the tree's own id"),
+		"of":     api.Query("string", "With the id of a tree: the message whose follow_ups the answer has"),
 		"ticket": api.Query("string", "The ticket of the tree's first message; it needs queue and job"),
 	}
 	routes = []api.Route{

@@ -115,7 +115,15 @@ type Group struct {
 	Began    time.Time `json:"began"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Messages []Message `json:"messages"` // the first ones
+	// WaitsFor is ForMembers or ForDeadLetters if these are closing messages that their cohorts still hold back.
+	WaitsFor string `json:"waits_for,omitempty"`
 }
+
+// What a closing message waits for.
+const (
+	ForMembers     = "members"
+	ForDeadLetters = "dead letters" // until they are replayed or dropped
+)
 
 // shape returns the tree of some messages. id is the message that was asked for, or "".
 func shape(all []*message, id string) Tree {
@@ -197,7 +205,9 @@ func fold(all []*message) *branch {
 
 // take adds a message whose parent is in b, and returns the message's branch.
 func (b *branch) take(m *message) *branch {
-	fits := func(b *branch) bool { return b.Queue == m.Queue && b.Job == m.Job && b.State == m.State }
+	fits := func(b *branch) bool {
+		return b.Queue == m.Queue && b.Job == m.Job && b.State == m.State && b.WaitsFor == m.waitsFor
+	}
 	own := b
 	for own != nil && !fits(own) {
 		own = own.above
@@ -206,7 +216,8 @@ func (b *branch) take(m *message) *branch {
 		own = b.below[i]
 	}
 	if own == nil {
-		own = &branch{above: b, Group: Group{Depth: b.Depth + 1, Queue: m.Queue, Job: m.Job, State: m.State, Began: m.Began, Messages: []Message{}}}
+		own = &branch{above: b, Group: Group{Depth: b.Depth + 1, Queue: m.Queue, Job: m.Job, State: m.State, Began: m.Began, Messages: []Message{},
+			WaitsFor: m.waitsFor}}
 		b.below = append(b.below, own)
 	}
 	own.Count += m.count
@@ -221,7 +232,8 @@ func (b *branch) take(m *message) *branch {
 }
 
 func (b *branch) appendBelow(list []Group) []Group {
-	slices.SortStableFunc(b.below, func(x, y *branch) int { return x.Began.Compare(y.Began) })
+	heldBack := func(b *branch) int { return min(1, len(b.WaitsFor)) } // such a line stands below the members that it waits for
+	slices.SortStableFunc(b.below, func(x, y *branch) int { return cmp.Or(heldBack(x)-heldBack(y), x.Began.Compare(y.Began)) })
 	for _, next := range b.below {
 		list = next.appendBelow(append(list, next.Group))
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 	"github.com/guesthand/guesthand/host/journal"
 )
 
@@ -31,6 +32,7 @@ func TestSelection(t *testing.T) {
 		"cause":              {Selection{Cause: boom}, "e3 e4"},
 		"customer":           {Selection{Customer: "bob"}, "e1 e4"},
 		"cohort":             {Selection{Cohort: "of-ann"}, "e2 e3"},
+		"tree":               {Selection{Tree: tree.Name("of", "ann")}, "e2 e3"},
 		"after":              {Selection{After: "e3"}, "e1 e2 e3"},
 		"before":             {Selection{Before: time.Unix(3, 0)}, "e3 e4"},
 		"customer and limit": {Selection{Customer: "bob", Limit: 1}, "e1 e3 e4"},
@@ -58,7 +60,8 @@ func TestStartRefuses(t *testing.T) {
 		}
 		one := []string{"e1"}
 		for _, s := range []Selection{{Limit: -1}, {Entries: []string{}}, {Entries: one, Cause: "c"}, {Entries: one, Customer: "c"},
-			{Entries: one, Cohort: "c"}, {Entries: one, After: "e0"}, {Entries: one, Limit: 1}, {Entries: one, Before: time.Now()}} {
+			{Entries: one, Cohort: "c"}, {Entries: one, Tree: "t"}, {Entries: one, After: "e0"}, {Entries: one, Limit: 1},
+			{Entries: one, Before: time.Now()}} {
 			refuses(Drop, s, drivers.ErrInvalid)
 		}
 		refuses("burn", Selection{Queue: "q"}, drivers.ErrInvalid)

@@ -20,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
@@ -71,7 +72,8 @@ func (s *store) add(n int, reason, customer string) {
 		s.added++
 		s.letters = append(s.letters, drivers.DeadLetter{Entry: "e" + strconv.Itoa(s.added), ID: "m" + strconv.Itoa(s.added),
 			Queue: "q", Job: "job", Reason: reason, Died: time.Unix(int64(s.added), 0), Digest: "v1",
-			Headers: drivers.Header{"Customer": {customer}, abi.HeaderCohort: {"of-" + customer}}})
+			Headers: drivers.Header{"Customer": {customer}, abi.HeaderCohort: {"of-" + customer},
+				abi.HeaderParent: {"p"}, tree.RootHeader: {tree.Name("of", customer)}}})
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/tree"
 	"github.com/guesthand/guesthand/host/journal"
 )
 
@@ -27,6 +28,8 @@ type Selection struct {
 	Before time.Time `json:"before,omitzero"`
 	// Cohort selects only the members of the cohort with this id.
 	Cohort string `json:"cohort,omitempty"`
+	// Tree selects only the messages of the tree with this id.
+	Tree string `json:"tree,omitempty"`
 	// FromStart makes a replay forget the journals of durable handlers, so that they repeat all their calls.
 	FromStart bool `json:"from_start,omitempty"`
 }
@@ -35,9 +38,9 @@ func (s Selection) validate() error {
 	if s.Limit < 0 || s.Entries != nil && len(s.Entries) == 0 {
 		return fmt.Errorf("%w: limit is negative or entries is empty; leave them out to select all", drivers.ErrInvalid)
 	}
-	filtered := cmp.Or(s.Cause, s.Customer, s.Job, s.Cohort, s.After) != "" || s.Limit != 0 || !s.Before.IsZero()
+	filtered := cmp.Or(s.Cause, s.Customer, s.Job, s.Cohort, s.Tree, s.After) != "" || s.Limit != 0 || !s.Before.IsZero()
 	if s.Entries != nil && filtered {
-		return fmt.Errorf("%w: entries cannot be combined with cause, customer, job, cohort, after, before or limit", drivers.ErrInvalid)
+		return fmt.Errorf("%w: entries cannot be combined with cause, customer, job, cohort, tree, after, before or limit", drivers.ErrInvalid)
 	}
 	return nil
 }
@@ -73,6 +76,9 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 			return true
 		}
 		if id, _ := l.Headers.Get(abi.HeaderCohort); s.Cohort != "" && id != s.Cohort {
+			return true
+		}
+		if s.Tree != "" && tree.RootOfLetter(s.Queue, l) != s.Tree {
 			return true
 		}
 		groups.Add(l)

@@ -29,6 +29,11 @@ func Root(queue string, d *drivers.Delivery) string {
 	return Name(queue, d.Job, d.ID, sent, string(d.Payload[:min(len(d.Payload), markedPayload)]))
 }
 
+// RootOfLetter is Root for a dead letter.
+func RootOfLetter(queue string, l drivers.DeadLetter) string {
+	return Root(queue, &drivers.Delivery{ID: l.ID, Job: l.Job, Headers: l.Headers, Payload: l.Payload, EnqueuedAt: l.Enqueued})
+}
+
 // RootOfTicket is Root for a message that a producer has sent with a ticket.
 func RootOfTicket(queue, job, id, ticket string) string { return Name(queue, job, id, ticket) }
 

@@ -1,7 +1,7 @@
 // Prisma's engine is machine code. Its enums, Decimal and Accelerate need no engine, so only the queries are refused.
 import { runtime, unsupported } from "../../platforms/runtime.js";
 
-const refuse = unsupported("Prisma's native engine", "use its driver adapter, as build says (docs/handlers/postgresql-javascript.md)", "fatal");
+const refuse = unsupported("Prisma's native engine", "use its driver adapter, as build says (docs/handlers/postgresql.md#prisma)", "fatal");
 
 /** The engine in WebAssembly never clears its timers. @param {Function} call @param {number} ms */
 export const setLimit = (call, ms) => Reflect.get(runtime, "shared").loop.setLimit(call, ms);

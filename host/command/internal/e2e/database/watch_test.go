@@ -57,6 +57,14 @@ func TestDatabaseIsWatched(t *testing.T) {
 		`call_seconds_count{capability="sql",handler="clerk",job="clerk"} 3`, `database_pool_size{database="main"} 1`,
 		`database_connections{database="main",state="idle"} 1`, `database_healthy{database="main"} 1`)
 
+	// The same message arrives again, and the inbox skips it.
+	const skipped = "skipped: an earlier delivery has done the work"
+	for _, key := range []string{"original", "copy"} {
+		s.SendAll("q", []drivers.Message{{ID: "twice", Key: key, Job: "clerk", Payload: []byte("SELECT 1")}})
+	}
+	hosttest.Eventually(t, sitetest.Patience, "both deliveries", func() bool { return len(s.Runs("--id", "twice")) == 2 })
+	s.Says("runs --id twice", 0, skipped)
+
 	// One message has the pool's connection, and the next waits for it.
 	db.Exec("CREATE SEQUENCE gate")
 	held := s.SendTo("q", "clerk", "DO $$ BEGIN WHILE NOT (SELECT is_called FROM gate) LOOP PERFORM pg_sleep(0.02); END LOOP; END $$")
@@ -80,6 +88,10 @@ func TestDatabaseIsWatched(t *testing.T) {
 		b.Sees("Database", "database main cannot be reached")
 		b.Follow("List")
 		b.Sees("in the state “database”", "clerk on q")
+		b.Open("#/runs")
+		b.Sees(skipped)
+		b.Open("#/runs/twice")
+		b.Sees("succeeded (" + skipped + ")")
 		b.Inspect("#/runs/" + first)
 		b.Sees("sql INSERT INTO notes(text) VALUES ($1)", "23505")
 		b.Until(`[...document.querySelectorAll('.calls details')].every((e) => e.open = true)`)

@@ -238,7 +238,7 @@ func TestCohortOnThePage(t *testing.T) {
 	b.Follow("2 dead")
 	b.Sees("no customer 2", "no customer 4")
 	s.run("promote q " + id + ".4")
-	b.Sees("5 of 5 ended", "held by dead letters")
+	b.Sees("5 of 5 ended", "sealed waits for its dead letters")
 	b.Click("Replay 2 dead")
 	b.Press("#confirm-yes")
 	b.Sees("done", "5 succeeded", "0 dead")

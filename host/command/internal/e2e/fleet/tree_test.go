@@ -175,20 +175,38 @@ func TestPageOfATree(t *testing.T) {
 	address := drivertest.FreeAddress(t)
 	b := sitetest.Browse(t, "about:blank")
 	s := pipelineSite(t, sitetest.Embedded+pipelineConfig+fmt.Sprintf("[admin]\nlisten = %q\n", address), "pipeline")
-	id := s.SendTo("q", "webhook", `{"order":"A-4711","parts":397,"bad":300}`)
-	dead := endedTree(s, id).Failures[0].ID
+	other := s.SendTo("q", "fan", `{"parts":1,"bad":0}`)
+	endedTree(s, other)
+	id := s.SendTo("q", "webhook", `{"order":"A-4711","parts":397,"bad":300,"hold":true}`)
+	held := func(attempts int) trees.Tree {
+		return awaitTree(s, id, "the dead letter to hold the cohort", func(t trees.Tree) bool {
+			return t.Succeeded == 398 && t.Dead == 1 && t.Failures[0].Attempts == attempts && t.Groups[len(t.Groups)-1].WaitsFor == trees.ForDeadLetters
+		})
+	}
+	dead := held(1).Failures[0].ID
+	s.Says("runs --tree "+id, 0, "| | q/summary", "(waits for its cohort's dead letters)")
 	sitetest.Do(b, chromedp.Navigate("http://"+address+"/#/runs"))
 	b.Sees("Newest first")
 	sitetest.Do(b, chromedp.SendKeys("main input[name=text]", "A-4711"+kb.Enter))
 	b.Sees("Error or match")
 
 	b.Press(fmt.Sprintf("main a[title=%q]", id))
-	b.Sees("Its tree", "400 messages: 1 dead, 399 succeeded")
+	b.Sees("Its tree", "400 messages: 1 dead, 1 waiting, 398 succeeded")
 	b.Follow("Show the tree")
-	b.Sees("page 300 begins with <html>", "embed × 396", "summary")
+	b.Sees("Tree of webhook "+id, "page 300 begins with <html>", "embed × 396")
+	b.Until(`/^summary\s+waiting\s+closing job: waits for its cohort.s dead letters$/.test(document.querySelector('.waterfall').lastChild.innerText)`)
 	b.Shot("tree")
+	b.Click("Replay 1 dead letter")
+	b.Press("#confirm-yes")
+	b.Sees("Replaying 1 dead letter")
+	held(2)
+	if letters := sitetest.Of(s.Dead("q"), other+".0"); len(letters) != 1 || letters[0].Replays != 0 {
+		t.Errorf("the dead letters of the other tree are %+v, want one that was not replayed", letters)
+	}
 	b.Press(fmt.Sprintf("main table a[title=%q]", dead))
 	b.Sees("Dead letter", "Its tree")
+	s.Must("dead", "drop", "q", dead)
+	endedTree(s, id)
 
 	endless := s.SendTo("q", "begin", "{}")
 	b.Inspect("#/tree/"+id, "#/signals")

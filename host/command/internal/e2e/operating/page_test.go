@@ -65,7 +65,7 @@ func TestPage(t *testing.T) {
 	b.Sees(sitetest.Tail(failing), "There are no older runs.")
 	hosttest.Eventually(t, sitetest.Patience, "the other runs to be left out", func() bool { return !strings.Contains(b.Text(), sitetest.Tail(retried)) })
 	b.Open("#/runs/" + retried)
-	b.Sees("Message "+retried, "Attempt 1: failed, retried", "Waited ", "Attempt 2: succeeded")
+	b.Sees("Message "+retried, "Attempt 1: retried", "Waited ", "Attempt 2: succeeded")
 	b.Shot("message")
 
 	// A broken version of a handler is shown, and the old version continues to work.
@@ -86,7 +86,7 @@ func TestPage(t *testing.T) {
 		return len(dead) == 1 && dead[0].Replays == 1
 	})
 	b.Open("#/runs/" + failing)
-	b.Sees("Replayed after ", "Attempt 3: failed for good", "Dead letter")
+	b.Sees("Replayed after ", "Attempt 3: dead", "Dead letter")
 	b.Click("Drop")
 	b.Sees("Its message is deleted permanently.")
 	b.Press("#confirm-yes")
@@ -175,7 +175,7 @@ func TestPageOfBadInput(t *testing.T) {
 
 	// A copy has the same bytes, and only the original is found by its key.
 	b.Click("Send")
-	b.Sees("Attempt 1: failed for good")
+	b.Sees("Attempt 1: dead")
 	if dead := s.Dead("default"); len(dead) != 2 || string(dead[0].Payload) != string(dead[1].Payload) {
 		t.Errorf("%+v", dead)
 	}
@@ -213,7 +213,7 @@ func TestPageDoesWhatItShows(t *testing.T) {
 		b.Open(view)
 		b.Sees("the same bytes as before")
 		b.Until(`[...document.querySelectorAll('main form button')].some((e) => !e.click() && !e.click())`)
-		b.Sees("Attempt 1: failed for good")
+		b.Sees("Attempt 1: dead")
 		awaitDead(2 + i)
 	}
 

@@ -93,7 +93,7 @@ func TestPageOfVersions(t *testing.T) {
 		t.Error("the page has made elements of a label or an error, want text")
 	}
 	b.Press("main section a")
-	b.Sees("succeeded", "Attempt 1: canary fell back", "no <i>rate</i>", "Attempt 1: succeeded")
+	b.Sees("succeeded", "Attempt 1: fell-back", "no <i>rate</i>", "Attempt 1: succeeded")
 	id := sitetest.Do(b, chromedp.Evaluate[string]("location.hash.split('/').pop()"))
 	s.Says("runs --id "+id, 0, "fell-back", "acked")
 	history, err := s.Get("/v1/history") // the runs may be in two periods
