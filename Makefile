@@ -99,7 +99,7 @@ test-npm: ## install popular packages from npm, and compare their results in a h
 test-zones: ## say whether the program's data of the time zones are the newest
 	@.make/test-zones
 
-test-newest: test-zones ## try the packages of docs/languages/packages.md at their newest versions, and write those into it (needs Python 3.13)
+test-newest: test-zones ## try the packages of docs/languages/packages.md at their newest versions, and write those into the reference (needs Python 3.13)
 	@.make/test-newest
 
 test-pip: ## compare the results of popular Python packages in a handler with those in CPython (needs micromamba)

@@ -1,4 +1,4 @@
-# Prometheus rules for guesthand. docs/operating/monitoring.md says what to do about each.
+# Prometheus rules for guesthand. docs/reference/operating.md says what to do about each.
 #
 # The rules use the label handler, because job is Prometheus' own. increase() misses what happened before the first
 # scrape of a series, such as stalls right after a start. So a young series counts with its whole value.

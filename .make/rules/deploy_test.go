@@ -75,14 +75,14 @@ func TestAlertsAreExplained(t *testing.T) {
 			t.Errorf("alerts.yaml uses %s, which the host does not have", m[0])
 		}
 	}
-	guide := read(t, "docs/operating/monitoring.md")
+	guide := read(t, "docs/reference/operating.md")
 	alerts := alertName.FindAllStringSubmatch(rules, -1)
 	if len(alerts) == 0 {
 		t.Fatal("no alert found")
 	}
 	for _, m := range alerts {
 		if !strings.Contains(guide, "| `"+m[1]+"` |") {
-			t.Errorf("docs/operating/monitoring.md does not say what to do about %s", m[1])
+			t.Errorf("docs/reference/operating.md does not say what to do about %s", m[1])
 		}
 	}
 }

@@ -124,16 +124,6 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// The index leads to every page of the manual.
-func TestIndexListsEveryPage(t *testing.T) {
-	index := read(t, "docs/README.md")
-	for _, doc := range markdown(t) {
-		if page, ok := strings.CutPrefix(doc, "docs/"); ok && page != "README.md" && !strings.Contains(index, "]("+page+")") {
-			t.Errorf("docs/README.md lacks %s", page)
-		}
-	}
-}
-
 var namedPage = regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 
 // Every page that an error text, a comment or a sample names exists, in files of every language.

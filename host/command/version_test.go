@@ -4,6 +4,7 @@ import (
 	"os"
 	"regexp"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,7 +32,8 @@ func TestVersionOf(t *testing.T) {
 	}
 }
 
-// The changelog begins with this release. Each section has a number, and begins with at most ten lines on what is new.
+// The changelog begins with this release. Each section has a number, at most ten items on what is new, and then
+// what can break and what to do.
 func TestChangelogHasNumbers(t *testing.T) {
 	text, err := os.ReadFile("../../CHANGELOG.md")
 	if err != nil {
@@ -41,10 +43,18 @@ func TestChangelogHasNumbers(t *testing.T) {
 	if !strings.HasPrefix(sections[0], cli.Release+" ") {
 		t.Errorf("the first section is not %s", cli.Release)
 	}
-	begin := regexp.MustCompile(`^\d+\.\d+\.\d+ \((not released yet|[0-9a-f]{7,8}, \d{4}-\d\d-\d\d)\)\n\n(.+\n){1,10}(\n### |$)`)
-	for _, section := range sections {
-		if !begin.MatchString(section) {
+	begin := regexp.MustCompile(`^\d+\.\d+\.\d+ \((not released yet|[0-9a-f]{7,8}, \d{4}-\d\d-\d\d)\)\n\n### What is new\n`)
+	for i, section := range sections {
+		news, _, _ := strings.Cut(section, "### What can break")
+		if !begin.MatchString(section) || strings.Count(news, "\n- ") > 10 {
 			t.Errorf("a section begins with %.200q", section)
+		}
+		want := []string{"### What is new", "### What can break", "### What to do"}
+		if i == len(sections)-1 { // the first release has nothing to break
+			want = want[:1]
+		}
+		if got := regexp.MustCompile(`(?m)^### .*`).FindAllString(section, -1); !slices.Equal(got, want) {
+			t.Errorf("the headings of %.5s are %q, want %q", section, got, want)
 		}
 	}
 }

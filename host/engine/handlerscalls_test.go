@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 )
 
-// abilities are the rows of the table of capabilities in docs/languages/others.md. Each call of the host must be in one.
+// abilities are the rows of the table of capabilities in docs/reference/languages.md. Each call of the host must be in one.
 var abilities = []struct{ name, calls string }{
 	{"[requests](../handlers/http.md)", "http_start"},
 	{"[bodies in pieces](../handlers/http.md#large-bodies-and-streams)", "http_read http_upload http_write http_close"},
@@ -30,7 +30,7 @@ var abilities = []struct{ name, calls string }{
 	{"TLS by the host for TCP", "tcp_tls"},
 	{"the list of TCP servers", "tcp_allowed"},
 	{"noting a TCP error that the handler has missed", "tcp_unseen"},
-	{"[lookups](../handlers/http.md#lookups)", "dns_lookup"},
+	{"[lookups](handlers.md#lookups)", "dns_lookup"},
 }
 
 // notedOnly are the names under which the host notes the parts of sql_send. No guest calls them.
@@ -110,7 +110,7 @@ func TestHandlersTableHasEveryCall(t *testing.T) {
 			}
 			has = append(has, name)
 			if !slices.Contains(listed, name) {
-				t.Errorf("docs/languages/others.md does not say which languages have %s: add it to abilities", name)
+				t.Errorf("docs/reference/languages.md does not say which languages have %s: add it to abilities", name)
 			}
 		}
 	}
@@ -138,5 +138,5 @@ func TestHandlersTableOfCapabilities(t *testing.T) {
 			want[i+1] += " " + reach(words, strings.Fields(a.calls)) + " |"
 		}
 	}
-	compareTable(t, "../../docs/languages/others.md", "What works where", want)
+	compareTable(t, "../../docs/reference/languages.md", "What works where", want)
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// capabilities are the basics that docs/languages/others.md compares. Each has the row of the conformance table that
+// capabilities are the basics that docs/reference/languages.md compares. Each has the row of the conformance table that
 // demonstrates it.
 var capabilities = []struct{ name, row string }{
 	{"outcomes", "retry-after"},
@@ -38,7 +38,7 @@ func (g guest) title() string {
 	return titles[name]
 }
 
-// TestHandlersMatrix compares the table in docs/languages/others.md with the conformance table.
+// TestHandlersMatrix compares the table in docs/reference/languages.md with the conformance table.
 func TestHandlersMatrix(t *testing.T) {
 	rows := map[string]bool{}
 	for _, row := range conformance {
@@ -70,7 +70,7 @@ func TestHandlersMatrix(t *testing.T) {
 	for _, l := range lines {
 		want = append(want, "| "+l.language+" | "+strings.Join(dialects[l], ", ")+" | "+l.lacks+" |")
 	}
-	compareTable(t, "../../docs/languages/others.md", "Dialects", want)
+	compareTable(t, "../../docs/reference/languages.md", "Dialects", want)
 }
 
 // TestConformanceExceptions checks that the README of the conformance handler lists all rows that a language

@@ -10,6 +10,9 @@ import (
 )
 
 // This file drops the modules of handlers that have no messages.
+//
+// The customer that holds the most gives way first. If all its handlers are running, the host waits for them, and drops no smaller
+// customer in their place, until it uses 95 % of its memory.
 
 const (
 	// Without the setting loaded, a host with up to few handlers keeps all of them loaded, and any other host at most many.

@@ -1,6 +1,6 @@
 // Package adapted reads the declarations of the changes that a build makes to third-party packages, such as patches and
 // stand-ins. Each adapted package has a folder abi/guest/LANGUAGE/packages/NAME with a package.toml and the code of the
-// changes. docs/languages/adapting-packages.md describes the format.
+// changes. docs/reference/adapting-packages.md describes the format.
 package adapted
 
 import (

@@ -17,7 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 )
 
-var update = flag.Bool("update", false, "write the tables of docs/languages/packages.md")
+var update = flag.Bool("update", false, "write the tables of docs/reference/packages.md")
 
 func mustRead(t *testing.T, files fs.FS, language string) *Set {
 	t.Helper()
@@ -91,7 +91,7 @@ func TestCodeIsDeclared(t *testing.T) {
 }
 
 func TestManual(t *testing.T) {
-	const page = "../../../../docs/languages/packages.md"
+	const page = "../../../../docs/reference/packages.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func TestManual(t *testing.T) {
 			}
 		}
 		if string(table.Find(text)) != want {
-			t.Errorf("docs/languages/packages.md lacks this table; the flag -update writes it:\n%s", want)
+			t.Errorf("docs/reference/packages.md lacks this table; the flag -update writes it:\n%s", want)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 const (
 	stdlibData = "../../../../abi/guest/javascript/stdlib/src/data/"
-	nodeManual = "../../../../docs/languages/node-differences.md"
+	nodeManual = "../../../../docs/reference/node.md"
 )
 
 func mustRead(t *testing.T, file string) string {

@@ -18,7 +18,7 @@ import (
 // The manual's table is the list of differences. If a change is intended, the flag -update writes the table.
 func TestNamesDifferFromLinuxAsTheManualSays(t *testing.T) {
 	buildtest.SkipIfShort(t)
-	const page = "../../../../docs/languages/python-differences.md"
+	const page = "../../../../docs/reference/python.md"
 	const head = "| module | refused | missing |\n| --- | --- | --- |\n"
 	linux, err := os.ReadFile("testdata/linux-names.txt")
 	if err != nil {

@@ -2,6 +2,8 @@
 //
 // A broker drops the oldest letters of a full queue. So with plans, the broker gets a higher bound, and the hosts keep dead.max
 // themselves: they drop the oldest letters of the largest holder. New letters wait while the hosts are behind with that.
+// Each host reads the letters once, at the latest when they reach half of a bound. If the broker's bound cannot be raised, as after a
+// reload that has added the first plan, the hosts lower their own by the same margin, but by at most a quarter.
 package deadroom
 
 import (

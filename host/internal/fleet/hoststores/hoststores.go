@@ -56,12 +56,12 @@ var All = []feature.Store{{
 	NewKey:  feature.Unencrypted, Older: feature.KnownToAll,
 }, {
 	Name: "cancellations", Manual: "operating/pausing-and-cancelling.md", Bucket: fleet.Bucket, Keys: []string{peers.Board.Key},
-	Bound: "1,000 messages", Full: "drops a mark that is over 30 days old, or else `cancel` fails",
+	Bound: "1,000 messages", Full: "drops a cancellation that is over 30 days old, or else `cancel` fails",
 	Remedy:  "cancel works again when marked messages are delivered, or after 30 days",
 	Erasure: feature.Erasing{Says: "nothing; it has only the ids that were cancelled"},
 	Restore: writtenBack,
 	Import:  feature.Importing{Says: "join the cluster's", Join: joinBoards},
-	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "ignores and drops marks that are over 30 days old"},
+	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "ignores and drops cancellations that are over 30 days old"},
 }, {
 	Name: "copies of lists", Manual: "operating/several-hosts.md", Files: []string{sharedlist.Folder},
 	Bound: "that of the lists", Full: "nothing; the lists refuse first",

@@ -24,9 +24,9 @@ import (
 	"github.com/guesthand/guesthand/plugins/examples/examplestest"
 )
 
-// The table in docs/brokers/choosing.md agrees with the capabilities that the drivers state.
+// The table in docs/reference/brokers.md agrees with the capabilities that the drivers state.
 func TestManualShowsCaps(t *testing.T) {
-	page, err := os.ReadFile("../../docs/brokers/choosing.md")
+	page, err := os.ReadFile("../../docs/reference/brokers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestManualShowsCaps(t *testing.T) {
 			line += " " + cell(c) + " |"
 		}
 		if !strings.Contains(string(page), line+"\n") {
-			t.Errorf("docs/brokers/choosing.md lacks the row\n%s", line)
+			t.Errorf("docs/reference/brokers.md lacks the row\n%s", line)
 		}
 	}
 	flag := func(f func(drivers.Caps) bool) func(drivers.Caps) string {

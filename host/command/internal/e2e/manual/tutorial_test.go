@@ -31,6 +31,7 @@ type reader struct {
 	env     []string
 	ports   *strings.Replacer
 	running []*exec.Cmd // the programs in other terminals
+	canary  *exec.Cmd   // a deploy that waits in another terminal
 }
 
 func newReader(t *testing.T) *reader {
@@ -64,7 +65,7 @@ func (r *reader) shell(command string) *exec.Cmd {
 
 // follow saves each block that names a file, types the commands of console blocks, and starts other commands in a terminal of their own.
 func (r *reader) follow(page string) {
-	for _, block := range codeBlock.FindAllStringSubmatch(r.ports.Replace(readFile(r.t, page)), -1) {
+	for _, block := range codeBlock.FindAllStringSubmatch(r.ports.Replace(page), -1) {
 		language, text := block[1], block[2]
 		if file := fileComment.FindStringSubmatch(text); file != nil {
 			r.save(file[2], text, file[1] != "")
@@ -73,6 +74,8 @@ func (r *reader) follow(page string) {
 				command, shown, _ := strings.Cut(typed, "\n")
 				r.typeIn(command, shown)
 			}
+		} else if strings.HasPrefix(text, "guesthand deploy ") {
+			r.beginCanary(strings.TrimSpace(text))
 		} else {
 			r.start(strings.TrimSpace(text))
 		}
@@ -142,6 +145,27 @@ func (r *reader) start(command string) {
 	})
 }
 
+// beginCanary runs a deploy until it shows its canary's counts.
+func (r *reader) beginCanary(command string) {
+	r.canary = r.shell("exec " + command + " 2> canary.log")
+	r.save("canary.log", "", false)
+	if err := r.canary.Start(); err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { r.canary.Process.Kill() }) // it fails if the command has ended
+	hosttest.Eventually(r.t, sitetest.Patience, "the canary", func() bool { return strings.Contains(readFile(r.t, r.dir, "canary.log"), "% of the messages") })
+}
+
+// section returns the text below a heading of a page, up to the next main heading.
+func section(t *testing.T, page, heading string) string {
+	_, text, ok := strings.Cut(readFile(t, page), "# "+heading+"\n")
+	if !ok {
+		t.Fatalf("%s has no heading %q", page, heading)
+	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
 // stopAll presses Ctrl-C in the other terminals, in the last one first.
 func (r *reader) stopAll() {
 	for i := len(r.running) - 1; i >= 0; i-- {
@@ -156,15 +180,21 @@ func (r *reader) stopAll() {
 	r.running = nil
 }
 
-// The tutorial works as it stands. Its shop then ships a version with the scripts of the page on CI.
+// The tutorial works as it stands. Its shop then gets a webhook, tries a fix on a dead letter, and ships a version with the
+// scripts of the page on CI.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	r := newReader(t)
-	r.follow("../../docs/tutorial.md")
+	r.follow(readFile(t, "../../docs/tutorial.md"))
 	if len(r.running) != 3 {
 		t.Fatalf("%d programs are running, want Redis and two hosts", len(r.running))
 	}
-	r.follow("../../docs/shipping/ci.md")
+	r.follow(section(t, "../../docs/sending/webhooks.md", "Another provider"))
+	r.follow(section(t, "../../docs/shipping/deploys.md", "Trying a fix on dead letters"))
+	if err := r.canary.Wait(); err != nil {
+		t.Fatalf("the deploy of the fix ends with %v:\n%s", err, readFile(t, r.dir, "canary.log"))
+	}
+	r.follow(readFile(t, "../../docs/shipping/ci.md"))
 	const token = "the-token-of-the-pipeline-0123456789"
 	r.typeIn("echo CI_TOKEN="+token+" >> .env && guesthand reload", "")
 	// The runner's checkout has no .env. Its version returns what the samples expect.

@@ -277,6 +277,10 @@ func TestPageOfAnIncident(t *testing.T) {
 	b := sitetest.Browse(t, "http://"+address+"/")
 	b.Sees("orders on default", "no exchange rate for order …", all+" dead letters", "Since", bad,
 		"after it was deployed", "still in use", fmt.Sprint("contoso ", n*3/5), fmt.Sprint("acme ", n*2/5), "Hosts")
+	if *sitetest.Screenshots { // the charts are read less often than the problems
+		sitetest.Do(b, chromedp.Reload())
+		b.Until("document.querySelectorAll('.plot .bars path[d^=M]').length > 1")
+	}
 	b.Shot("overview")
 
 	// A drop by mistake.

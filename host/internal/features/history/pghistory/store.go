@@ -1,6 +1,10 @@
 // Package pghistory keeps the runs of many ledgers in PostgreSQL. schema.sql has its tables.
 //
 // It keeps nothing in a session, so it also works through a pooler in transaction mode.
+//
+// All users of a server share its locks, and each day is a partition. So a question reads four days at a time, and takes about 50 locks
+// however many days there are. Dropping a day waits behind a transaction that has read the history. That holds up other queries for
+// one second, once for each such transaction.
 package pghistory
 
 import (
