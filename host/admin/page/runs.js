@@ -29,7 +29,7 @@ function headsOf(rows, customers) {
 // reasonOf leaves out what the host puts before the error of a last attempt, so that a short line shows the error.
 const reasonOf = (text) => firstLine(text.replace(/^(max attempts \(\d+\) exhausted[^:]*: )?((retry(-after)?|permanent): )?/, ''));
 
-// verdict returns what a run has made of its message, with a colour. The words are those that the commands print.
+// verdict returns what a run has made of its message, with a colour. The commands print the same words.
 function verdict(r) {
   if (r.settlement === 'failed') return [`${r.outcome}, not confirmed`, 'bad'];
   if (r.settlement === 'fell-back') return ['fell-back', ''];
