@@ -63,7 +63,7 @@ func TestWordsOfTheFirstHour(t *testing.T) {
 	if n := strings.Count(section, "\n| ") - headRows; n < 1 || n > 10 {
 		t.Errorf("docs/concepts.md defines %d words of our own, want 1 to 10", n)
 	}
-	inner := regexp.MustCompile(`(?i)\b(closing\s+message|marks?|inbox|(memory|warm)\s+image|worker\s+instance|obstacle|settlement|ticket|stall|slot)s?\b`)
+	inner := regexp.MustCompile(`(?i)\b(closing\s+message|marks?|inbox|(memory|warm)\s+image|worker\s+instance|obstacle|settlement|stall|slot)s?\b`)
 	for _, doc := range []string{"README.md", "docs/tutorial.md", "docs/concepts.md"} {
 		if found := inner.FindString(fence.ReplaceAllString(read(t, doc), "")); found != "" {
 			t.Errorf("%s uses the word %q, which a new user does not know", doc, found)

@@ -10,7 +10,7 @@ import (
 
 var (
 	// typedCommand matches a command in a block or in backticks, up to the next thing that a shell would not give to it.
-	typedCommand = regexp.MustCompile("(?m)(?:^ *|^\\$ |`|&& |\\$\\()guesthand ([a-z][^`|&;#>)\n]*)")
+	typedCommand = regexp.MustCompile("(?m)(?:^ *|^\\$ |`|&& |\\$\\()guesthand ([a-z][^`|&;#>()\n]*)")
 	quotedText   = regexp.MustCompile(`'[^'\n]*'|"[^"\n]*"`)
 	longFlag     = regexp.MustCompile(` --([a-z][a-z-]*)`)
 	pageCode     = regexp.MustCompile("(?ms)^```.*?^```$|^    [^\n]*$|`[^`\n]+`")

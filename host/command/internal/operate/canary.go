@@ -130,6 +130,9 @@ func (r *rollout) followCanary(ctx context.Context, id string, version int) erro
 				r.note("the canary takes over when host %s has loaded it", h.Worker)
 			}
 		}
+		if !r.uncertain() && len(r.hostsIn(shipping.Loading))+len(r.hostsIn(shipping.Refused)) == 0 {
+			r.note("the hosts have loaded the canary") // until then, a replayed dead letter may run on the old version
+		}
 		if r.uncertain() { // the counts are missing
 			r.note("cannot see the canary's progress, trying again: %s", r.seen.Incomplete)
 		} else if line := canaryLine(c); line != shown && time.Since(shownAt) >= canaryLineEvery {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
@@ -20,6 +21,44 @@ import (
 func twoHosts(a, b shipping.State) shipping.Versions {
 	return shipping.Versions{Shared: true, Serving: 2,
 		Hosts: []shipping.HostState{{Worker: "a", State: a, Why: "a's\x1breason"}, {Worker: "b", State: b, Why: "b's reason"}}}
+}
+
+// rolloutWith returns a rollout whose host gives these answers. The context ends when the rollout asks for more.
+func rolloutWith(t *testing.T, answers []shipping.Versions) (ctx context.Context, r *rollout, asked *atomic.Int32) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	t.Cleanup(interrupt)
+	asked = new(atomic.Int32)
+	host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n := int(asked.Add(1))
+		if n > len(answers) {
+			interrupt()
+			<-r.Context().Done()
+		} else if err := json.NewEncoder(w).Encode(answers[n-1]); err != nil {
+			t.Error(err)
+		}
+	}))
+	t.Cleanup(host.Close)
+	client, err := admin.NewClient(host.URL, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ctx, &rollout{client: client, job: "j"}, asked
+}
+
+func TestCanaryIsCalledLoadedOnlyWhenEachHostHasIt(t *testing.T) {
+	for _, tc := range []struct {
+		other      shipping.State
+		incomplete string
+		want       bool
+	}{{shipping.Ready, "", true}, {shipping.LeftOut, "", true}, {shipping.Loading, "", false}, {shipping.Refused, "", false}, {shipping.Ready, "no broker", false}} {
+		seen := twoHosts(shipping.Ready, tc.other)
+		seen.Canary, seen.Incomplete = &record.Canary{ID: "c", State: record.Running}, tc.incomplete
+		ctx, r, _ := rolloutWith(t, []shipping.Versions{seen})
+		err := r.followCanary(ctx, "c", 3)
+		if err == nil || slices.Contains(r.notes, "the hosts have loaded the canary") != tc.want {
+			t.Errorf("%+v: followCanary() = %v, with the notes %q", tc, err, r.notes)
+		}
+	}
 }
 
 func TestAwaitHosts(t *testing.T) {
@@ -47,25 +86,9 @@ func TestAwaitHosts(t *testing.T) {
 		"dev ignores other hosts": {answers: answers{twoHosts(loading, refused), twoHosts(ready, refused)}, firstHostOnly: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, interrupt := context.WithCancel(t.Context())
-			defer interrupt()
-			var asked atomic.Int32
-			host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				n := int(asked.Add(1))
-				if n > len(tt.answers) {
-					interrupt()
-					<-r.Context().Done()
-				} else if err := json.NewEncoder(w).Encode(tt.answers[n-1]); err != nil {
-					t.Error(err)
-				}
-			}))
-			defer host.Close()
-			client, err := admin.NewClient(host.URL, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			r := &rollout{client: client, job: "j", firstHostOnly: tt.firstHostOnly}
-			err = r.awaitHosts(ctx, 2)
+			ctx, r, asked := rolloutWith(t, tt.answers)
+			r.firstHostOnly = tt.firstHostOnly
+			err := r.awaitHosts(ctx, 2)
 			status, _ := cli.Classify(err)
 			if (err == nil) != (tt.fault == "") || !strings.Contains(fmt.Sprint(err), tt.fault) || status != cli.ExitNotFine {
 				t.Errorf("awaitHosts() = %v with status %d, want the fault %q", err, status, tt.fault)

@@ -16,7 +16,7 @@ import (
 )
 
 var writtenBack = feature.Restoring{
-	Says: "hosts that have kept their disks [write back](../shipping/deploys.md#a-restored-or-emptied-store) the later changes"}
+	Says: "hosts that have kept their disks [write back](shipping.md#a-restored-or-emptied-store) the later changes"}
 
 var stores = []feature.Store{{
 	Name: "versions", Manual: "shipping/deploys.md", Bucket: catalog.BucketName, Files: []string{"versions"},

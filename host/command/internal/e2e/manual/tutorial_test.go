@@ -145,7 +145,7 @@ func (r *reader) start(command string) {
 	})
 }
 
-// beginCanary runs a deploy until it shows its canary's counts.
+// beginCanary runs a deploy until the hosts have loaded its canary.
 func (r *reader) beginCanary(command string) {
 	r.canary = r.shell("exec " + command + " 2> canary.log")
 	r.save("canary.log", "", false)
@@ -153,7 +153,9 @@ func (r *reader) beginCanary(command string) {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() { r.canary.Process.Kill() }) // it fails if the command has ended
-	hosttest.Eventually(r.t, sitetest.Patience, "the canary", func() bool { return strings.Contains(readFile(r.t, r.dir, "canary.log"), "% of the messages") })
+	hosttest.Eventually(r.t, sitetest.Patience, "the canary", func() bool {
+		return strings.Contains(readFile(r.t, r.dir, "canary.log"), "the hosts have loaded the canary")
+	})
 }
 
 // section returns the text below a heading of a page, up to the next main heading.
