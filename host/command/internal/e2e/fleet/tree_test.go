@@ -119,6 +119,33 @@ tokens.embed = { token = "env:EMBED", roles = ["read"], queues = ["q/embed"] }`,
 	s.Says("cancel --tree twice.0", sitetest.ExitNotFine, "fits several trees")
 }
 
+func TestLimitedTokenDoesNotLearnTheClosingJob(t *testing.T) {
+	t.Parallel()
+	address := drivertest.FreeAddress(t)
+	s := pipelineSite(t, sitetest.Embedded+fmt.Sprintf(`[queues.q]
+broker = "b"
+[handlers.split]
+send = ["q"]
+[admin]
+listen = %q
+tokens.split = { token = "env:EMBED", roles = ["read"], queues = ["q/split"] }`, address), "split", "embed", "summary")
+	id := s.SendTo("q", "split", `{"parts":1,"bad":0,"hold":true}`)
+	dead := awaitTree(s, id, "the held closing job", func(t trees.Tree) bool {
+		last := t.Groups[len(t.Groups)-1]
+		return t.Dead == 1 && last.Job == "summary" && last.WaitsFor == trees.ForDeadLetters
+	}).Failures[0].ID
+	limited, err := admin.NewClient("http://"+address, "embed-token")
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := limited.Tree(t.Context(), trees.Query{ID: id})
+	if text, _ := json.Marshal(own); err != nil || own.Waiting != 1 || strings.Contains(string(text), "summary") {
+		t.Errorf("the token of split gets %s, %v; want one waiting message without its job", text, err)
+	}
+	s.Must("dead", "drop", "q", dead)
+	endedTree(s, id)
+}
+
 func TestCancelATree(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"nats", "redis", "postgres"} {
