@@ -111,7 +111,7 @@ func TestRestoreIsReportedOnce(t *testing.T) {
 		pass(5 * time.Second)
 		backup := b.Snapshot()
 		stagetest.Equal(t, "the stored pulse", string(backup["pulse"]),
-			`{"born":"2000-01-01T00:00:00Z","beats":2,"at":"2000-01-01T00:00:05Z"}`)
+			`{"born":"2000-01-01T00:00:00Z","beats":2,"at":"2000-01-01T00:00:05Z","before":"2000-01-01T00:00:00Z"}`)
 		pass(5 * time.Second)
 		log.Expect(t, "")
 		for _, tc := range []struct {
@@ -125,7 +125,7 @@ func TestRestoreIsReportedOnce(t *testing.T) {
 		} {
 			b.Restore(tc.values)
 			pass(time.Minute)
-			stagetest.Equal(t, "the problems", texts(part.Problems(nil)), []string{"restored: broker b " + tc.want + ", and has not run"})
+			stagetest.Equal(t, "the problems", texts(part.Problems(nil)), []string{"restored: broker b " + tc.want + ", and has not succeeded"})
 			stagetest.Equal(t, "the lines in the log", strings.Count(log.String(), `ERROR msg="the broker has lost data"`), 1)
 			log.Expect(t, tc.want)
 		}

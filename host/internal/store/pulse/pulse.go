@@ -44,7 +44,9 @@ type seen struct {
 	Born  time.Time `json:"born"` // tells this counter from one that was made after the broker was emptied
 	Beats uint64    `json:"beats"`
 	At    time.Time `json:"at"` // of the last beat
-	Gap   *Gap      `json:"gap,omitempty"`
+	// Before is the time of the beat before that. Hosts of 0.6.0 leave it out.
+	Before time.Time `json:"before,omitzero"`
+	Gap    *Gap      `json:"gap,omitempty"`
 
 	text []byte // as it is stored; nil if it is not
 }
@@ -60,7 +62,7 @@ func (g Gap) String() string {
 	if !g.From.IsZero() {
 		lost = "has gone back to its state of about " + g.From.Format(time.RFC3339)
 	}
-	return fmt.Sprintf("%s; send again what was sent to it from then until %s, and has not run", lost, g.Noticed.Format(time.RFC3339))
+	return fmt.Sprintf("%s; send again what was sent to it from then until %s, and has not succeeded", lost, g.Noticed.Format(time.RFC3339))
 }
 
 // Recent reports whether the gap is still a problem.
@@ -127,10 +129,22 @@ func (p *Pulse) check(ctx context.Context) error {
 		next := *last
 		next.Gap = &Gap{Noticed: time.Now().UTC()}
 		if same {
-			next.Gap.From = found.At
+			next.Gap.From = restoredAt(found, *last)
 		}
 		return p.write(ctx, found.text, next)
 	})
+}
+
+// restoredAt returns the time to which a broker has gone back, if it has the counter found where this host has last seen last.
+// A host that had not seen the lost beats may have raised the restored counter already, so found can be newer than the restore.
+func restoredAt(found, last seen) time.Time {
+	switch {
+	case !found.At.After(last.At):
+		return found.At
+	case !found.Before.IsZero() && found.Before.Before(last.At):
+		return found.Before
+	}
+	return last.At
 }
 
 func (p *Pulse) read(ctx context.Context) (found seen, err error) {
@@ -149,6 +163,7 @@ func (p *Pulse) read(ctx context.Context) (found seen, err error) {
 // write stores the beat after next in place of old.
 func (p *Pulse) write(ctx context.Context, old []byte, next seen) (err error) {
 	next.Beats++
+	next.Before = next.At
 	next.At = time.Now().UTC()
 	if next.Born.IsZero() {
 		next.Born = next.At

@@ -1,6 +1,7 @@
 package pulse
 
 import (
+	"bytes"
 	"errors"
 	"log/slog"
 	"os"
@@ -67,6 +68,33 @@ func TestHostsNoticeThatTheirBrokerHasGoneBack(t *testing.T) {
 			stagetest.Equal(t, "whether it is recent", want.Recent(), true)
 			pass(int(GapLasts / lookEvery))
 			stagetest.Equal(t, "whether it is recent after an hour", hosts[0].Gap().Recent(), false)
+		})
+	}
+}
+
+// Only host b has seen the beat after the backup. So host a notices nothing, and beats on the restored counter before b looks.
+func TestGapBeginsAtTheBackupIfAnotherHostHasGoneOn(t *testing.T) {
+	for _, olderHost := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var bucket shippingtest.Bucket
+			a, b := New(&bucket, slog.New(slog.DiscardHandler)), New(&bucket, slog.New(slog.DiscardHandler))
+			beat := func(p *Pulse) time.Time {
+				time.Sleep(lookEvery)
+				stagetest.OK(t, "Beat()", p.Beat(t.Context()))
+				return time.Now().UTC()
+			}
+			want := beat(a)
+			backup := bucket.Snapshot()
+			beat(b) // it only reads
+			lost := beat(b)
+			bucket.Restore(backup)
+			beat(a)
+			if olderHost { // it writes no "before", so the lost beat is the earliest time that b knows
+				bucket.Restore(map[string][]byte{Key: bytes.Replace(bucket.Snapshot()[Key], []byte(`"before"`), []byte(`"unknown"`), 1)})
+				want = lost
+			}
+			beat(b)
+			stagetest.Equal(t, "the beginning of the gap", b.Gap().From, want)
 		})
 	}
 }
