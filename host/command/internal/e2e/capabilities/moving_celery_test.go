@@ -28,7 +28,7 @@ func TestMovingCeleryAlike(t *testing.T) {
 	t.Cleanup(silent.Close)
 	config := celeryQueue(url) + "[queues.other]\nbroker = 'rabbit'\nformat = 'celery'\nhandler = 'tasks'\n" +
 		"[handlers.tasks]\nsend = ['celery', 'other']\nstart_timeout = '2m'\n" +
-		fmt.Sprintf("http = { allow = [%q], allow_private = ['127.0.0.1'] }\n", silent.URL)
+		fmt.Sprintf("http = { allow = [%q], allow_private = ['127.0.0.1'] }\n", silent.URL) + "[admin]\nlisten = 'none'\n"
 	s, bare := sitetest.New(t, config), sitetest.New(t, config)
 	bare.BuildMoved(t.TempDir(), "alike/tasks.py", "tasks")
 	s.BuildMoved(libraries, "alike/tasks.py", "tasks")
