@@ -71,6 +71,9 @@ test-go: ## run Go's own tests on optimized code; P="sort time" names other pack
 	GUESTHAND_TEST_GO='$(or $(P),runtime sync reflect encoding/json crypto/sha256)' \
 		go test -count=1 -timeout 0 -run '^TestGoPackages$$' -v ./host/engine/rewrite
 
+test-arm64: ## run generated functions, and one message in each language, on arm64 under qemu (about 5 minutes)
+	@found=$$(.make/brokers qemu); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -v ./host/engine/internal/processortest
+
 test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
 	@.make/test-moto
 

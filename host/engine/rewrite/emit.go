@@ -11,6 +11,7 @@ type emitter struct {
 	// Indices of the added locals: ticks holds the yield counter in loops without calls, depth the function's
 	// depth, and operand the length of a bulk instruction or the entry of an indirect call.
 	ticks, depth, operand uint32
+	dividend              uint32 // the first of remainderLocals
 }
 
 // op writes an opcode with an index.
@@ -51,15 +52,18 @@ func (e *emitter) declare(f *function) {
 	if e.shape.bulk || e.shape.indirect && e.p.lazy != nil {
 		extra++
 	}
+	var added []byte // two bytes for each declaration
+	if extra > 0 {
+		added = append(added, byte(extra), typeI32)
+	}
+	if e.shape.remainders && e.p.avoidsRemainders {
+		e.dividend = uint32(f.locals + extra)
+		added = append(added, remainderLocals...)
+	}
 	r := f.code.reader()
 	r.u32()
-	decls := r.bytes(f.instrs - r.pos)
-	if extra == 0 {
-		e.d = append(appendU32(e.d, uint32(f.decls)), decls...)
-		return
-	}
-	e.d = append(appendU32(e.d, uint32(f.decls+1)), decls...)
-	e.d = append(e.d, byte(extra), typeI32)
+	e.d = append(appendU32(e.d, uint32(f.decls+len(added)/2)), r.bytes(f.instrs-r.pos)...)
+	e.d = append(e.d, added...)
 }
 
 // inLocal reports whether a loop keeps the counter in a local. It can if nothing in the loop changes the global
@@ -105,6 +109,10 @@ func (e *emitter) instructions(f *function) {
 		case in.padding > 0:
 			e.d = append(e.d, r.b[copied:start]...)
 			copied = e.unpadded(r.b, start, in)
+		case e.p.avoidsRemainders && isRemainder(in.op):
+			e.d = append(e.d, r.b[copied:start]...)
+			copied = r.pos
+			e.remainder(in.op)
 		case in.op == opLoop, in.op == opCall, in.op == opCallIndirect, in.op == opRefFunc:
 			e.d = append(e.d, r.b[copied:start]...)
 			copied = r.pos

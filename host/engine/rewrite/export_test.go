@@ -2,6 +2,9 @@ package rewrite
 
 import "crypto"
 
+// AvoidRemainders makes Meter write what it writes on arm64.
+func (m *Module) AvoidRemainders() { m.avoidsRemainders = true }
+
 // GoFunction is what the optimizer finds out about a function of a Go module.
 type GoFunction struct {
 	Index       uint32

@@ -41,8 +41,9 @@ type shape struct {
 	indirect bool     // calls through a table
 	bulk     bool     // has bulk instructions
 	// switches is true if the function has a br_table as large as that of an interpreter. Only then it has tolls.
-	switches bool
-	tolls    []toll
+	switches   bool
+	tolls      []toll
+	remainders bool // has rem_s or rem_u
 }
 
 // Module is a decoded module. Facts and Meter work on it. Several goroutines may use it. It shares memory with
@@ -59,6 +60,8 @@ type Module struct {
 	refAt map[uint32]int
 	// moves is true if the module has memory.copy or memory.fill.
 	moves bool
+	// avoidsRemainders is the constant of that name. Tests set it on other processors too.
+	avoidsRemainders bool
 }
 
 // plan is what Meter adds to a module.
@@ -83,7 +86,7 @@ func Read(core []byte) (*Module, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Module{m: m, shapes: make([]shape, len(m.funcs)), refAt: map[uint32]int{}}
+	p := &Module{m: m, shapes: make([]shape, len(m.funcs)), refAt: map[uint32]int{}, avoidsRemainders: avoidsRemainders}
 	for i := range m.funcs {
 		if err := p.scan(i); err != nil {
 			return nil, err
@@ -176,6 +179,8 @@ func (m *Module) scan(i int) error {
 		case opBrTable:
 			at.dispatches = at.dispatches || r.pos-start > dispatchSwitch
 			s.switches = s.switches || r.pos-start > largeSwitch
+		case opI32RemS, opI32RemU, opI64RemS, opI64RemU:
+			s.remainders = true
 		case opCallIndirect:
 			at.calls = true
 			s.indirect = true

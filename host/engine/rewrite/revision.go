@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"runtime"
 	"sync"
 )
 
@@ -14,7 +15,7 @@ import (
 //go:embed body.go component.go component_refusals.go consts.go cost.go custom.go cutoff.go emit.go encode.go excerpt.go
 //go:embed facts.go features.go flatten.go flatten_adapter.go flatten_exit.go fold.go goemit.go gofold.go gohash.go goloops.go
 //go:embed goparse.go inner.go instr.go lazy.go link.go link_encode.go link_relocate.go lower.go lowercalls.go lowercode.go
-//go:embed lowertable.go module.go optimize.go outline.go plan.go portions.go reach.go reader.go rewrite.go tune.go
+//go:embed lowertable.go module.go optimize.go outline.go plan.go portions.go reach.go reader.go remainder.go rewrite.go tune.go
 var sources embed.FS
 
 // sourcesSum is only a checksum: every command that loads a module computes it, and no attacker chooses the input.
@@ -27,5 +28,5 @@ var sourcesSum = sync.OnceValue(func() (sum uint32) {
 	return sum
 })
 
-// Revision is for the keys of caches. It differs between levels, and after any change to this package.
-func (l Level) Revision() string { return fmt.Sprintf("%d %x", l, sourcesSum()) }
+// Revision is for the keys of caches. It differs between levels and between processors, and after any change to this package.
+func (l Level) Revision() string { return fmt.Sprintf("%d %s %x", l, runtime.GOARCH, sourcesSum()) }

@@ -1,7 +1,7 @@
 // Package rewrite is kept only for compatibility: it is public, but it is an inner part of the host.
 //
 // The package reads core WebAssembly modules, and edits them before they are compiled. It is the only
-// package that reads WebAssembly's binary format. The edits have five purposes:
+// package that reads WebAssembly's binary format. The edits have six purposes:
 //
 //   - Flatten makes a core module of a component.
 //   - Custom sections are removed.
@@ -9,6 +9,7 @@
 //   - Counters are added, so that a host can stop a guest that never returns. Compiled guest code cannot be
 //     preempted, so it has to call the host regularly.
 //   - The state of instances becomes accessible to the host, so that one start serves many messages.
+//   - On arm64, Meter replaces each remainder, which wazero miscompiles there.
 //
 // # Yields
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/experimental"
@@ -29,7 +30,12 @@ type Machine struct {
 
 func newMachine(host Host, cache wazero.CompilationCache, closesOnDone bool) (*Machine, error) {
 	ctx := experimental.WithFunctionListenerFactory(context.Background(), host.Listener)
-	config := wazero.NewRuntimeConfig().
+	config := wazero.NewRuntimeConfig()
+	if closesOnDone && runtime.GOARCH == "arm64" {
+		// The rewriter could not read these modules, so they still have the remainders that wazero miscompiles here.
+		config = wazero.NewRuntimeConfigInterpreter()
+	}
+	config = config.
 		WithCompilationCache(cache).
 		WithCloseOnContextDone(closesOnDone).
 		WithDebugInfoEnabled(false)
