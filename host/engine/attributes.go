@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -105,7 +106,12 @@ func (a *attributes) ofStart(name string) (value string, ok bool) {
 	case "start.time":
 		r.start.timeOrSeed = true
 		return strconv.FormatInt(r.recording.walltime()/int64(time.Millisecond), 10), true
+	case "start.prepare":
+		return nameList(slices.Clip(runtag.Of(&r.m.cfg).PreparePackages)), true
 	case "start.withheld":
+		if r.start.rehearsal.hasBegun {
+			r.m.noteRehearsal()
+		}
 		if a.withholdsSecrets() {
 			value = nameList(r.m.cfg.secretVariables())
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/engine/internal/draws"
+	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
@@ -62,6 +63,10 @@ func TestAttributesOfAStart(t *testing.T) {
 	r.wasi("clock_time_get", clockMonotonic, 0, answerAt)
 	r.wasi("clock_time_get", clockRealtime, 0, answerAt)
 	want(t, "the wall times that the start has read", fmt.Sprint(start.clock, len(start.draws.Times), start.draws.Times[0].Nanos), "true 1 7000000")
+
+	want(t, "start.prepare", read("start.prepare"), "")
+	runtag.Of(&r.run.m.cfg).PreparePackages = []string{"a", "b"}
+	want(t, "start.prepare with two packages", read("start.prepare"), "a\x00b\x00")
 
 	r.run.m.cfg.SecretsAtStart = true
 	want(t, "start.withheld with SecretsAtStart", read("start.withheld"), "")

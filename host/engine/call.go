@@ -82,6 +82,7 @@ type startReads struct {
 	// reportsUse is true if the guest's runtime tells the host whenever it passes that time or seed on to its script.
 	reportsUse bool
 	draws      *drawTracker // nil unless the memory may become an image
+	rehearsal  oldRehearsal
 }
 
 // output is what the guest has produced for its message.

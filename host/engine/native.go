@@ -65,6 +65,8 @@ func attributeRead(c *Call, mod api.Module, stack []uint64) {
 		section, ok := c.run.m.program.sections.text(rest)
 		if !ok {
 			c.run.attributes.noteOmitted(rest)
+		} else if c.run.starting {
+			c.run.start.rehearsal.see(rest)
 		}
 		answer(stack, dst, section, ok)
 		return

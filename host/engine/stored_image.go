@@ -62,6 +62,7 @@ func (m *Module) aboutStart() []byte {
 	h := sha256.New()
 	fmt.Fprintf(h, "%#v\n%#v\n%q\n", m.cfg.plainValues(), m.cfg.Origin, slices.Sorted(maps.Keys(m.grants)))
 	fmt.Fprintf(h, "%q %q %q %q %d\n", m.cfg.customer(), m.program.digest, m.program.code.Identity(), m.kind.Name, os.Getpagesize())
+	fmt.Fprintf(h, "%q\n", runtag.Of(&m.cfg).PreparePackages)
 	if b := m.base.Load(); b != nil {
 		h.Write(b.fingerprint())
 	}

@@ -50,6 +50,7 @@ func checkKey(s stamp, h config.Handler, c engine.Config) string {
 	}
 	fmt.Fprintln(sum, h.SHA256, c.Memory, c.StartTimeout, c.CompileMemory, c.CallDepth, c.Instances, c.Durable, c.SecretsAtStart)
 	fmt.Fprintf(sum, "%q %q %q %q", c.Function, c.Values, c.RandomAtStart, slices.Sorted(maps.Keys(c.Secrets)))
+	fmt.Fprint(sum, strings.Join(h.PreparePackages, " ")) // without the setting, the key is that of older hosts
 	return hex.EncodeToString(sum.Sum(nil)[:16])
 }
 

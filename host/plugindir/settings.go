@@ -43,6 +43,7 @@ func EngineConfig(h config.Handler) engine.Config {
 		Grants:    h.Grants,
 		Durable:   h.Durable != nil,
 	}
+	runtag.Of(&c).PreparePackages = h.PreparePackages
 	if h.Plan != "" {
 		runtag.Of(&c).Customer = h.Customer
 	}

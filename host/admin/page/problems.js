@@ -66,7 +66,8 @@ const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Datab
   interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts',
   lists: 'Lists unread', 'older-host': 'Older host',
   restored: 'Broker restored', eviction: 'Broker evicts', full: 'Full store', disk: 'Disk',
-  package: 'Missing package', results: 'Results not shared', erasure: 'Not erased', dead: 'Dead letters', customers: 'Customers', paused: 'Paused'};
+  package: 'Missing package', rehearsal: 'Build again',
+  results: 'Results not shared', erasure: 'Not erased', dead: 'Dead letters', customers: 'Customers', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');
 const lettersOf = (p, customer) => address('#/dead/' + q(p.queue), {cause: p.example && p.id, customer});
 const small = (...c) => el('div', {class: 'muted'}, c);

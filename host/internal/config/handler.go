@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
@@ -39,10 +40,14 @@ const (
 	sendAsCustomer     = "send_as_customer"
 	scheduledElsewhere = "scheduled_elsewhere"
 	optionalPackages   = "optional_packages"
+	preparePackages    = "prepare_packages"
 	randomAtStart      = "random_at_start"
 	hidePayload        = "hide_payload"
 	redact             = "redact"
 )
+
+// packageName matches the name of a module in Python, or of a package in npm.
+var packageName = lazy.Regexp(`^(@[\w.-]+/)?\w[\w.-]*$`)
 
 func defaultHandler() Handler {
 	return Handler{Timeout: 30 * time.Second, Memory: 64 << 20, Instances: "fresh", Recycle: 10000,
@@ -93,6 +98,8 @@ func handlerFields(h *Handler) Fields {
 	known[sendAsCustomer] = Boolean(&h.SendAsCustomer)
 	known[scheduledElsewhere] = List(&h.ScheduledElsewhere, "cleanup", Must(func(name string) bool { return name != "" }, "is empty"))
 	known[optionalPackages] = List(&h.OptionalPackages, "ujson", Must(func(name string) bool { return name != "" }, "is empty"))
+	known[preparePackages] = List(&h.PreparePackages, "my_sdk", Must(packageName.MatchString,
+		"is not the name by which a handler imports a package; name each package by itself"))
 	known[hidePayload] = Boolean(&h.HidePayload)
 	known[redact] = redactedNames(&h.Redact)
 	known[secretsAtStart] = Boolean(&h.SecretsAtStart)
@@ -182,7 +189,7 @@ var (
 	// individual are the keys, beside grants, that have no default in [limits].
 	individual = []string{"concurrency", "rate", "limits", "unique", "debounce", "priority",
 		"retry", "sha256", "function", "record", "durable",
-		folders.Key, randomAtStart, scheduledElsewhere, optionalPackages}
+		folders.Key, randomAtStart, scheduledElsewhere, optionalPackages, preparePackages}
 )
 
 // grants returns the keys that give a handler access to something. A sidecar may have them if it is trusted.

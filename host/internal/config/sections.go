@@ -17,7 +17,7 @@ import (
 // laterKeys are the keys of handlers that older hosts do not know. They only count if they are set, so that old and new hosts
 // have the same hash for the same configuration.
 var laterKeys = []string{"cpu", secretsAtStart, randomAtStart, sendAsCustomer, scheduledElsewhere, hidePayload, redact,
-	optionalPackages}
+	optionalPackages, preparePackages}
 
 // Sections returns a hash for each queue, schedule, plan and handler. Hosts with the same settings have the same hashes.
 // Secrets count only by their names.

@@ -13,10 +13,11 @@ import (
 // listBounds has the most entries of each list or table, and the most bytes of an entry or its name. Reading the sidecar already
 // bounds limits and http.allow.
 var listBounds = map[string]struct{ entries, bytes int }{
-	redact:        {100, 128},
-	"send":        {100, 512},
-	"config":      {256, 256},
-	randomAtStart: {100, 256},
+	redact:          {100, 128},
+	"send":          {100, 512},
+	"config":        {256, 256},
+	randomAtStart:   {100, 256},
+	preparePackages: {100, 256},
 }
 
 // CheckNewInPlan returns an *Error if a new sidecar is wrong, exceeds a bound, or asks for more than its plan allows.

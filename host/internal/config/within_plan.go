@@ -55,7 +55,7 @@ type withinPlan struct {
 }
 
 // freeInPlan are the keys that a sidecar within a plan may set to any value.
-var freeInPlan = []string{"config", "function", secretsAtStart, randomAtStart, hidePayload, redact}
+var freeInPlan = []string{"config", "function", secretsAtStart, randomAtStart, preparePackages, hidePayload, redact}
 
 // fields lists the keys that such a sidecar may have. All others are refused, including the ones that handlers get later.
 func (w *withinPlan) fields() Fields {

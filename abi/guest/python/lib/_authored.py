@@ -18,17 +18,6 @@ Function = tuple[CodeType, dict[str, Any]]  # with its globals
 MAX_LATE_BYTES = 1 << 20  # of the modules that are read without being imported
 
 
-def is_authors(module: str) -> bool:
-    return is_own(getattr(sys.modules.get(module), "__dict__", {}).get("__file__") or "/")
-
-
-def is_installed(module: str) -> bool:
-    """Reports whether a module belongs to a package, and not to Python's library, the SDK or the author."""
-    package = module.partition(".")[0]
-    ours = package.startswith("_") or package in ("guesthand", "importer") or package in sys.stdlib_module_names
-    return not ours and module in sys.modules and not is_authors(module)
-
-
 def all_functions() -> list[FunctionType]:
     return [o for o in gc.get_objects() if type(o) is FunctionType]
 

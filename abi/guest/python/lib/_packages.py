@@ -9,6 +9,7 @@ from types import ModuleType
 from typing import Any
 
 import _authored
+import _environ
 import _guesthand as host
 import _rehearsal
 import guesthand
@@ -57,6 +58,8 @@ def preload() -> None:
         return
     attempt("the packages", _authored.functions)  # first, so that the code that it reads does not use up the budget
     _rehearsal.last_block = sys.getallocatedblocks() + _rehearsal.budget()
+    for package in _environ.names("start.prepare"):
+        __import__("_named_packages").prepare(package.decode())
     seen: set[str] = set()
     while names := sorted(sys.modules.keys() - seen):  # to prepare one package may import another
         seen.update(names)
@@ -64,8 +67,6 @@ def preload() -> None:
             if exists("_prepare_" + name) and _rehearsal.has_memory():
                 prepare(name, "_prepare_" + name)
     prepare("Python's library", "_first_use")
-    if any(map(_authored.is_installed, seen)):
-        prepare("the calls of packages", "_rehearsal_calls")
     attempt("the packages", lambda: _rehearsal.quietly(repeat))
     _authored.functions.cache_clear()
     if any(map(may_call_sql, list(sys.modules.items()))):

@@ -2,7 +2,8 @@
 Python specialises its code.
 
 The author's hooks, and the wrappers of Sentry or OpenTelemetry, must not see a case that was made up. So a step names
-the packages that it expects, and is stopped before the first function of anybody else."""
+the packages that it expects, and is stopped before the first function of anybody else. Nothing is undone, so a step
+gives made-up values only to objects that it has made itself."""
 
 import gc
 import os
@@ -55,7 +56,7 @@ def has_room() -> bool:
     if sys.getallocatedblocks() >= last_block:
         left_out("some packages", "the preparations have used up their share of memory; a warm image has no such bound")
         return False
-    return monitoring.get_tool(TOOL) in (None, "rehearsal") and has_memory()
+    return has_memory()
 
 
 def quietly(step: Step) -> None:
@@ -103,29 +104,23 @@ def guarded(step: Step, packages: str) -> bool:
 
     if not has_room() or monitoring.get_tool(TOOL):
         return False
-    with suppress(Stranger):
-        monitored(step, {monitoring.events.PY_START: check})
-    if strangers:
-        left_out(packages.partition(" ")[0] or "Python's library", f"it would run {strangers[0]}")
-    return not strangers
-
-
-def monitored(step: Step, callbacks: dict[int, Any]) -> None:
-    """Runs a step with a callback for each of these events."""
     collects = gc.isenabled()
     gc.disable()  # the guard would stop other people's finalizers
     monitoring.use_tool_id(TOOL, "rehearsal")
-    for event, callback in callbacks.items():
-        monitoring.register_callback(TOOL, event, callback)
+    monitoring.register_callback(TOOL, monitoring.events.PY_START, check)
     monitoring.restart_events()  # an earlier guard may have allowed more
-    monitoring.set_events(TOOL, sum(callbacks))
+    monitoring.set_events(TOOL, monitoring.events.PY_START)
     try:
-        quietly(step)
+        with suppress(Stranger):
+            quietly(step)
     finally:
         monitoring.set_events(TOOL, 0)
         monitoring.free_tool_id(TOOL)
         if collects:
             gc.enable()
+    if strangers:
+        left_out(packages.partition(" ")[0] or "Python's library", f"it would run {strangers[0]}")
+    return not strangers
 
 
 @cache
@@ -150,19 +145,18 @@ def rehearse(step: Step, packages: str = "", rounds: int = ROUNDS) -> None:
         repeats.extend([step] * rounds)
 
 
-def answered(step: Step, answer: Callable[[], bytes] = lambda: b"{}", environment: Any = None) -> Step:
-    """Returns a step whose requests all get this JSON, without the host. By default it has no environment."""
+def answered(step: Step, body: bytes = b"{}") -> Step:
+    """Returns a step whose requests all get this JSON, without the host. It sees no environment, and so no proxy."""
     import _exchange
     import _tcp
 
     async def respond(exchange: Any, timeout: float | None) -> tuple[int, bytes, list[_exchange.Header]]:
-        body = exchange.first = answer()
+        exchange.first = body
         return 200, b"OK", [(b"Content-Type", b"application/json"), (b"Content-Length", b"%d" % len(body))]
 
     def run() -> None:
         changes: list[tuple[Any, str, Any]] = [
-            (_exchange.Exchange, "respond", respond), (_tcp, "ask", lambda *_: ""),
-            (os.environ, "_data", {} if environment is None else environment)]
+            (_exchange.Exchange, "respond", respond), (_tcp, "ask", lambda *_: ""), (os.environ, "_data", {})]
         real = [(owner, name, getattr(owner, name)) for owner, name, _ in changes]
         try:
             for change in changes:

@@ -79,6 +79,11 @@ func programFindings(c *config.Config, h *config.Handler, file string, p declare
 	for _, text := range vet.LackingPackages(h, p) {
 		add("error", "%s", text)
 	}
+	if text, losesData := vet.Rehearsal(h, p); losesData {
+		add("error", "%s", text)
+	} else if text != "" {
+		add("warning", "%s", text)
+	}
 	unscheduled := vet.Unscheduled(c, h, p)
 	for _, d := range unscheduled {
 		add("error", "the periodic job %s has no schedule, so it never runs; add one, or name the job in scheduled_elsewhere", d.Name)

@@ -53,7 +53,6 @@ func TestLanguagesOnArm64(t *testing.T) {
 		if err := json.Unmarshal(run(t, append([]string{native}, invoke...)...), &want); err != nil {
 			t.Fatal(err)
 		}
-		// The emulator cannot start the processes that compile, unless the kernel knows it.
 		if err := json.Unmarshal(run(t, slices.Concat(emulated, invoke)...), &got); err != nil {
 			t.Fatal(err)
 		}

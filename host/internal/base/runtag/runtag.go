@@ -46,6 +46,8 @@ type Config struct {
 	Earlier bool
 	// Images keeps the result of the module's start. It may be nil.
 	Images Images
+	// PreparePackages is the handler's setting of that name.
+	PreparePackages []string
 	// StartLog, if it is set, gets the log of Module.Start, which then does not go to the host's log.
 	StartLog *StartLog
 }

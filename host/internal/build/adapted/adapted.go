@@ -42,6 +42,7 @@ type Change struct {
 	// The remaining fields apply only to JavaScript.
 	Edits    []Edit `toml:"edit"`
 	Web      bool   // whether the package gets its variant for browsers
+	Getters  bool   // whether the start may load the files behind the package's getters
 	Obstacle string // whether "all" or "some" functions of a package fail if that package imports this one
 	Error    string // the error that ends the build if the author's own code imports the package
 	Warning  string // the warning to print if one of the edits applies

@@ -134,7 +134,7 @@ func bundle(ctx context.Context, path string, how Options, tsc *compiler, onlyPr
 		b.Warnings = append(b.Warnings, what+"; "+installCompiler)
 		b.obstacles = append(b.obstacles, report.Obstacle{What: what, Remedy: installCompiler})
 	}
-	if b.Script, err = script(code, sourceMap); err != nil || incomplete != nil {
+	if b.Script, err = script(code, sourceMap, npm.hasTestedGetters); err != nil || incomplete != nil {
 		return b, errors.Join(incomplete, err)
 	}
 	var refused []string

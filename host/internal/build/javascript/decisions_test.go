@@ -220,7 +220,7 @@ func TestEditsOfSource(t *testing.T) {
 }
 
 func TestLinesOfAScript(t *testing.T) {
-	s, err := script("ab\ncd", []byte(`{"sources": ["a", "b"], "mappings": "AACA,CAAA;ACDA,CDAA"}`))
+	s, err := script("ab\ncd", []byte(`{"sources": ["a", "b"], "mappings": "AACA,CAAA;ACDA,CDAA"}`), nil)
 	equal(t, "the files", fmt.Sprint(s.Files, err), fmt.Sprint([]guest.File{{Name: "a"}, {Name: "b", Before: 3}}, nil))
 	lines := []guest.Line{{Offset: 0, Number: 2}, {Offset: 3, Number: 4}, {Offset: 4, Number: 1}}
 	equal(t, "the first offset in a script that diagnoses itself", selfDiagnosing(s).Lines[0].Offset, len(beforeDiagnosed))

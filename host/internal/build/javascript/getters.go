@@ -24,17 +24,24 @@ var varying = []string{"process.env", "Math.random", "randomUUID", "randomBytes"
 
 // lateFile is a file of a package that a getter loads.
 type lateFile struct {
+	owner  string // the package with the getter
 	loader string
 	bytes  int    // with the files that only it loads
 	reads  string // one of varying, or ""
 }
 
-// lateFiles follows the properties that the author's parts of a bundle name through the getters of the packages' parts.
+// lateFiles follows the properties that the author's parts of a bundle name through the getters of each package. The first line
+// of a part has its path.
 func lateFiles(own, packages []string) (found []lateFile) {
-	bodies, sources := map[string]string{}, map[string]string{}
+	getters, sources := map[string]map[string]string{}, map[string]string{} // getters has their bodies by package and name
 	for _, part := range packages {
+		file, _, _ := strings.Cut(part, "\n")
+		owner := packageName(file[strings.LastIndex(file, "node_modules/")+len("node_modules/"):])
 		for _, m := range getter.FindAllStringSubmatch(part, -1) {
-			bodies[m[1]] += m[2]
+			if getters[owner] == nil {
+				getters[owner] = map[string]string{}
+			}
+			getters[owner][m[1]] += m[2]
 		}
 		for _, wrapper := range []string{" = __commonJS(", " = __esm("} {
 			if before, _, ok := strings.Cut(part, wrapper); ok {
@@ -42,12 +49,18 @@ func lateFiles(own, packages []string) (found []lateFile) {
 			}
 		}
 	}
-	named := mentioned(strings.Join(own, ""), property, bodies)
-	var reached strings.Builder
-	for _, name := range named {
-		reached.WriteString(bodies[name])
+	var late []lateFile
+	named := captured(strings.Join(own, ""), property)
+	for _, owner := range slices.Sorted(maps.Keys(getters)) {
+		bodies := getters[owner]
+		var reached strings.Builder
+		for name := range reachable(named, func(name string) []string { return captured(bodies[name], property) }) {
+			reached.WriteString(bodies[name])
+		}
+		for _, loader := range captured(reached.String(), loaderCall) {
+			late = append(late, lateFile{owner: owner, loader: loader})
+		}
 	}
-	late := captured(reached.String(), loaderCall)
 	if late == nil {
 		return nil
 	}
@@ -56,9 +69,9 @@ func lateFiles(own, packages []string) (found []lateFile) {
 		withoutGetters[loader] = getter.ReplaceAllString(source, "")
 	}
 	eager := mentioned(strings.Join(own, ""), loaderCall, withoutGetters)
-	for _, loader := range late {
-		file, canStop := lateFile{loader: loader}, true
-		for _, needed := range mentioned(loader+"()", loaderCall, withoutGetters) {
+	for _, file := range late {
+		canStop := true
+		for _, needed := range mentioned(file.loader+"()", loaderCall, withoutGetters) {
 			source := sources[needed]
 			if _, loaded := slices.BinarySearch(eager, needed); loaded || source == "" {
 				continue

@@ -150,8 +150,8 @@ func TestPreparations(t *testing.T) {
 	const others = "\n\n// node_modules/p/a.js\nf(\"Asia/Tokyo\")\n\n// guesthand:node/os\nvar require_os = f(\"en-US\")"
 	short := strings.NewReplacer(sharedByRuntime, "", "\n", "")
 	const always = `.prepare(() => require_os(), 0);.ownTexts.zones = ["Europe/Berlin"];.ownTexts.locales = ["de-DE"];`
-	equal(t, "preparations()", short.Replace(preparations(own+others)), always)
-	equal(t, "preparations() with a template engine", short.Replace(preparations(own+others+`ownTexts("templates")`)),
+	equal(t, "preparations()", short.Replace(preparations(own+others, nil)), always)
+	equal(t, "preparations() with a template engine", short.Replace(preparations(own+others+`ownTexts("templates")`, nil)),
 		always+".ownTexts.templates = ['Hi {{a}}', `{% b %}`];")
 	equal(t, "matching()", matching([]string{"aa", "b", "aaaa", "aaa", "a"}, lazy.Regexp("a"), 5), "[aa aaa]")
 }

@@ -31,6 +31,11 @@ func (p *packages) prefersWeb(m *manifest) bool {
 	return slices.ContainsFunc(p.declared.For(m.Name), func(c *adapted.Change) bool { return c.Web && p.use(c, m.Name, m.dir) })
 }
 
+// hasTestedGetters reports whether the start may load the files behind a package's getters, although no setting names it.
+func (p *packages) hasTestedGetters(name string) bool {
+	return slices.ContainsFunc(p.declared.For(name), func(c *adapted.Change) bool { return c.Getters })
+}
+
 // declarations returns a plug-in for esbuild that applies the declared stand-ins and refusals. It must come before the other
 // plug-ins that resolve packages, so that it sees each import of a package.
 func (p *packages) declarations() api.Plugin {
@@ -70,7 +75,7 @@ func (p *packages) patched(file string, source []byte) []byte {
 	for _, c := range p.declared.Changes {
 		// The build warns about an untried version even if no edit applies, because that version may have moved the file
 		// that the edit is for.
-		own := len(c.Edits)+len(c.Shares) > 0 && c.IsFor(name)
+		own := (len(c.Edits)+len(c.Shares) > 0 || c.Getters) && c.IsFor(name)
 		if own && !p.use(c, name, dir) {
 			continue
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 // script returns the bundled code with tables that map each offset to its original file and line. The tables come from the
-// source map (https://tc39.es/ecma426).
-func script(code string, sourceMap []byte) (guest.Script, error) {
+// source map (https://tc39.es/ecma426). isTested is for preparations.
+func script(code string, sourceMap []byte, isTested func(name string) bool) (guest.Script, error) {
 	var m struct {
 		Sources  []string
 		Names    []string
@@ -25,7 +25,7 @@ func script(code string, sourceMap []byte) (guest.Script, error) {
 		return guest.Script{}, err
 	}
 	code = withClassNames(code, segments, m.Names)
-	s := guest.Script{Code: []byte(code + preparations(code)), Files: make([]guest.File, len(m.Sources))}
+	s := guest.Script{Code: []byte(code + preparations(code, isTested)), Files: make([]guest.File, len(m.Sources))}
 	lengths := make([]uint32, len(m.Sources))
 	for _, g := range segments {
 		lengths[g.source] = max(lengths[g.source], g.sourceLine+1)

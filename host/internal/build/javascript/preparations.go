@@ -38,8 +38,8 @@ var textKinds = []struct {
 // bytesPerMillisecond estimates how fast the runtime evaluates the top level of files.
 const bytesPerMillisecond = 50_000
 
-// preparations returns the lines to append to a bundle.
-func preparations(code string) string {
+// preparations returns the lines to append to a bundle. isTested says for which packages it is safe to load late files early.
+func preparations(code string, isTested func(name string) bool) string {
 	var lines strings.Builder
 	var texts, own, packages []string
 	for _, part := range strings.Split(code, "\n\n// ") { // esbuild begins each file with a comment that names it
@@ -54,6 +54,10 @@ func preparations(code string) string {
 		}
 	}
 	for _, file := range lateFiles(own, packages) {
+		// A file may copy a setting that only a message makes. So the author decides for all other packages.
+		if !isTested(file.owner) {
+			fmt.Fprintf(&lines, `if (guesthand.attribute("start.prepare")?.split("\0").includes(%q)) `, file.owner)
+		}
 		name := strings.TrimPrefix(file.loader, "require_")
 		if file.reads != "" { // the runtime reports the error as a preparation that is left out
 			fmt.Fprintf(&lines, "%s.prepare(() => { throw new Error(%q) }, 0);\n", sharedByRuntime, name+" uses "+file.reads)

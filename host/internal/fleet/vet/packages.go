@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
+	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
 // LackingPackages describes each installed package that a handler's own code goes on without, unless the configuration
@@ -18,4 +19,18 @@ func LackingPackages(h *config.Handler, p declared.Program) (texts []string) {
 		}
 	}
 	return texts
+}
+
+// Rehearsal describes the danger of a module whose start calls its packages with made-up values, or returns "". losesData is true
+// if such a call can change the files of a granted folder.
+func Rehearsal(h *config.Handler, p declared.Program) (text string, losesData bool) {
+	if len(p.Of(declared.Rehearses)) == 0 {
+		return "", false
+	}
+	danger := "those can reach real requests"
+	losesData = len(folders.GrantOf(h.Grants[folders.Key]).WritablePaths()) > 0
+	if losesData {
+		danger = "those calls can change or empty the files in its writable folders"
+	}
+	return "0.7.0 has built it, so its start may call its packages with made-up values, and " + danger + "; build it again", losesData
 }

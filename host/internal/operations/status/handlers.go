@@ -2,6 +2,8 @@ package status
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,7 +91,36 @@ func troubles(wk *worker.Worker, job string) (all []problems.Problem) {
 	for _, text := range vet.LackingPackages(plugin.Handler(), plugin.Program()) {
 		all = append(all, problems.New(problems.Lacking, "", job, text, time.Time{}))
 	}
+	if text, losesData := vet.Rehearsal(plugin.Handler(), plugin.Program()); losesData {
+		all = append(all, problems.New(problems.Rehearsal, "", job, text, time.Time{}))
+	}
 	return all
+}
+
+// notes lists what this host advises, although nothing is wrong yet.
+func (h *Host) notes() []problems.Problem {
+	const named = 10
+	var jobs []string
+	var advice string
+	for job := range h.Worker.Plugins.Jobs() {
+		if plugin, _ := h.Worker.Plugins.Acquire(job); plugin != nil {
+			if text, isProblem := vet.Rehearsal(plugin.Handler(), plugin.Program()); text != "" && !isProblem {
+				jobs, advice = append(jobs, job), text
+			}
+			plugin.Release()
+		}
+	}
+	if len(jobs) == 0 {
+		return h.Features().Notes()
+	}
+	slices.Sort(jobs)
+	if len(jobs) > named {
+		jobs = append(jobs[:named], fmt.Sprintf("and %d more", len(jobs)-named))
+	}
+	// Older commands, and scripts, would count a note of a new kind as a problem.
+	p := problems.New(problems.Pending, "", "", "the module of "+strings.Join(jobs, ", ")+": "+advice, time.Time{})
+	p.Workers = []string{h.Name()}
+	return append(h.Features().Notes(), p)
 }
 
 // unhandled returns a problem for each job that has no handler here, although a queue or a message needs it.

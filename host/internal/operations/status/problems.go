@@ -53,7 +53,7 @@ func (h *Host) Problems(ctx context.Context) ([]problems.Problem, error) {
 		return nil, err
 	}
 	list := h.problems(queues, away, others)
-	list = append(list, problems.ByUrgency(append(h.Features().Notes(), others.Notes()...))...)
+	list = append(list, problems.ByUrgency(append(h.notes(), others.Notes()...))...)
 	return list, addBeginnings(ctx, h.Ledger, list)
 }
 

@@ -26,6 +26,8 @@ const (
 	Job      Kind = "job"      // the program has the job
 	Periodic Kind = "periodic" // under its own worker, the job would be enqueued at set times
 	Lacks    Kind = "lacks"    // the program's own code goes on without an installed package that it cannot import
+	// Rehearses says that the program's start calls its packages with made-up values. Only the host declares it.
+	Rehearses Kind = "rehearses"
 )
 
 // Declaration is one statement of a program. abi/ABI.md describes its JSON.
@@ -97,6 +99,13 @@ func (s *Set) Add(text []byte, scrub func(string) string) error {
 		return errors.New("run_describe needs a JSON object of up to 16 KiB, with a known kind and the names that this kind has")
 	}
 	d.Payload = scrub(d.Payload)
+	return s.add(d)
+}
+
+// NoteRehearsal adds the declaration Rehearses.
+func (s *Set) NoteRehearsal() error { return s.add(Declaration{Kind: Rehearses}) }
+
+func (s *Set) add(d Declaration) error {
 	id := identity{d.Kind, d.Queue, d.Job, d.Name}
 	s.mu.Lock()
 	defer s.mu.Unlock()

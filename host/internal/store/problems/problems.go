@@ -37,13 +37,14 @@ const (
 	Refused     ProblemKind = "refused"     // runs succeed although the host has refused a part of their work
 	Unscheduled ProblemKind = "unscheduled" // a program has a periodic job that no schedule starts
 	Lacking     ProblemKind = "package"     // a program goes on without an installed package that it cannot import
+	Rehearsal   ProblemKind = "rehearsal"   // the start of an old module calls its packages with made-up values, and can change files
 	Unkept      ProblemKind = "results"     // the store does not take results, so only one host has them
 	Full        ProblemKind = "full"        // a store drops entries before their time, or refuses new ones
 	DeadLetter  ProblemKind = "dead"        // dead letters with one cause
 	Starting    ProblemKind = "starting"    // a job spends most of its time on starting instances
 	Scripts     ProblemKind = "customers"   // stands for all problems that have an Owner; see Fold
 	Paused      ProblemKind = "paused"      // a person paused a queue or job, without an end
-	Pending     ProblemKind = "config"      // a note: the configuration or a secret has changed, and is not in force yet
+	Pending     ProblemKind = "config"      // a note: a change of the settings is not in force yet, or a module should be built again
 	Unsigned    ProblemKind = "signature"   // a note: a webhook has refused requests whose signature is missing or wrong
 	Excess      ProblemKind = "excess"      // a note: customers have more than their plan allows now
 )
@@ -107,8 +108,8 @@ func ByUrgency(all []Problem) []Problem {
 	}
 	// What stops messages now comes before dead letters, which may have a thousand causes.
 	order := []ProblemKind{NoHost, BrokerAway, HostAway, Restored, Unread, OlderHost, Database, WrongKey, Stuck, Disk, Broken, Deployed,
-		Split, Failing, NoHandler, Unscheduled, Lacking, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting, DeadLetter,
-		Scripts, Paused, Pending, Unsigned, Excess}
+		Split, Failing, NoHandler, Unscheduled, Lacking, Rehearsal, Interrupted, LostJournal, Refused, Unkept, Full, Evicting, Starting,
+		DeadLetter, Scripts, Paused, Pending, Unsigned, Excess}
 	rank := func(p Problem) int {
 		if i := slices.Index(order, p.Kind); i >= 0 {
 			return i

@@ -12,8 +12,8 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
-// The start rehearses the calls of an SDK that guesthand does not know, and no message can tell.
-func TestFirstUseOfAnyPythonSDK(t *testing.T) {
+// The start calls nothing of a package that nobody has tested, so each message finds it as it would in CPython.
+func TestStartLeavesPythonPackagesAlone(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int32
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -21,7 +21,7 @@ func TestFirstUseOfAnyPythonSDK(t *testing.T) {
 		fmt.Fprintf(w, `{"token": "real", "id": %q}`, r.Header.Get("Authorization"))
 	}))
 	t.Cleanup(web.Close)
-	folder, err := filepath.Abs("testdata/python/sdk")
+	packages, err := filepath.Abs("testdata/python/sdk/packages")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,29 +30,24 @@ start_timeout = "5m"
 config = { URL = %q }
 secrets = { KEY = "file:key" }
 http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
+folders = { write = ["spool"] }
 `, web.URL))
 	s.Write("key", "for-messages")
-	build := s.Command("build", folder+"/job/job.py", "-o", s.Plugin("job.wasm"))
-	build.Env = append(build.Env, "PYTHONPATH="+folder+"/packages")
-	said, err := build.CombinedOutput()
-	for _, want := range []string{"orders.create at job.py:30: it would run <lambda> of job.py", "shop.with_id reads random numbers",
-		"shop.with_time reads the clock", "shop.with_secret reads a secret", "in_background at job.py:53", "the class count could not be undone"} {
-		if err != nil || strings.Count(string(said), want) != 1 {
-			t.Errorf("build ends with %v, and does not say %q once:\n%s", err, want, said)
-		}
-	}
+	s.Write("spool/events", "paid")
+	s.PythonHandlers("../../python/sdk/job/job.py", packages, "job")
 	host := s.Start()
 	wantResults(s, "job", map[string]string{
-		"state":     "([], None, 0, 0, False, None, {}, [], {}, [], ['plugin']) []",
-		"order":     "('real for-messages', {'closure': 1}) []",
-		"with_hook": "('real for-messages', ['tea']) []",
-		"awaited":   "True 3",
+		"state":     "([], None, 0, 0, False, None, {}, [], {}, [], []) []",
+		"order":     "('real for-messages', {'closure': 1}) ['shop.answers', 'shop.plugin']",
+		"with_hook": "('real for-messages', ['tea']) ['shop.answers', 'shop.plugin']",
+		"awaited":   "False 3",
 		"secret":    "for-messages ['shop.with_secret']",
 		"effects":   "('x', 0) []",
-		"odd_state": "('real', 'real', 'real', 'real', 'real', 17, True, b'logo', ['once'], 1, 'for-messages') ['shop.half']",
+		"odd_state": "('real', 'real', 'real', 'real', 'real', 17, True, b'logo', ['once'], 1, 'for-messages') ['shop.half', 'shop.state']",
+		"habits":    "(['ada'], {'key': 'for-messages'}, 'live', 'paid') ['shop.settings']",
 	})
-	if got := requests.Load(); got != 9 {
-		t.Errorf("the server has got %d requests, want the 9 of the messages", got)
+	if got := requests.Load(); got != 12 {
+		t.Errorf("the server has got %d requests, want the 12 of the messages", got)
 	}
 	first, second := strings.Split(s.SendAndWait("job", "own_values"), ", "), strings.Split(s.SendAndWait("job", "own_values"), ", ")
 	for i, name := range []string{"a global's id", "a property's id", "a property's time", "a module's id", "a module's time"} {
@@ -63,11 +58,68 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 	if odd := host.Find(3, "must start an instance", "could not prepare", "ordering cake\",\"job\":\"job\",\"id\":\"\""); len(odd) > 0 {
 		t.Errorf("the host logs %q", odd)
 	}
+	s.Says("status", 0, "no problems")
 }
 
-func TestFirstUseOfAnyScriptSDK(t *testing.T) {
+func TestNamedPythonPackage(t *testing.T) {
 	t.Parallel()
-	s := sitetest.New(t, sitetest.Quiet+patientScript+`secrets = { KEY = "file:key" }`)
+	s := sitetest.New(t, "")
+	settings := func(more string) {
+		s.Write("config.toml", oneQueue+"secrets = { KEY = 'file:key' }\n"+more)
+	}
+	s.Write("key", "for-messages")
+	s.Write("packages/shop/__init__.py", `import functools
+calls = []
+class Client:
+    @functools.cached_property
+    def orders(self):
+        from shop import api
+        return api.Orders()
+    @property
+    def next_id(self):
+        calls.append("id")`)
+	s.Write("packages/shop/api.py", `import shop
+class Order:
+    __pydantic_complete__, model_fields = False, {}
+    @classmethod
+    def model_rebuild(cls, **_): cls.__pydantic_complete__ = True
+class Orders:
+    def create(self, item) -> "list[Order]":
+        from . import codec
+        shop.calls.append(item)
+    def delete(self):
+        from . import unused`)
+	for file, text := range map[string]string{"shop/codec": "", "shop/unused": "", "shop/late": "", "shopping": "",
+		"vault": "import os\nKEY = os.getenv('KEY')", "broken": "1 / 0", "ids": "import os\nID = os.urandom(8).hex()"} {
+		s.Write("packages/"+file+".py", text)
+	}
+	s.Write("clients.py", "import shop\nown = shop.Client()")
+	s.Write("job.py", `import sys, clients, shop
+def unused():
+    import shop.late, shopping, vault, broken, ids
+def handle(message):
+    loaded = [name for name in sorted(sys.modules) if name.startswith("shop")]
+    clients.own.orders.create(*["tea"])
+    clients.own.next_id
+    return f"{loaded} {shop.calls} {shop.api.Order.__pydantic_complete__}"`)
+	settings("")
+	s.Must("build", "job.py", "-o", "plugins/job.wasm")
+	s.Says("invoke plugins/job.wasm", 0, "['shop'] ['tea', 'id'] False")
+	settings("prepare_packages = ['shop', 'Shop-SDK']")
+	s.Says("invoke plugins/job.wasm", 0, "['shop', 'shop.api', 'shop.codec', 'shop.late'] ['tea', 'id'] True", "first use of Shop-SDK: prepare_packages names it")
+	settings("prepare_packages = ['vault']")
+	s.Says("invoke plugins/job.wasm", sitetest.ExitNotFine, "an import in unused reads the secret KEY", `remove "vault" from prepare_packages`)
+	settings("prepare_packages = ['broken']")
+	s.Says("invoke plugins/job.wasm", sitetest.ExitNotFine, "raises ZeroDivisionError", `remove "broken" from prepare_packages`)
+	settings("prepare_packages = ['ids']")
+	s.Says("inspect plugins/job.wasm", 0, `random_at_start = ["ids"]`)
+}
+
+func TestGettersLoadEarlyOnlyIfNamed(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, "")
+	settings := sitetest.Quiet + patientScript + "secrets = { KEY = 'file:key' }\n"
+	s.Write("config.toml", settings+"prepare_packages = ['shop']")
 	s.Write("key", "for-messages")
 	files := map[string]string{"api": "0", "unused": "0", "random": "Math.random()", "id": "crypto.randomUUID()", "time": "new Date()",
 		"secret": "require('./index').key()"}
@@ -78,15 +130,40 @@ func TestFirstUseOfAnyScriptSDK(t *testing.T) {
 	}
 	s.Write("node_modules/shop/index.js", `globalThis.loaded = [];
 		module.exports = class { static key() { return process.env.KEY } get orders() { return this.api }`+getters+"}")
-	s.Write("script.js", `import Shop from "shop"; const c = new Shop();
-		export default () => [[...loaded], c.orders.value, c.secret.value, c.random && c.id && c.time && loaded.length].join(" ")`)
-	_, said, status := s.Do("build", "script.js")
-	for _, want := range []string{"random uses Math.random", "id uses randomUUID", "time uses new Date()", "secret reads a secret"} {
-		if status != 0 || !strings.Contains(said, want) {
-			t.Errorf("build exits with %d, and does not say %q:\n%s", status, want, said)
-		}
+	for _, name := range []string{"twilio", "@corp/sdk"} {
+		s.Write("node_modules/"+name+"/index.js", "module.exports = class { get debug() { return require('./debug') } }")
+		s.Write("node_modules/"+name+"/debug.js", fmt.Sprintf("loaded.push(%q)", name))
 	}
-	s.Says("invoke script.wasm", 0, "api 0 for-messages 5")
+	s.Write("script.js", `import Shop from "shop"; import "twilio"; import "@corp/sdk"; const c = new Shop();
+		export default () => {
+			console.debug("it has the name of two getters");
+			return [[...loaded], c.orders.value, c.secret.value, c.random && c.id && c.time && loaded.length].join(" ");
+		}`)
+	s.Says("build script.js", 0, "random uses Math.random", "id uses randomUUID", "time uses new Date()", "secret reads a secret")
+	s.Says("invoke script.wasm", 0, " api,twilio 0 for-messages 6")
+	s.Write("config.toml", settings)
+	s.Says("invoke script.wasm", 0, " twilio 0 for-messages 6")
+}
+
+// The script makes the imports by which the host knows the rehearsal of a module of 0.7.0.
+func TestOldRehearsalIsReported(t *testing.T) {
+	t.Parallel()
+	s := sitetest.New(t, oneQueue)
+	s.Write("_rehearsal_calls.py", "import os\nos.environ['A'] = 'it reads start.withheld'")
+	s.Write("job.py", "import http.client, _rehearsal_calls\ndef handle(message): pass")
+	s.Write("spool/events", "")
+	s.Must("build", "job.py", "-o", "plugins/job.wasm")
+	s.Says("check", 0, "can reach real requests; build it again")
+	s.Start()
+	s.AwaitLoaded("job")
+	s.Says("status", 0, "no problems", "note: the module of job: 0.7.0 has built it")
+	s.Write("config.toml", oneQueue+"folders = { write = ['spool'] }")
+	s.Must("reload")
+	const danger = "can change or empty the files in its writable folders"
+	s.Says("check", sitetest.ExitNotFine, danger)
+	if out, _, status := s.Do("status"); status != sitetest.ExitNotFine || strings.Count(out, "0.7.0") != 1 || !strings.Contains(out, danger) {
+		t.Errorf("status exits with %d, want one problem that says %q:\n%s", status, danger, out)
+	}
 }
 
 // A new version of an SDK can stop its preparation, or put off other work. A message's first call then does far more than its

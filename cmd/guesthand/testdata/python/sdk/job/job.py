@@ -5,6 +5,7 @@ import os
 import sys
 
 import shop.odd
+from shop import habits as usual
 
 client = shop.Client(os.environ.get("URL", ""))
 heard = []
@@ -54,10 +55,17 @@ def effects():
     return found
 
 
+def habits():
+    os.environ["SHOP_MODE"] = "live"
+    return usual.Mailer.default().add("ada"), usual.Client(os.environ["KEY"]).login(), outbox.mode(), outbox.send_all()
+
+
+outbox = usual.Outbox()
 odd, counter, LOGO = shop.odd.Odd(os.environ.get("URL", "")), shop.odd.Counter(), io.BytesIO(b"logo")
 
 
 async def handle(message):
     if message.text == "awaited":
+        await outbox.wait()
         return f"{'shop.pages' in sys.modules} {await pages(client)}"
     return late(globals()[message.text])
