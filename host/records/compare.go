@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
 )
 
 // Replayer repeats recorded runs with one module. Nothing goes out: the record answers every request.
@@ -35,10 +36,10 @@ func (p *Replayer) Replay(ctx context.Context, run *Run, log *slog.Logger) (*eng
 			return nil, engine.Result{}, err
 		}
 	}
-	did, hidden, from := new(engine.Record), newRedactor(run.Redacted, p.Config.Secrets, p.Config.Hidden), run.Record
-	hidden.reveal(&from)
+	did, hidden, from := new(engine.Record), redact.New(run.Redacted, p.Config.Secrets, p.Config.Hidden), run.Record
+	hidden.Reveal(&from)
 	run.Record = from
-	hidden.redact(&run.Record) // an earlier release has redacted less than this one will in the replay
+	hidden.Redact(&run.Record) // an earlier release has redacted less than this one will in the replay
 	p.learnTargets(ctx, &from, run.Calls, hidden)
 	in := from.Input()
 	in.Record, in.Logger = did, log
@@ -51,7 +52,7 @@ func (p *Replayer) Replay(ctx context.Context, run *Run, log *slog.Logger) (*eng
 	if did.Incomplete != "" {
 		return nil, result, fmt.Errorf("run %s: %s: %s", run.RunID, did.Incomplete, result.End.Text)
 	}
-	hidden.redact(did)
+	hidden.Redact(did)
 	return did, result, nil
 }
 

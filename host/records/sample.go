@@ -5,6 +5,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
 )
 
 // passwordFields are redacted in the answers of every sample, because modules are passed around more freely than records.
@@ -13,8 +14,8 @@ var passwordFields = []string{"password", "token", "api_key", "client_secret", "
 // ForSample returns a record without the handler's secrets, the named fields and headers, and the passwords in its answers.
 func ForSample(r engine.Record, h config.Handler, names []string) engine.Record {
 	message := r
-	newRedactor(names, h.Secrets, h.Injected()).redact(&message)
-	newRedactor(slices.Concat(names, tokenFields, passwordFields), h.Secrets, h.Injected()).redact(&r)
+	redact.New(names, h.Secrets, h.Injected()).Redact(&message)
+	redact.New(slices.Concat(names, tokenFields, passwordFields), h.Secrets, h.Injected()).Redact(&r)
 	r.Headers, r.Payload = message.Headers, message.Payload
 	return r
 }

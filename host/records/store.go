@@ -25,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
 	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 	"github.com/guesthand/guesthand/host/logkey"
 )
@@ -154,7 +155,7 @@ func (s *Store) add(i item) {
 	defer s.waiting.Add(-size)
 	defer runtag.Of(&s.hostTag).Hold.Count(-size)
 	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Redacted(), Record: *i.record}
-	newRedactor(run.Redacted, i.handler.Secrets, i.handler.Injected()).redact(&run.Record)
+	redact.New(run.Redacted, i.handler.Secrets, i.handler.Injected()).Redact(&run.Record)
 	line, err := json.Marshal(run)
 	if err == nil {
 		err = s.append(run.Job, append(line, '\n'), i.handler.Record)

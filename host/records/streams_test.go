@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
 )
 
 // inPieces returns a record in which two connections write and read a text in turns.
@@ -24,7 +25,7 @@ func inPieces(text string, size int) (r engine.Record) {
 
 func TestValuesSplitBetweenCalls(t *testing.T) {
 	const secret = "XYZZYXXYZ"
-	d := newRedactor([]string{"card"}, map[string]string{"key": secret})
+	d := redact.New([]string{"card"}, map[string]string{"key": secret})
 	for _, tc := range []struct {
 		text, letters string // no piece may keep one of the letters
 		returns       bool
@@ -36,7 +37,7 @@ func TestValuesSplitBetweenCalls(t *testing.T) {
 		for size := 1; size <= len(tc.text); size++ {
 			original := inPieces(tc.text, size)
 			r := original
-			d.redact(&r)
+			d.Redact(&r)
 			if !reflect.DeepEqual(original, inPieces(tc.text, size)) {
 				t.Fatal("the original has changed")
 			}
@@ -46,10 +47,10 @@ func TestValuesSplitBetweenCalls(t *testing.T) {
 				}
 			}
 			again := r
-			if d.reveal(&again); tc.returns && !reflect.DeepEqual(again.Calls, original.Calls) {
+			if d.Reveal(&again); tc.returns && !reflect.DeepEqual(again.Calls, original.Calls) {
 				t.Fatalf("pieces of %d: a replay gets other bytes", size)
 			}
-			if d.redact(&again); Compare(&r, &again) != nil {
+			if d.Redact(&again); Compare(&r, &again) != nil {
 				t.Fatalf("%q in pieces of %d: %v", tc.text, size, Compare(&r, &again))
 			}
 		}

@@ -8,15 +8,17 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/fields"
+	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
 )
 
 // learnTargets lets a replay find the answers to calls whose URL or key is redacted. The handler may still know the value,
 // for example from its settings, and then asks for another target than the record has. Silent replays show what it asks
 // for, and from gets these targets. stored are the calls of from, redacted.
-func (p *Replayer) learnTargets(ctx context.Context, from *engine.Record, stored []engine.OutsideCall, hidden redactor) {
+func (p *Replayer) learnTargets(ctx context.Context, from *engine.Record, stored []engine.OutsideCall, hidden redact.Redactor) {
 	var unknown []int
 	for i, c := range stored {
-		if strings.Contains(c.Target, redacted) || strings.Contains(c.Target, "[secret.") {
+		if strings.Contains(c.Target, fields.Redacted) || strings.Contains(c.Target, "[secret.") {
 			unknown = append(unknown, i)
 		}
 	}
@@ -29,7 +31,7 @@ func (p *Replayer) learnTargets(ctx context.Context, from *engine.Record, stored
 		p.module.Run(&call)
 		stop()
 		asked := did.Calls
-		hidden.redact(did)
+		hidden.Redact(did)
 		again = false
 		seen := make([]bool, len(stored))
 		for n, c := range did.Calls {

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
 )
 
 // Transcript is what one run asked and was answered, for people to read.
@@ -52,13 +53,13 @@ var tokenFields = func() (all []string) {
 func Transcribe(r engine.Record, h config.Handler) Transcript {
 	calls := slices.DeleteFunc(slices.Clone(r.Calls), func(c engine.OutsideCall) bool { return Incidental(&c) })
 	t := Transcript{Attempt: r.Tally.Attempt(), Calls: []Exchange{}, More: max(0, len(calls)-maxExchanges)}
-	hidden := newRedactor(slices.Concat(tokenFields, h.Redacted()), h.Secrets, h.Injected()).knowing(r)
-	shown := func(b []byte) string { return drivers.Abridge(text(hidden.outgoing(b)), maxExchangeText) }
+	hidden := redact.New(slices.Concat(tokenFields, h.Redacted()), h.Secrets, h.Injected()).Knowing(r)
+	shown := func(b []byte) string { return drivers.Abridge(text(hidden.Outgoing(b)), maxExchangeText) }
 	for _, c := range calls[:len(calls)-t.More] {
 		e := Exchange{Name: c.Name, Target: shown([]byte(c.Target)), Request: shown(c.Body)}
 		if a := c.Answer; a != nil {
 			e.Answered, e.Status, e.Code, e.Error = true, a.Status, a.Code, shown([]byte(a.Error))
-			e.Answer = drivers.Abridge(text(readable(&c, hidden.outgoing(a.Body))), maxExchangeText)
+			e.Answer = drivers.Abridge(text(readable(&c, hidden.Outgoing(a.Body))), maxExchangeText)
 		}
 		t.Calls = append(t.Calls, e)
 	}

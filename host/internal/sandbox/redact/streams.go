@@ -1,4 +1,4 @@
-package records
+package redact
 
 import (
 	"cmp"
@@ -46,7 +46,7 @@ func (s stream) pieces() (p secrets.Pieces) {
 }
 
 // redactStream replaces what only the joined pieces show.
-func (d redactor) redactStream(s stream) {
+func (d Redactor) redactStream(s stream) {
 	p := s.pieces()
 	text := p.Joined()
 	var spans []secrets.Span

@@ -1,4 +1,4 @@
-package records
+package redact
 
 import (
 	"bytes"
@@ -20,7 +20,7 @@ func TestFieldsInEveryFormat(t *testing.T) {
 	}
 	b64 := func(s string) string { return `{"data":"` + base64.StdEncoding.EncodeToString([]byte(s)) + `"}` }
 	const part = "--b\r\nContent-Disposition: form-data; name=\"card\"\r\nContent-Type: text/plain\r\n\r\n%s\r\n--b--\r\n"
-	d := newRedactor([]string{"card"}, nil)
+	d := New([]string{"card"}, nil)
 	for body, want := range map[string]string{
 		`a=1&card=4111+2222&discard=x`:             `a=1&card=redacted&discard=x`,
 		`https://card:80/pay?Card=4111 2222&b=2`:   `https://card:80/pay?Card=redacted&b=2`,
@@ -55,10 +55,10 @@ func TestFieldsInEveryFormat(t *testing.T) {
 		"\x89PNG\r\n\x1a\n\x00card":          "\x89PNG\r\n\x1a\n\x00card",
 		"\x81\xa4name\xa3Ada":                "\x81\xa4name\xa3Ada",
 	} {
-		if got := string(d.body([]byte(body))); got != want {
+		if got := string(d.Body([]byte(body))); got != want {
 			t.Errorf("%q\n got  %q\n want %q", body, got, want)
 		}
-		if again := string(d.body([]byte(want))); again != want { // what a replay sends must equal what is stored
+		if again := string(d.Body([]byte(want))); again != want { // what a replay sends must equal what is stored
 			t.Errorf("%q becomes %q", want, again)
 		}
 	}
@@ -68,7 +68,7 @@ func TestValueIsRedactedWhereItIsPassedOn(t *testing.T) {
 	r := engine.Record{Payload: []byte(`{"card":"41112222","name":"Ada Lovelace","pin":123456}`),
 		Output: []byte(`{"n":41112222}`), Calls: []engine.OutsideCall{{
 			Target: "/cards/41112222/123456?who=Ada%20Lovelace&n=411122223", Body: []byte("who=Ada+Lovelace")}}}
-	newRedactor([]string{"card", "name", "pin"}, nil).redact(&r)
+	New([]string{"card", "name", "pin"}, nil).Redact(&r)
 	got := fmt.Sprintf("%s %s %s", r.Calls[0].Target, r.Calls[0].Body, r.Output)
 	if want := `/cards/redacted/0?who=redacted&n=411122223 who=redacted {"n":0}`; got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -81,7 +81,7 @@ func FuzzFields(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if got := newRedactor([]string{"card"}, nil).body(body); json.Valid(body) && !json.Valid(got) {
+		if got := New([]string{"card"}, nil).Body(body); json.Valid(body) && !json.Valid(got) {
 			t.Errorf("%q became %q", body, got)
 		}
 	})
