@@ -56,6 +56,7 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 	f.declare(c)
 	c.Flags().StringVar(&save.name, "save", "", "save the message and its answers as the sample `NAME` in the folder payloads")
 	c.Flags().StringSliceVar(&save.redact, "redact", nil, "`fields` and headers whose values --save must not store")
+	c.Flags().StringSliceVar(&save.keep, "keep", nil, fmt.Sprintf(keepUsage, "--save"))
 	return c
 }
 

@@ -18,21 +18,21 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/web"
-	"github.com/guesthand/guesthand/host/records"
 )
 
 const saveHelp = "\n\nWith --save, a message that succeeds becomes a sample for test: a file in the folder payloads, beside the module,\n" +
-	"and an entry in " + ExpectedFile + " with the HTTP responses that it got. Secrets, cookies and response fields such as\n" +
-	"token are masked. Read both files before test --warm, because every message can see what a warm image keeps."
+	"and an entry in " + ExpectedFile + " with the HTTP responses that it got. Values that look like secrets are masked and\n" +
+	"listed. Read both files before test --warm, because every message can see what a warm image keeps."
 
 // sampleSaver writes a run as a sample.
 type sampleSaver struct {
 	dir, name string // name is "" if the run is not saved
-	redact    []string
+	masks
 }
 
 func (s sampleSaver) file() string     { return filepath.Join(s.dir, s.name) }
@@ -43,6 +43,8 @@ func (s sampleSaver) check() error {
 	switch {
 	case s.name == "" && s.redact != nil:
 		return errors.New("--redact has no effect without --save")
+	case s.name == "" && s.keep != nil:
+		return errors.New("--keep has no effect without --save")
 	case s.name == "":
 		return nil
 	case filepath.Base(s.name) != s.name || !filepath.IsLocal(s.name) || s.name[0] == '.' || strings.EqualFold(s.name, ExpectedFile):
@@ -67,7 +69,7 @@ func (s sampleSaver) write(r engine.Record, h config.Handler) error {
 	if r.Incomplete != "" {
 		return cli.Fail(cli.ExitNotFine, "", errors.New("nothing is saved: "+r.Incomplete))
 	}
-	r = records.ForSample(r, h, s.redact)
+	r, masked := s.apply(r, h)
 	if err := errors.Join(s.check(), os.MkdirAll(s.dir, 0o755)); err != nil { // the files may have changed during the run
 		return err
 	}
@@ -78,12 +80,13 @@ func (s sampleSaver) write(r engine.Record, h config.Handler) error {
 	if err := build.ReplaceFile(s.file(), r.Payload); err != nil {
 		return err
 	}
-	if err := build.ReplaceFile(s.expected(), withEntry(old, member(s.name, entryOf(r)))); err != nil {
+	if err := build.ReplaceFile(s.expected(), withEntry(old, member(s.name, entryOf(r, s.keep)))); err != nil {
 		return errors.Join(err, os.Remove(s.file()))
 	}
 	fmt.Fprintf(os.Stderr, "saved %s, and its entry in %s\n"+
 		"WARN after test --warm, the module contains this data, and every later message can see it; read both files first\n",
 		cli.Printable(s.file()), cli.Printable(s.expected()))
+	noteMasked(masked)
 	for _, name := range liveCapabilities(r.Calls) {
 		fmt.Fprintf(os.Stderr, "note: a sample cannot hold the answers of %s, so test asks the real server\n", name)
 	}
@@ -116,13 +119,16 @@ func withEntry(object []byte, entry string) []byte {
 
 // entryOf returns the JSON of a run's expectation. It leaves out the result and what the run has sent, which may have times
 // and ids. Stored values need no entry, because invoke and test both begin without any.
-func entryOf(r engine.Record) string {
+func entryOf(r engine.Record, keep []string) string {
 	members := []string{member("outcome", quote(r.End.Word()))}
 	if r.Subject != "" {
 		members = append(members, member("subject", quote(r.Subject)))
 	}
 	if len(r.Headers) > 0 {
 		members = append(members, member("headers", headersOf(r.Headers)))
+	}
+	if len(keep) > 0 {
+		members = append(members, member("keep", listOf(keep)))
 	}
 	var calls []string
 	for _, c := range r.Calls {
@@ -170,7 +176,7 @@ func stablePart(target string) string {
 		}
 		target = "/" + path
 	}
-	for _, mask := range []string{"[", url.PathEscape("[")} {
+	for _, mask := range []string{"[", url.PathEscape("["), fields.Redacted} {
 		target, _, _ = strings.Cut(target, mask)
 	}
 	return target

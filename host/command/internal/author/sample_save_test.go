@@ -60,7 +60,7 @@ func TestSaveReplacesNothing(t *testing.T) {
 	}
 	for name, want := range map[string]string{"listed": "has listed already", "file": "exists already", "": "without --save",
 		"../up": "a file's name", ".hidden": "a file's name", ExpectedFile: "a file's name"} {
-		if err := (sampleSaver{dir, name, []string{"iban"}}).check(); err == nil || !strings.Contains(err.Error(), want) {
+		if err := (sampleSaver{dir, name, masks{redact: []string{"iban"}}}).check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--save %q: %v, want %q", name, err, want)
 		}
 	}
@@ -69,5 +69,31 @@ func TestSaveReplacesNothing(t *testing.T) {
 func TestSavedURLEndsBeforeAMask(t *testing.T) {
 	if got := stablePart("https://chat.test/bot[secret.TOKEN]/send"); got != "/bot" {
 		t.Errorf("stablePart() = %q, want /bot", got)
+	}
+}
+
+func TestSecretsOfASavedSample(t *testing.T) {
+	dir := t.TempDir()
+	s := sampleSaver{filepath.Join(dir, "payloads"), "a.json", masks{keep: []string{"api_key"}}}
+	r := engine.Record{Payload: []byte(`{"apiKey": "made-up"}`), End: abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}},
+		Calls: []capability.Call{{Name: "GET", Target: "https://a.test/keys/LEAK/x",
+			Answer: &capability.Answer{Status: 200, Body: []byte(`{"secret": "LEAK", "API-KEY": "made-up"}`)}}}}
+	if err := s.write(r, config.Handler{}); err != nil {
+		t.Fatal(err)
+	}
+	all, err := readSamples(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	saved := all[0]
+	saved.payload = r.Payload
+	if url := saved.want.calls["http"][0].URL; url != "/keys/" {
+		t.Errorf("the URL is %q, want /keys/", url)
+	}
+	if got := saved.checkSecrets(s.expected(), saved.want.Keep); got != nil {
+		t.Errorf("with the entry's keep, the sample has the secrets %q", got)
+	}
+	if got := strings.Join(saved.checkSecrets(s.expected(), nil), " "); got != "API-KEY apiKey" {
+		t.Errorf("without keep, the sample has the secrets %q, want API-KEY and apiKey", got)
 	}
 }

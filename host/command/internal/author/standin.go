@@ -34,7 +34,8 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	e.calls = map[string][]standin.Call{}
-	fields := map[string]any{"outcome": &e.Outcome, "result": &e.Result, "error": &e.Error, "headers": &e.Headers, "subject": &e.Subject}
+	fields := map[string]any{"outcome": &e.Outcome, "result": &e.Result, "error": &e.Error, "headers": &e.Headers, "subject": &e.Subject,
+		"keep": &e.Keep}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		name := strings.ToLower(key)
 		into, plain := fields[name]
@@ -44,7 +45,7 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 		case plain:
 			err = decodeStrictly(keys[key], into)
 		case !isCapability: // a misspelt key must be an error, or the sample would silently expect nothing
-			return fmt.Errorf("unknown field %q; a sample has outcome, result, error, headers, %s, and subject", key, capabilityKeys())
+			return fmt.Errorf("unknown field %q; a sample has outcome, result, error, headers, %s, subject, and keep", key, capabilityKeys())
 		case string(keys[key]) == "null":
 			err = errors.New("null is not a list; write [] to expect no calls")
 		case name == sendCapability:

@@ -24,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
@@ -40,7 +41,7 @@ type testFlags struct {
 	job        string
 	commit     bool
 	cost, warm bool
-	redact     []string
+	masks
 }
 
 // NewTest returns the command `test`.
@@ -63,6 +64,7 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			"A call with an `error`, such as \"timed out\" or, for kv, \"not found\", gets that in place of an answer.\n\n" +
 			"With `send`, the run must send exactly the listed follow-up messages, in any order. `queue`, `job`, `sent`\n" +
 			"(the payload), `headers`, `key` and `delay` describe a message. The handler needs its grant send.\n\n" +
+			"A sample that seems to hold a secret gets a warning, unless its entry lists the field under `keep`.\n\n" +
 			"If much of a script's run is first use, such as a late import, the line `slow` says where, and the remedy.\n\n" +
 			"As with invoke, the section [handlers.JOB] of the configuration applies. Only that handler's secrets are needed." + rollBackHelp + warmHelp,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -77,6 +79,7 @@ func NewTest(g *cli.Globals) *cobra.Command {
 	c.Flags().StringVar(&how.job, "job", "", "the `job`'s name (default the file's, without .wasm)")
 	c.Flags().BoolVar(&how.warm, "warm", false, "store the samples in the module, for a warm image")
 	c.Flags().StringSliceVar(&how.redact, "redact", nil, "`fields`, columns and headers whose values --warm must not store")
+	c.Flags().StringSliceVar(&how.keep, "keep", nil, fmt.Sprintf(keepUsage, "--warm"))
 	commitFlag(c, &how.commit)
 	return c
 }
@@ -88,6 +91,7 @@ type expectation struct {
 	Error   string // a substring of the error's text
 	Headers map[string]string
 	Subject string
+	Keep    []string                  // the fields that look like secrets, but are none
 	calls   map[string][]standin.Call // the expected calls, by the name of their capability
 	sends   []sampleSend              // nil if the sample says nothing about follow-up messages
 }
@@ -244,6 +248,8 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		if s.payload, err = limit.Read(s.file); err != nil {
 			return false, cli.Fail(cli.ExitUsage, "", err)
 		}
+		keep := union(how.keep, s.want.Keep)
+		inFiles := s.checkSecrets(filepath.Join(filepath.Dir(s.file), ExpectedFile), keep)
 		f.subject = s.want.Subject
 		f.headers = nil
 		for name, value := range s.want.Headers {
@@ -269,7 +275,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		if err != nil {
 			return false, err
 		}
-		runs.add(s.name, forImage, r)
+		runs.add(s.name, forImage, r, keep, inFiles)
 		t := tested{Payload: s.name, Invocation: newInvocation(m.Info(), r, used)}
 		t.Want = cmp.Or(outside.Mismatch(), s.want.mismatch(t.Invocation, r.Output), sendsMismatch(s.want.sends, outbox, r))
 		t.Passed = t.Want == ""
@@ -303,8 +309,14 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 // recorded from the cold image to contain the calls of a first message.
 func readTested(file string, how testFlags) ([]byte, error) {
 	wasm, err := bounded.Module.Read(file)
-	if err != nil || !how.warm {
-		return wasm, err
+	if err != nil {
+		return nil, err
+	}
+	if !how.warm {
+		if _, sections, err := rewrite.Strip(wasm); err == nil { // loading the module reports the error
+			checkStoredSecrets(file, sections[samplesSection])
+		}
+		return wasm, nil
 	}
 	if wasm, err = engine.WithSamples(wasm, nil); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/records"
@@ -58,11 +59,28 @@ func (w *warmStats) String() string {
 	return text
 }
 
+// maskedSamples are runs for a warm image, and the fields that were masked in them.
+type maskedSamples struct {
+	samples []engine.Sample
+	fields  []string
+}
+
+func (all *maskedSamples) add(s engine.Sample, m masks, h config.Handler) {
+	var masked []string
+	s.Record, masked = m.apply(s.Record, h)
+	all.samples = append(all.samples, s)
+	all.fields = union(all.fields, masked)
+}
+
 // sampler keeps the runs of a test from which a warm image can be made.
 type sampler struct {
-	m       *localModule
-	flags   testFlags
-	kept    []engine.Sample
+	m     *localModule
+	flags testFlags
+	kept  maskedSamples
+	// lenient has the same runs with the values that the samples' own files have. A handler may need those, such as a made-up key.
+	lenient maskedSamples
+	keep    []string // the fields that the author has allowed
+	inFiles []string // the other fields of the files that look like secrets
 	leftOut []string // for each successful sample that cannot be used, the reason
 }
 
@@ -74,16 +92,23 @@ func (s *sampler) wanted() bool {
 	return s.flags.warm || (s.flags.cost && possible && info.Warm == nil)
 }
 
-// add keeps a successful run as a sample, if the run's record is complete. record may be nil.
-func (s *sampler) add(name string, record *engine.Record, r engine.Result) {
+// add keeps a successful run as a sample, if the run's record is complete. record may be nil. keep and inFiles are
+// those of this sample.
+func (s *sampler) add(name string, record *engine.Record, r engine.Result, keep, inFiles []string) {
 	switch {
 	case record == nil || r.End.Word() != abi.Success.String():
 	case record.Incomplete != "":
 		s.leftOut = append(s.leftOut, name+": "+record.Incomplete)
-	case len(s.kept) == engine.MaxSamples:
+	case len(s.kept.samples) == engine.MaxSamples:
 		s.leftOut = append(s.leftOut, fmt.Sprintf("%s: a module can have %d samples", name, engine.MaxSamples))
 	default:
-		s.kept = append(s.kept, engine.Sample{Name: name, Record: records.ForSample(*record, s.m.handler, s.flags.redact), Took: r.Duration})
+		h, run := s.m.handler, engine.Sample{Name: name, Record: *record, Took: r.Duration}
+		s.kept.add(run, masks{s.flags.redact, keep}, h)
+		if len(inFiles) > 0 { // the plainest passwords never stay in an answer unless the author asks for it
+			run.Record = records.ForSample(*record, h, s.flags.redact)
+		}
+		s.lenient.add(run, masks{s.flags.redact, union(keep, inFiles)}, h)
+		s.keep, s.inFiles = union(s.keep, keep), union(s.inFiles, inFiles)
 	}
 }
 
@@ -95,12 +120,12 @@ func (s *sampler) printCost(ctx context.Context, out io.Writer) error {
 	if own != nil {
 		fmt.Fprintf(out, "cost  %s\n", own)
 	}
-	if len(s.kept) == 0 {
+	if len(s.kept.samples) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, costTime, fmt.Errorf("it was not ready in %s; --warm waits for start_timeout", costTime))
 	defer cancel()
-	info, err := s.m.TrySamples(ctx, s.kept, false)
+	info, err := s.m.TrySamples(ctx, s.lenient.samples, false)
 	w := warmStatsOf(&info)
 	switch {
 	case err != nil:
@@ -118,10 +143,20 @@ func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file
 		fmt.Fprintln(os.Stderr, "note: left out", cli.Printable(why))
 	}
 	info, err := s.check(ctx)
+	if err != nil && len(s.inFiles) > 0 {
+		s.kept = s.lenient
+		if info, err = s.check(ctx); err == nil {
+			warnOfSecrets(samplesBeside(file), s.inFiles, "the samples give no warm image without the values in their files, so the module has them too")
+		}
+	}
+	noteMasked(s.kept.fields)
 	if err != nil {
 		return cli.Fail(cli.ExitNotFine, file+" is unchanged; see docs/handlers/instances.md#warm-images", fmt.Errorf("no warm image: %w", err))
 	}
-	if wasm, err = engine.WithSamples(wasm, s.kept); err != nil {
+	if wasm, err = engine.WithSamples(wasm, s.kept.samples); err != nil {
+		return err
+	}
+	if wasm, err = withKeep(wasm, s.keep); err != nil {
 		return err
 	}
 	if err := build.ReplaceFile(file, wasm); err != nil {
@@ -146,10 +181,10 @@ func (s *sampler) check(ctx context.Context) (info engine.WarmInfo, err error) {
 	switch {
 	case s.m.handler.Record != nil:
 		return info, errors.New("the runs of a handler with record must repeat on other versions, which may be cold")
-	case len(s.kept) == 0:
+	case len(s.kept.samples) == 0:
 		return info, errors.New("it takes two samples that succeed and have different payloads")
 	}
-	if info, err = s.m.TrySamples(ctx, s.kept, true); err == nil && info.Refused != "" {
+	if info, err = s.m.TrySamples(ctx, s.kept.samples, true); err == nil && info.Refused != "" {
 		err = errors.New(cli.Printable(info.Refused))
 	}
 	return info, err

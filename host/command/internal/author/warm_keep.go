@@ -71,6 +71,7 @@ func keepWarm(ctx context.Context, r build.Request, wasm []byte, files []string)
 		if err != nil {
 			return nil, nil, err
 		}
+		checkStoredSecrets(file, section)
 		r.Progress.Step("checking the warm image of " + file)
 		stats, err := checkWarm(ctx, r, warm)
 		switch {

@@ -46,6 +46,7 @@ type Sample struct {
 	Calls []capability.Call
 }
 
+// section may also have the field Keep, which only the commands write and read.
 type section struct {
 	Version int
 	Samples []Sample

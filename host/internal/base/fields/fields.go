@@ -58,7 +58,7 @@ func (f *Names) edits(text []byte, depth int) []Edit {
 	if len(all) > 0 {
 		return Merged(all)
 	}
-	if all = f.inBase64(text, depth); len(all) > 0 {
+	if all = inBase64(text, func(plain []byte) []Edit { return f.edits(plain, depth+1) }); len(all) > 0 {
 		return all
 	}
 	return wholly(text, f.inTable(text) || f.inBinary(text))
@@ -104,9 +104,10 @@ func Apply(text []byte, all []Edit) []byte {
 	return append(out, text[done:]...)
 }
 
+const jsonSpace = " \t\r\n"
+
 // inJSON visits each string of valid JSON. It is the name of a field, or a text of its own.
 func (f *Names) inJSON(text []byte, depth int) (all []Edit) {
-	const space = " \t\r\n"
 	for i := 0; i < len(text); i++ {
 		if text[i] != '"' {
 			continue
@@ -117,9 +118,9 @@ func (f *Names) inJSON(text []byte, depth int) (all []Edit) {
 		if i = to; escaped {
 			content = view.Text
 		}
-		if rest, isName := bytes.CutPrefix(bytes.TrimLeft(text[to+1:], space), []byte(":")); isName {
+		if rest, isName := bytes.CutPrefix(bytes.TrimLeft(text[to+1:], jsonSpace), []byte(":")); isName {
 			if f.Has(string(content)) {
-				e := valueAt(text, len(text)-len(bytes.TrimLeft(rest, space)))
+				e := valueAt(text, len(text)-len(bytes.TrimLeft(rest, jsonSpace)))
 				all, i = append(all, e), e.To // a quote, a bracket, a comma or a space
 			}
 			continue
@@ -305,13 +306,13 @@ func lowered(text []byte) []byte {
 func inWord(c byte) bool { return c == '_' || c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' }
 
 // inBase64 redacts a text that is all Base64, and encodes it again.
-func (f *Names) inBase64(text []byte, depth int) []Edit {
+func inBase64(text []byte, find func(plain []byte) []Edit) []Edit {
 	if bytes.ContainsAny(text[:min(len(text), 16)], " .:,{") { // most texts, so do not copy them
 		return nil
 	}
 	for _, alphabet := range []*base64.Encoding{base64.StdEncoding, base64.URLEncoding, base64.RawURLEncoding} {
 		if plain, err := alphabet.AppendDecode(nil, text); err == nil {
-			all := f.edits(plain, depth+1)
+			all := find(plain)
 			if len(all) == 0 {
 				return nil
 			}
@@ -333,11 +334,8 @@ func (f *Names) inTable(text []byte) bool {
 
 // inBinary reports whether a field may be in bytes that are not UTF-8 text, such as MessagePack, UTF-16 or gzip.
 func (f *Names) inBinary(data []byte) bool {
-	if utf8.Valid(data) && bytes.IndexByte(data, 0) < 0 {
+	if !isBinary(data) || isMedia(data) { // any large file has a short name by chance
 		return false
-	}
-	if kind, _, _ := strings.Cut(http.DetectContentType(data), "/"); kind == "image" || kind == "audio" || kind == "video" {
-		return false // any large file has a short name by chance
 	}
 	if z, err := gzip.NewReader(bytes.NewReader(data)); err == nil {
 		if data, err = io.ReadAll(io.LimitReader(z, maxUnpacked)); err != nil || len(data) == maxUnpacked {
@@ -345,6 +343,13 @@ func (f *Names) inBinary(data []byte) bool {
 		}
 	}
 	return f.occurIn(bytes.ReplaceAll(data, []byte{0}, nil))
+}
+
+func isBinary(data []byte) bool { return !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0 }
+
+func isMedia(data []byte) bool {
+	kind, _, _ := strings.Cut(http.DetectContentType(data), "/")
+	return kind == "image" || kind == "audio" || kind == "video"
 }
 
 func (f *Names) occurIn(data []byte) bool {

@@ -35,23 +35,23 @@ func (p *Passed) Note(e Edit) {
 }
 
 // Without replaces the values wherever they stand as whole words, also with escapes. It leaves the places for which stays is true.
-func (p *Passed) Without(b []byte, stays func(Edit) bool) []byte {
+func (p *Passed) Without(b []byte, stays func(Edit) bool) []byte { return Apply(b, p.edits(b, stays)) }
+
+func (p *Passed) edits(b []byte, stays func(Edit) bool) []Edit {
 	if len(p.values) == 0 {
-		return b
+		return nil
 	}
 	all := p.In(b)
 	for _, v := range secrets.Views(b) {
 		all = append(all, original(v, p.In(v.Text))...)
 	}
 	all = slices.DeleteFunc(Merged(all), stays)
-	out := Apply(b, all)
-	if len(all) > 0 && json.Valid(b) && !json.Valid(out) { // one was a number, and the handler must still read the rest
+	if len(all) > 0 && json.Valid(b) && !json.Valid(Apply(b, all)) { // one was a number, and the handler must still read the rest
 		for i := range all {
 			all[i].StandIn = "0"
 		}
-		return Apply(b, all)
 	}
-	return out
+	return all
 }
 
 // In returns an edit for each place at which a value stands as a whole word, in no order.

@@ -31,6 +31,9 @@ func Views(text []byte) (views []View) {
 // WithoutPercent undoes the percent escapes of URLs. ok is false if the text has none.
 func WithoutPercent(text []byte) (v View, ok bool) { return decode(text, '%', percent) }
 
+// WithoutEntities undoes the usual escapes of XML. ok is false if the text has none.
+func WithoutEntities(text []byte) (v View, ok bool) { return decode(text, '&', entity) }
+
 // Unescaped undoes the backslash escapes of JSON, Go, JavaScript and Python. ok is false if the text has none.
 func Unescaped(text []byte) (v View, ok bool) { return decode(text, '\\', backslash) }
 
@@ -58,6 +61,16 @@ func decode(text []byte, sign byte, escape func(out, text []byte) ([]byte, int))
 func percent(out, text []byte) ([]byte, int) {
 	if b, ok := hexAfter(text, "%", 2); ok {
 		return append(out, byte(b)), 3
+	}
+	return out, 0
+}
+
+var entities = map[string]byte{"&quot;": '"', "&#34;": '"', "&apos;": '\'', "&#39;": '\'', "&lt;": '<', "&gt;": '>', "&amp;": '&'}
+
+func entity(out, text []byte) ([]byte, int) {
+	name := text[:1+bytes.IndexByte(text[:min(len(text), len("&quot;"))], ';')]
+	if c, ok := entities[string(name)]; ok {
+		return append(out, c), len(name)
 	}
 	return out, 0
 }

@@ -21,6 +21,7 @@ var alwaysRedacted = fields.NewNames([]string{"Authorization", "Proxy-Authorizat
 // sides stay equal.
 type Redactor struct {
 	names   *fields.Names // also of headers
+	always  *fields.Names // only of headers
 	secrets secrets.Set
 	scrub   *secrets.Scrubber
 	// passed are the values of the fields in one record. A handler may pass them on under another name, or in a path.
@@ -31,7 +32,8 @@ type Redactor struct {
 
 // New returns a redactor for a handler's own secrets, and for the ones that the host adds to its requests.
 func New(names []string, own map[string]string, added ...map[string]string) Redactor {
-	return Redactor{names: fields.NewNames(names), secrets: secrets.Of(own), scrub: secrets.NewScrubber(append(added, own)...)}
+	return Redactor{names: fields.NewNames(names), always: alwaysRedacted, secrets: secrets.Of(own),
+		scrub: secrets.NewScrubber(append(added, own)...)}
 }
 
 // Redact changes only r itself, not what its fields refer to.
@@ -113,7 +115,7 @@ func (d Redactor) knowing(r engine.Record, streams []stream) Redactor {
 }
 
 func (d Redactor) header(name string, value []byte, text change) []byte {
-	if d.names.Has(name) || alwaysRedacted.Has(name) {
+	if d.names.Has(name) || d.always.Has(name) {
 		return []byte(redacted)
 	}
 	return text(value)

@@ -14,7 +14,11 @@ import (
 type stream []*[]byte
 
 // streamsOf returns the streams with several pieces. It gives r copies of their calls and answers.
-func streamsOf(r *engine.Record) (all []stream) {
+func streamsOf(r *engine.Record) []stream {
+	return slices.DeleteFunc(allStreams(r), func(s stream) bool { return len(s) < 2 })
+}
+
+func allStreams(r *engine.Record) (all []stream) {
 	r.Calls = slices.Clone(r.Calls)
 	index := map[[2]string]int{}
 	for i := range r.Calls {
@@ -35,7 +39,7 @@ func streamsOf(r *engine.Record) (all []stream) {
 			all[index[key]] = append(all[index[key]], body)
 		}
 	}
-	return slices.DeleteFunc(all, func(s stream) bool { return len(s) < 2 })
+	return all
 }
 
 func (s stream) pieces() (p secrets.Pieces) {

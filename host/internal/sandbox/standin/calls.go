@@ -45,7 +45,8 @@ func (x Call) matches(c *engine.OutsideCall) bool {
 	return strings.EqualFold(cmp.Or(x.Called(), c.Name), c.Name) && strings.Contains(c.Target, x.Aim()) && x.Sent.Matches(c.Body)
 }
 
-func (x Call) answer() engine.Answer {
+// Answer returns what the call gets, unless it has an error.
+func (x Call) Answer() engine.Answer {
 	header := http.Header{}
 	if x.Body.isJSON {
 		header.Set("Content-Type", "application/json")
@@ -112,7 +113,7 @@ func (s *StandIn) Answer(capability string, c *engine.OutsideCall) (engine.Answe
 		return engine.Answer{}, fmt.Errorf("%w: %s has no response for this request", egress.ErrUnavailable, s.source)
 	}
 	s.left[capability] = slices.Concat(left[:best], left[best+1:])
-	return left[best].answer(), left[best].Err
+	return left[best].Answer(), left[best].Err
 }
 
 // Mismatch returns what the sample expected instead of the calls that the run has made, or "" if the calls were as expected.
