@@ -3,6 +3,7 @@ package admin_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,7 +47,7 @@ func TestOnlyACustomersTokenGetsAliases(t *testing.T) {
 	})
 }
 
-func TestCustomersFailuresAreOneProblem(t *testing.T) {
+func TestCustomersFailuresHaveASummary(t *testing.T) {
 	featuretest.Run(t, customerTokens, func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
 		if featuretest.Read[host.Overview](a.Call("GET /v1/overview", nil)).Problems == nil {
@@ -66,7 +67,21 @@ func TestCustomersFailuresAreOneProblem(t *testing.T) {
 			}
 			return fmt.Sprint(kinds)
 		}
-		stagetest.Equal(t, "the operator's problems", list(a.Client, ""), "map[customers:1 dead:1]")
+		stagetest.Equal(t, "the problems and their summary", list(a.Client, ""), "map[customers:1 dead:4]")
+		type page struct {
+			Items []host.Problem
+			Total int
+			Next  string
+		}
+		first := featuretest.Read[page](a.Call("GET /v1/problems?limit=3", nil))
+		second := featuretest.Read[page](a.Call("GET /v1/problems?limit=3&after="+first.Next, nil))
+		var owners []string
+		for _, p := range append(first.Items, second.Items...) {
+			owners = append(owners, p.Owner)
+		}
+		slices.Sort(owners)
+		stagetest.Equal(t, "the owners on two pages", owners, []string{"", "", "acme", "acme", "beta"})
+		stagetest.Equal(t, "the totals", []int{first.Total, second.Total}, []int{5, 5})
 		stagetest.Equal(t, "all problems", list(a.Client, "?all=true"), "map[dead:4]")
 		stagetest.Equal(t, "those of a customer", list(a.Client, "?customer=acme"), "map[dead:2]")
 		stagetest.Equal(t, "those of a job", list(a.Client, "?job=b1"), "map[dead:1]")
@@ -79,8 +94,13 @@ func TestCustomersFailuresAreOneProblem(t *testing.T) {
 		resttest.Of(t).ExpectError("plugin refused", "could not apply a change")
 		reload(`plans.basic.memory = "64KiB"`)
 		s.Until("the modules are refused", func() bool { return broken("?all=true") })
-		stagetest.Equal(t, "the problems with modules that cannot start", list(a.Client, ""), "map[customers:1 dead:1]")
+		stagetest.Equal(t, "the problems with modules that cannot start", list(a.Client, ""), "map[customers:1 dead:4 handler:3]")
+		stagetest.Equal(t, "the overview's count", featuretest.Read[host.Overview](a.Call("GET /v1/overview", nil)).ProblemCount, 2)
 		reload("plans = false\nadmin.tokens = false")
-		s.Until("the operator sees that the plan is gone", func() bool { return broken("") })
+		s.Until("the operator sees that the plan is gone", func() bool {
+			return slices.ContainsFunc(featuretest.Read[page](a.Call("GET /v1/problems", nil)).Items, func(p host.Problem) bool {
+				return p.Kind == host.Broken && p.Owner == ""
+			})
+		})
 	})
 }

@@ -96,7 +96,7 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request, sel selection)
 	all = keep(all, func(p host.Problem) bool { return s.selectsJob(sel, p.Job) })
 	narrowed := sel.job != "" || sel.customer != "" || sel.search != "" || callerOf(r).Limited()
 	if !narrowed && r.URL.Query().Get("all") != "true" {
-		all = problems.Fold(all)
+		all = problems.WithSummary(all)
 	}
 	if sel.limit > 0 || sel.after != "" {
 		slices.SortFunc(all, func(a, b host.Problem) int { return cmp.Compare(a.ID, b.ID) })

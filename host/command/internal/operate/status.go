@@ -33,10 +33,10 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 			"jobs that keep failing or have no handler, runs that catch a refusal or keep being interrupted, jobs that spend\n" +
 			"most of their time starting, dead letters by their cause, and pauses without an end. A note names changed\n" +
 			"settings and secrets that still need a reload or a restart, and webhooks' requests with wrong signatures.\n" +
-			"The failing handlers of customers are one problem, unless a flag asks for them.\n" +
+			"The failing handlers of customers are one line, unless a flag asks for them. --json lists each beside that line.\n" +
 			"The exit status is 0 if there are no problems or only slow starts, and otherwise 1. Notes do not count.",
 		RunE: g.Connected(func(c *cobra.Command, _ []string, s host.Service) error {
-			problems, err := selectProblems(c.Context(), s, sel)
+			problems, err := selectProblems(c.Context(), s, sel, g.JSON)
 			if err != nil {
 				return err
 			}
@@ -64,17 +64,31 @@ type problemFilter struct {
 	all           bool
 }
 
-func selectProblems(ctx context.Context, s host.Service, sel problemFilter) ([]host.Problem, error) {
-	if client, ok := s.(*admin.Client); ok && sel != (problemFilter{}) {
-		var list api.List[host.Problem]
-		query := url.Values{"job": {sel.job}, "customer": {sel.customer}, "all": {"true"}}
-		err := client.Customers().Do(ctx, http.MethodGet, "/v1/problems?"+query.Encode(), nil, &list)
-		return list.Items, err
+func selectProblems(ctx context.Context, s host.Service, sel problemFilter, forScripts bool) ([]host.Problem, error) {
+	client, running := s.(*admin.Client)
+	if running && sel != (problemFilter{}) {
+		return eachProblem(ctx, client, sel)
 	}
 	if sel.job != "" || sel.customer != "" {
 		return nil, errors.New("--customer and --job need a running host")
 	}
-	return s.Problems(ctx)
+	all, err := s.Problems(ctx)
+	switch {
+	case err != nil || !forScripts:
+		return problems.Fold(all), err
+	case running && slices.ContainsFunc(all, problems.IsSummary) && !slices.ContainsFunc(all, problems.HasOwner):
+		all, err = eachProblem(ctx, client, sel) // a host of 0.7.0 has sent only the summary
+		return problems.WithSummary(all), err
+	}
+	return all, nil
+}
+
+// eachProblem lists the selected problems without a summary.
+func eachProblem(ctx context.Context, client *admin.Client, sel problemFilter) ([]host.Problem, error) {
+	var list api.List[host.Problem]
+	query := url.Values{"job": {sel.job}, "customer": {sel.customer}, "all": {"true"}}
+	err := client.Customers().Do(ctx, http.MethodGet, "/v1/problems?"+query.Encode(), nil, &list)
+	return list.Items, err
 }
 
 func isNote(p host.Problem) bool {

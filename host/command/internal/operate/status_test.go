@@ -1,10 +1,58 @@
 package operate
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
+
+func TestScriptsGetEachCustomersProblem(t *testing.T) {
+	each := []host.Problem{problems.New(host.DeadLetter, "q", "sync", "bad row", time.Time{})}
+	each[0].Owner = "acme"
+	both := problems.WithSummary(each)
+	for _, tt := range []struct {
+		host         string
+		plain        []host.Problem // its answer without all=true
+		text, script string
+	}{
+		{"this release", both, "customers", "dead customers"},
+		{"0.7.0", problems.Fold(both), "customers", "dead customers"},
+		{"a limited token's", each, "dead", "dead"},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			list := tt.plain
+			if r.URL.Query().Get("all") == "true" {
+				list = each
+			}
+			if err := json.NewEncoder(w).Encode(api.ListOf(list)); err != nil {
+				t.Error(err)
+			}
+		}))
+		defer server.Close()
+		client, err := admin.NewClient(server.URL, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for forScripts, want := range map[bool]string{false: tt.text, true: tt.script} {
+			all, err := selectProblems(t.Context(), client, problemFilter{}, forScripts)
+			var kinds []string
+			for _, p := range all {
+				kinds = append(kinds, string(p.Kind))
+			}
+			if got := strings.Join(kinds, " "); err != nil || got != want {
+				t.Errorf("%s host, for scripts %t: got %q, %v; want %q", tt.host, forScripts, got, err, want)
+			}
+		}
+	}
+}
 
 // A producer chooses the job of a message. Its text must not become a part of a command.
 func TestAdviceQuotes(t *testing.T) {

@@ -146,7 +146,7 @@ func (h *Host) Overview(ctx context.Context) Overview {
 		Hosts: []HostOverview{}, Batches: h.Batches.List(),
 		Serving: []ModuleOverview{}, LedgerDropped: scraped{h}.LedgerDropped()}
 	list := h.problems(queues, away, all)
-	folded := problems.Fold(list)
+	folded := problems.Fold(problems.WithSummary(list))
 	o.ProblemCount = len(folded)
 	owned := slices.DeleteFunc(slices.Clone(list), func(p problems.Problem) bool { return p.Owner == "" })
 	o.Problems = mostUrgent(append(append([]problems.Problem{}, folded...), owned...)) // never null in JSON

@@ -2,18 +2,35 @@ package problems
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
-// Fold returns a sorted list with one problem in place of all that have an Owner, so that customers' scripts cannot bury the
-// operator's own problems. Its kind is Starting if all of them have that kind, because a slow start is not a failure.
-func Fold(sorted []Problem) []Problem {
+// Fold returns a list for people. It leaves out the problems for which a summary stands, so that customers' scripts cannot bury
+// the operator's own problems.
+func Fold(all []Problem) []Problem {
+	if !slices.ContainsFunc(all, IsSummary) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), HasOwner)
+}
+
+// HasOwner reports whether a customer's handler causes a problem.
+func HasOwner(p Problem) bool { return p.Owner != "" }
+
+// IsSummary reports whether a problem is the one that WithSummary adds.
+func IsSummary(p Problem) bool { return p.ID == summary(p.Kind).ID }
+
+// summary returns the same problem, whatever the numbers are.
+func summary(kind ProblemKind) Problem { return New(kind, "", "", "customers' handlers", time.Time{}) }
+
+// WithSummary returns a sorted list with one more problem, which stands for all that have an Owner, if there are any. Its kind is
+// Starting if all of them have that kind, because a slow start is not a failure.
+func WithSummary(sorted []Problem) []Problem {
 	jobs, customers := map[string]bool{}, map[string]bool{}
 	kind, what := Starting, "slow starts"
-	var rest []Problem
 	for _, p := range sorted {
 		if p.Owner == "" {
-			rest = append(rest, p)
 			continue
 		}
 		jobs[p.Job] = true
@@ -25,10 +42,10 @@ func Fold(sorted []Problem) []Problem {
 	if len(jobs) == 0 {
 		return sorted
 	}
-	all := New(kind, "", "", "customers' handlers", time.Time{}) // the same problem, whatever the numbers are
+	all := summary(kind)
 	all.Text = fmt.Sprintf("%s in %s of %s; to see them: guesthand status --all, or --customer NAME",
 		what, counted(len(jobs), "handler"), counted(len(customers), "customer"))
-	return ByUrgency(append(rest, all))
+	return ByUrgency(append(slices.Clip(sorted), all))
 }
 
 func counted(n int, word string) string {

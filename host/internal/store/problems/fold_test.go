@@ -25,8 +25,11 @@ func TestFold(t *testing.T) {
 		{[]problems.Problem{own, of(problems.Failing, "a", "acme"), of(problems.DeadLetter, "a", "acme"), of(problems.Refused, "b", "beta"), slow, paused},
 			[]string{"failing: text", "customers: failures in 3 handlers of 2 customers", "paused: text"}},
 	} {
+		if got := problems.Fold(c.list); len(got) != len(c.list) {
+			t.Errorf("without a summary, Fold() leaves %d of %d problems", len(got), len(c.list))
+		}
 		var got []string
-		for _, p := range problems.Fold(c.list) {
+		for _, p := range problems.Fold(problems.WithSummary(c.list)) {
 			text, _, _ := strings.Cut(p.Text, ";")
 			got = append(got, string(p.Kind)+": "+text)
 		}

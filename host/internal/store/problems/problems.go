@@ -42,7 +42,7 @@ const (
 	Full        ProblemKind = "full"        // a store drops entries before their time, or refuses new ones
 	DeadLetter  ProblemKind = "dead"        // dead letters with one cause
 	Starting    ProblemKind = "starting"    // a job spends most of its time on starting instances
-	Scripts     ProblemKind = "customers"   // stands for all problems that have an Owner; see Fold
+	Scripts     ProblemKind = "customers"   // stands for all problems that have an Owner; see WithSummary
 	Paused      ProblemKind = "paused"      // a person paused a queue or job, without an end
 	Pending     ProblemKind = "config"      // a note: a change of the settings is not in force yet, or a module should be built again
 	Unsigned    ProblemKind = "signature"   // a note: a webhook has refused requests whose signature is missing or wrong

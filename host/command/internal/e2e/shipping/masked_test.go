@@ -156,6 +156,7 @@ func TestNoRouteShowsACustomerOurMachines(t *testing.T) {
 	if out, _, status := s.Do("status"); status != 1 || strings.Count(out, "\n") != 1 || !strings.Contains(out, "1 handler of 1 customer") {
 		t.Errorf("status ends with %d and says %q, want 1 and one line", status, out)
 	}
+	s.Says("status --json", 1, `"kind":"dead"`, `"job":"sync"`, `"owner":"acme"`, `"kind":"customers"`)
 	s.Says("status --all", 1, "sync on q")
 	s.Says("status --customer acme --job sync", 1, "in config.toml, add sql")
 
