@@ -21,6 +21,8 @@ handlers = true
 key = "env:SECRET"
 [plans.basic]
 kv = {}
+[plans.small]
+timeout = "2s"
 [webhooks.shop]
 queue = "work"
 job = "ping"
@@ -28,6 +30,7 @@ verify = "hmac"
 secret = "env:SECRET"
 signature = "X-Signature"
 id = "json:/id"
+challenge = "challenge"
 `
 
 // planRoutes run in this order, through the host's socket. Their bodies are as in shippingCases.
@@ -37,6 +40,9 @@ var planRoutes = []routeCase{
 	{"GET /v1/handlers/sync/sidecar", "", 200}, {"GET /v1/handlers/sync/versions/2/sidecar", "", 200},
 	{"GET /v1/handlers/sync/versions/1/module", "", 200}, {"POST /v1/handlers/sync/try", "B", 200},
 	{"POST /webhooks/shop", `{"id":"7"}`, 200}, {"POST /webhooks/shop", `{"id":"7"}`, 200}, {"POST /webhooks/none", "", 404},
+	{"GET /webhooks/shop?challenge=7", "", 200}, {"GET /webhooks/none", "", 404},
+	{"GET /v1/customers/acme/plans/small", "", 200}, {"PUT /v1/customers/acme/plans/small", "", 200},
+	{"GET /v1/customers/none/plans/small", "", 404},
 	{"POST /v1/customers/acme/pause", "", 200}, {"GET /v1/customers", "", 200}, {"POST /v1/customers/acme/resume", "", 200},
 	{"POST /v1/customers/acme/replay", "", 200}, {"GET /v1/customers/acme", "", 200}, {"DELETE /v1/customers/acme", "", 200},
 	{"POST /v1/rekey", "", 200},
@@ -47,6 +53,7 @@ var planCommands = []commandCase{
 	{"deploy a.wasm --job import --plan basic --customer globex", 0},
 	{"sidecar import --set short.toml", 0}, {"sidecar import", 0}, {"try import a.wasm --payload 1", 0},
 	{"customers pause globex", 0}, {"customers", 0}, {"customers resume globex", 0}, {"customers replay globex", 0},
+	{"customers plan globex small", 2}, {"customers plan globex small --yes", 0},
 	{"customers erase globex --yes", 0}, {"rekey", 0},
 }
 

@@ -218,7 +218,7 @@ func (u *upgrade) limits(t *testing.T, h *host) {
 	}
 	allowed := 0
 	if u.driver == "embedded" {
-		allowed = 1 // the release keeps the rates of a single host in memory
+		allowed = 1 // a single host saves its rates once a second, and this one was killed
 	}
 	if started > allowed {
 		t.Errorf("%d messages have started although their customer had used up the rate, want at most %d", started, allowed)
