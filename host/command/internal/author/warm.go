@@ -104,7 +104,7 @@ func (s *sampler) add(name string, record *engine.Record, r engine.Result, keep,
 	default:
 		h, run := s.m.handler, engine.Sample{Name: name, Record: *record, Took: r.Duration}
 		s.kept.add(run, masks{s.flags.redact, keep}, h)
-		if len(inFiles) > 0 { // the plainest passwords never stay in an answer unless the author asks for it
+		if len(inFiles) > 0 { // no release has stored an answer's password or token, so no handler needs them
 			run.Record = records.ForSample(*record, h, s.flags.redact)
 		}
 		s.lenient.add(run, masks{s.flags.redact, union(keep, inFiles)}, h)

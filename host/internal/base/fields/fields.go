@@ -263,8 +263,8 @@ func afterName(text, lower []byte, from, to int) (e Edit, ok bool) {
 	if m := inPart.Find(rest); m != nil && bytes.Contains(before, []byte("form-data")) {
 		return until(to+len(m), "\r\n--"), true
 	}
-	if m := inTag.Find(rest); m != nil {
-		if tag := tagStart.FindSubmatch(before); tag != nil {
+	if bytes.HasSuffix(before, []byte("<")) || bytes.HasSuffix(before, []byte(":")) { // inTag is slow in prose
+		if m, tag := inTag.Find(rest), tagStart.FindSubmatch(before); m != nil && tag != nil {
 			return until(to+len(m), "</"+string(tag[1])+string(lower[from:to])+">"), true
 		}
 	}

@@ -14,6 +14,8 @@ import (
 const (
 	// maxLayers is how deep a Finder searches texts in texts. A deeper text is replaced whole if it names a secret.
 	maxLayers = 6
+	// maxName is the length of the longest word of a text that can be a name.
+	maxName = 255
 	// longSecret is the length from which a value is not an ordinary word by chance.
 	longSecret = 16
 	// hexStandIn takes the place of the bytes that a tape of SQL has under the key $hex.
@@ -24,7 +26,7 @@ const (
 // keeps the keys, numbers and dates inside a secret, so that a handler can still read the text.
 type Finder struct {
 	keep   map[string]bool   // by squeezed name
-	words  map[string]string // the results of spelled
+	names  map[string]place  // what each name says by itself, because the patterns are slow
 	fields map[string]string // by each value that was found, the name of its field
 	found  map[string]bool   // the names of the fields that were replaced
 	passed Passed
@@ -35,7 +37,7 @@ type Finder struct {
 
 // NewFinder returns a Finder that leaves the named fields alone, in any spelling.
 func NewFinder(keep []string) *Finder {
-	f := &Finder{keep: map[string]bool{}, words: map[string]string{}, fields: map[string]string{}, found: map[string]bool{}}
+	f := &Finder{keep: map[string]bool{}, names: map[string]place{}, fields: map[string]string{}, found: map[string]bool{}}
 	for _, name := range keep {
 		f.keep[squeezed(name)] = true
 	}
@@ -104,12 +106,14 @@ func (p place) isSecret() bool { return p.class >= inherited }
 
 // field returns the place of a field of the text at p.
 func (f *Finder) field(p place, name string) place {
-	words, known := f.words[name]
+	inner, known := f.names[name]
 	if !known {
-		words = spelled(name)
-		f.words[name] = words
+		inner = place{name: name, words: spelled(name)}
+		inner.class = classOf(inner.words)
+		f.names[name] = inner
 	}
-	inner := place{name, words, classOf(words), p.layers}
+	inner.layers = p.layers
+	words := inner.words
 	switch {
 	case p.class == kept || f.keep[strings.ReplaceAll(words, "_", "")]:
 		inner.class = kept

@@ -78,8 +78,7 @@ func (f *Finder) contentOf(text []byte, members []member) *lazy.Pattern {
 
 // isSecretLabel reports whether a field says that its neighbour is a secret.
 func (f *Finder) isSecretLabel(name, value string) bool {
-	const longest = 255
-	return len(value) <= longest && labelName.MatchString(f.field(place{}, name).words) && !strings.Contains(value, " ") &&
+	return len(value) <= maxName && labelName.MatchString(f.field(place{}, name).words) && !strings.Contains(value, " ") &&
 		(f.field(place{}, value).isSecret() || secretLabel.MatchString(value))
 }
 
@@ -118,6 +117,9 @@ func (f *Finder) inText(p place, text []byte) (all []Edit) {
 		}
 		from, to := at+m[0], at+m[1]
 		at = to
+		if to-from > maxName {
+			continue
+		}
 		name := string(text[from:to])
 		inner := f.field(p, name)
 		if labelled && inner.class == ordinary && contentName.MatchString(inner.words) {
@@ -229,7 +231,7 @@ func (f *Finder) inOpaque(p place, data []byte) []Edit {
 	}
 	const shortest = len("token") // any large file has shorter names by chance
 	for _, name := range anyName.FindAll(bytes.ReplaceAll(data, []byte{0}, nil), -1) {
-		if len(name) < shortest {
+		if len(name) < shortest || len(name) > maxName {
 			continue
 		}
 		if inner := f.field(place{}, string(name)); inner.class == secret && !strings.HasSuffix(inner.words, "tokens") {
