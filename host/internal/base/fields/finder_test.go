@@ -66,7 +66,7 @@ var finderTexts = []string{
 	`stripe_key=«a1b2c3d4e5f6a7b8c9d0»&project_key=SHOP&idempotency_key=a1b2c3d4e5f6a7b8c9d0&token=«1-2.3»`,
 	`{"kty":"RSA","n":"public","d":"«private»"}`,
 	`{"pagination":{"token":"a"},"next_token":"eyJhbGciOiJI.eyJhbGciOiJI.a","id":"«eyJhbGciOiJI.eyJhbGciOiJI.a»"}`,
-	`cursor=eyJhbGciOiJI.eyJhbGciOiJI.a&url=postgres://bob:«pw»@db/a&k=«ghp_0123456789abcdef»`,
+	`cursor=eyJhbGciOiJI.eyJhbGciOiJI.a&url=https://bob:«pw»@db/a&k=«ghp_0123456789abcdef»`,
 	`{"next":"https://a.test/?pageToken=a\u0026access_token=«b»\u0026n=1","h":["Bearer «0123456789abcdef»"]}`,
 	`<R xmlns="a"><Credentials><AccessKeyId>A</AccessKeyId><s:SessionToken>«b/c=»</s:SessionToken><X a="1">«d»</X></Credentials><N>e</N></R>`,
 	`<Body>{&quot;apiKey&quot;:&quot;«a»&quot;}</Body><Name>password</Name><Value>«b»</Value><Name>n</Name><Value>c</Value>`,
@@ -128,7 +128,8 @@ func TestFinderInBase64(t *testing.T) {
 }
 
 func TestFinderKeepsNamedFields(t *testing.T) {
-	text, want := bothSides(`{"apiKey":"a","secret":{"host":"b","x":"«c»"},"tls":{"password":"d"},"xml":"<Pem>` + strings.ReplaceAll(pem, "\n", "") + `</Pem>"}`)
+	text, want := bothSides(`{"apiKey":"a","secret":{"host":"b","x":"«c»"},"tls":{"password":"d"},"xml":"<Pem>` +
+		strings.ReplaceAll(pem, "\n", "") + `</Pem>"}`)
 	if got, found := masked(text, "API_KEY", "host", "tls", "pem"); got != want || !slices.Equal(found, []string{"secret"}) {
 		t.Errorf("got %s and the names %q, want %s", got, found, want)
 	}
