@@ -32,7 +32,8 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 			"lost or slow, modules that cannot be used, wrong records of deploys, hosts that keep serving different versions,\n" +
 			"jobs that keep failing or have no handler, runs that catch a refusal or keep being interrupted, jobs that spend\n" +
 			"most of their time starting, dead letters by their cause, and pauses without an end. A note names changed\n" +
-			"settings and secrets that still need a reload or a restart, and webhooks' requests with wrong signatures.\n" +
+			"settings and secrets that still need a reload or a restart, modules to build again, and webhooks' requests with\n" +
+			"wrong signatures.\n" +
 			"The failing handlers of customers are one line, unless a flag asks for them. --json lists each beside that line.\n" +
 			"The exit status is 0 if there are no problems or only slow starts, and otherwise 1. Notes do not count.",
 		RunE: g.Connected(func(c *cobra.Command, _ []string, s host.Service) error {
