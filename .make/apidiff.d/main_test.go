@@ -30,6 +30,9 @@ func small(t *testing.T, engine, inner string) *tree {
 }
 
 func TestCompare(t *testing.T) {
+	listed := exceptions
+	t.Cleanup(func() { exceptions = listed })
+	exceptions = []string{"./host/engine.Record.QueueARN: added"}
 	const (
 		own    = "type T struct{ A int }"
 		one    = "type Moved struct{ A int }"
