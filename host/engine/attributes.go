@@ -109,8 +109,8 @@ func (a *attributes) ofStart(name string) (value string, ok bool) {
 	case "start.prepare":
 		return nameList(slices.Clip(runtag.Of(&r.m.cfg).PreparePackages)), true
 	case "start.withheld":
-		if r.start.rehearsal.hasBegun {
-			r.m.noteRehearsal()
+		if r.start.rehearsal.HasBegun {
+			noteRehearsal(a.c)
 		}
 		if a.withholdsSecrets() {
 			value = nameList(r.m.cfg.secretVariables())

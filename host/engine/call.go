@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/engine/internal/guestlog"
 	"github.com/guesthand/guesthand/host/engine/internal/stop"
+	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 )
 
 // Call is the run of one message: its input, the way to stop it, and the state that host functions work on.
@@ -82,7 +83,7 @@ type startReads struct {
 	// reportsUse is true if the guest's runtime tells the host whenever it passes that time or seed on to its script.
 	reportsUse bool
 	draws      *drawTracker // nil unless the memory may become an image
-	rehearsal  oldRehearsal
+	rehearsal  declared.Rehearsal
 }
 
 // output is what the guest has produced for its message.

@@ -69,6 +69,19 @@ func describeProgram(c *Call, text []byte) int32 {
 	return noticeID
 }
 
+// noteRehearsal lets check and status advise a new build of a module whose start has begun to rehearse calls. The rest of that
+// start gets no right to change the granted folders, because the module's own guard misses some ways to do so.
+func noteRehearsal(c *Call) {
+	const advice = "the start of this module calls its packages with made-up values; build it again"
+	if c.run.m.folders != nil {
+		currentFiles(c) // mounts them
+		c.run.files.disk.Protect(advice)
+	}
+	if err := c.run.m.report.program.NoteRehearsal(); err != nil {
+		c.run.m.report.warnOnce(advice, logkey.Error, err)
+	}
+}
+
 // Program returns what the module's build has declared, and what its instances have declared so far.
 func (m *Module) Program() declared.Program {
 	m.declared.ofBuild.Do(func() {

@@ -66,7 +66,7 @@ func attributeRead(c *Call, mod api.Module, stack []uint64) {
 		if !ok {
 			c.run.attributes.noteOmitted(rest)
 		} else if c.run.starting {
-			c.run.start.rehearsal.see(rest)
+			c.run.start.rehearsal.See(rest)
 		}
 		answer(stack, dst, section, ok)
 		return

@@ -135,7 +135,7 @@ type Handler struct {
 
 	ScheduledElsewhere []string // periodic jobs of its program that need no schedule; "*": all
 	OptionalPackages   []string // installed packages that its program may go on without; "*": all
-	PreparePackages    []string // untested packages whose late imports a script's start may make
+	PreparePackages    []string // untested packages whose late imports and properties a script's start may evaluate
 
 	SecretsAtStart bool     // the top level may read Secrets
 	RandomAtStart  []string // packages and lines whose random numbers from the start messages may share; nil if not written

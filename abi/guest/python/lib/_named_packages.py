@@ -1,22 +1,26 @@
-"""Prepares the packages that the setting prepare_packages names. Nobody has tested them, so nothing of them is called.
+"""Prepares the packages that the setting prepare_packages names. Nobody has tested them, so no method is called.
 
-The start only does what the top level could have done itself: it imports, and it reads the attributes that lead to a
+The start only does what the top level could have done itself: it imports, and it reads the properties that lead to a
 method. Nothing is undone, and random numbers count as they do there."""
 
 import inspect
+import os
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from importlib import import_module
-from itertools import pairwise
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 import _authored
 import _environ
+import _guesthand as host
 import _rehearsal
 import _result_types
 from _bytecode import instructions
+
+WARN = 4
 
 
 def module_of(value: Any) -> str:
@@ -30,24 +34,35 @@ def is_in(package: str, module: str) -> bool:
     return f"{module}.".startswith(f"{package}.")
 
 
-def called(code: CodeType) -> Iterator[list[str]]:
-    """Yields each call that begins with a global, like client.orders.create. To read a value may change it."""
+def chains(code: CodeType) -> Iterator[tuple[list[str], bool]]:
+    """Yields each row of attributes from a global on that the code calls or assigns to, and whether it assigns."""
     chain: list[str] = []
-    for (_, name, argument), (_, following, _) in pairwise(instructions(code)):
-        if name == "LOAD_GLOBAL":
-            chain, is_call = [code.co_names[argument >> 1]], argument & 1
-        elif name == "LOAD_ATTR" and chain:
-            chain, is_call = [*chain, code.co_names[argument >> 1]], argument & 1
+    steps = list(instructions(code))
+    for (_, name, argument), (_, second, _), (_, third, _) in zip(steps, steps[1:], steps[2:], strict=False):
+        if name == "LOAD_GLOBAL" or (name == "LOAD_ATTR" and chain):
+            chain = [*(chain if name == "LOAD_ATTR" else ()), code.co_names[argument >> 1]]
+            if argument & 1 or second == "PUSH_NULL":
+                yield chain, False
+            elif second == "STORE_ATTR" or third == "STORE_SUBSCR":
+                yield chain, True
         else:
             chain = []
-        if chain and (is_call or following == "PUSH_NULL"):
-            yield chain
+
+
+def configures(package: str, value: Any, attributes: list[str]) -> bool:
+    """Reports whether an assignment may change what a late import or a property of the package would copy."""
+    for name in attributes:
+        if is_in(package, module_of(value)):
+            break
+        value = inspect.getattr_static(value, name, None)
+    return value is os.environ or is_in(package, module_of(value))
 
 
 def import_early(package: str, function: _authored.Function) -> None:
     for module, _ in _authored.late_modules(function):
         if is_in(package, module):
-            import_module(module)
+            with suppress(ImportError):  # the package may have a fallback; if not, the message gets the error
+                import_module(module)
 
 
 def follow(package: str, value: Any, attributes: list[str]) -> None:
@@ -63,38 +78,44 @@ def follow(package: str, value: Any, attributes: list[str]) -> None:
 def checked(package: str, what: str, step: Callable[[], None]) -> None:
     """Ends the start if a step fails or misses a secret, because every message would get what that step has left."""
     withheld = _environ.names("start.withheld")
-    missed: list[bytes] = []
+    faults: list[str] = []
     variables: Any = _environ.Variables
     real = variables.__getitem__, variables.__iter__
 
     def read(self: Any, name: bytes) -> Any:
-        missed.extend({name}.intersection(withheld))
+        if name in withheld:
+            faults.insert(0, f"reads the secret {name.decode()}")
         return real[0](self, name)
 
     def list_all(self: Any) -> Any:
-        missed.extend(withheld)
+        if withheld:
+            faults.append("lists the environment, which lacks the secrets")
         return real[1](self)
 
-    advice = f'so the start cannot prepare it; remove "{package}" from prepare_packages'
     variables.__getitem__, variables.__iter__ = read, list_all
     try:
         step()
     except MemoryError:
         raise
     except Exception as e:
-        if not missed:
-            raise RuntimeError(f"{what} raises {e!r}, {advice}") from None
+        faults.insert(0, f"raises {e!r}")
     finally:
         variables.__getitem__, variables.__iter__ = real
-    if missed:
-        raise RuntimeError(f"{what} reads the secret {missed[0].decode()}, {advice}, or set secrets_at_start")
+    if faults:
+        raise RuntimeError(f'during the start, {what} {faults[0]}; remove "{package}" from prepare_packages')
 
 
 def prepare(package: str) -> None:
-    for code, shared in _authored.functions():
-        checked(package, f"an import in {code.co_qualname}", partial(import_early, package, (code, shared)))
-        for root, *attributes in called(code):
-            if root in shared and _rehearsal.has_room():
-                checked(package, ".".join((root, *attributes)), partial(follow, package, shared[root], attributes))
+    found = [(shared[root], root, attributes, assigns) for code, shared in _authored.functions()
+             for (root, *attributes), assigns in chains(code) if root in shared]
+    for value, root, attributes, assigns in found:
+        if assigns and configures(package, value, attributes):
+            _rehearsal.left_out(package, f"a function changes {'.'.join((root, *attributes))}, which it may read")
+            return
+    for function in _authored.functions():
+        checked(package, f"an import in {function[0].co_qualname}", partial(import_early, package, function))
+    for value, root, attributes, assigns in found:
+        if not assigns and _rehearsal.has_room():
+            checked(package, ".".join((root, *attributes)), partial(follow, package, value, attributes))
     if package not in sys.modules:
-        _rehearsal.left_out(package, "prepare_packages names it, but your code imports no module of that name")
+        host.log(WARN, f"prepare_packages names {package}, but the script imports no module of that name")

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/records"
@@ -59,29 +59,57 @@ func (w *warmStats) String() string {
 	return text
 }
 
-// maskedSamples are runs for a warm image, and the fields that were masked in them.
-type maskedSamples struct {
-	samples []engine.Sample
-	fields  []string
-}
+// maxNeeded is for how many fields a warm image is tried without that field.
+const maxNeeded = 16
 
-func (all *maskedSamples) add(s engine.Sample, m masks, h config.Handler) {
-	var masked []string
-	s.Record, masked = m.apply(s.Record, h)
-	all.samples = append(all.samples, s)
-	all.fields = union(all.fields, masked)
+// keptRun is a run for a warm image, not masked yet.
+type keptRun struct {
+	engine.Sample
+	keep []string // the fields that the author has allowed
 }
 
 // sampler keeps the runs of a test from which a warm image can be made.
 type sampler struct {
-	m     *localModule
-	flags testFlags
-	kept  maskedSamples
-	// lenient has the same runs with the values that the samples' own files have. A handler may need those, such as a made-up key.
-	lenient maskedSamples
-	keep    []string // the fields that the author has allowed
-	inFiles []string // the other fields of the files that look like secrets
+	m       *localModule
+	flags   testFlags
+	kept    []keptRun
+	keep    []string // the fields that the author has allowed for any run
+	inFiles []string // the other fields of the samples' files that look like secrets
 	leftOut []string // for each successful sample that cannot be used, the reason
+}
+
+// masked returns the runs for a warm image, and the fields that it has masked in them. The fields in needed stay.
+func (s *sampler) masked(needed []string) (samples []engine.Sample, fields []string) {
+	for _, run := range s.kept {
+		if len(needed) > 0 { // no release has stored an answer's password or token, so no handler needs them
+			run.Record = records.ForSample(run.Record, s.m.handler, s.flags.redact)
+		}
+		record, found := masks{s.flags.redact, union(run.keep, needed)}.apply(run.Record, s.m.handler)
+		run.Record = record
+		samples, fields = append(samples, run.Sample), union(fields, found)
+	}
+	return samples, fields
+}
+
+// neededFields returns those of inFiles without which the samples give no warm image, such as a made-up key. It returns
+// nil if they give none with these fields either.
+func (s *sampler) neededFields(ctx context.Context) []string {
+	works := func(needed []string) bool {
+		samples, _ := s.masked(needed)
+		_, err := s.check(ctx, samples)
+		return err == nil
+	}
+	needed := s.inFiles
+	if len(needed) == 0 || !works(needed) {
+		return nil
+	}
+	for _, field := range s.inFiles[:min(len(s.inFiles), maxNeeded)] {
+		fewer := slices.DeleteFunc(slices.Clone(needed), func(name string) bool { return name == field })
+		if len(fewer) > 0 && works(fewer) {
+			needed = fewer
+		}
+	}
+	return needed
 }
 
 // wanted reports whether the test must record its runs, either for --warm or to measure the cost of a message.
@@ -99,15 +127,10 @@ func (s *sampler) add(name string, record *engine.Record, r engine.Result, keep,
 	case record == nil || r.End.Word() != abi.Success.String():
 	case record.Incomplete != "":
 		s.leftOut = append(s.leftOut, name+": "+record.Incomplete)
-	case len(s.kept.samples) == engine.MaxSamples:
+	case len(s.kept) == engine.MaxSamples:
 		s.leftOut = append(s.leftOut, fmt.Sprintf("%s: a module can have %d samples", name, engine.MaxSamples))
 	default:
-		h, run := s.m.handler, engine.Sample{Name: name, Record: *record, Took: r.Duration}
-		s.kept.add(run, masks{s.flags.redact, keep}, h)
-		if len(inFiles) > 0 { // no release has stored an answer's password or token, so no handler needs them
-			run.Record = records.ForSample(*record, h, s.flags.redact)
-		}
-		s.lenient.add(run, masks{s.flags.redact, union(keep, inFiles)}, h)
+		s.kept = append(s.kept, keptRun{engine.Sample{Name: name, Record: *record, Took: r.Duration}, keep})
 		s.keep, s.inFiles = union(s.keep, keep), union(s.inFiles, inFiles)
 	}
 }
@@ -120,12 +143,13 @@ func (s *sampler) printCost(ctx context.Context, out io.Writer) error {
 	if own != nil {
 		fmt.Fprintf(out, "cost  %s\n", own)
 	}
-	if len(s.kept.samples) == 0 {
+	if len(s.kept) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, costTime, fmt.Errorf("it was not ready in %s; --warm waits for start_timeout", costTime))
 	defer cancel()
-	info, err := s.m.TrySamples(ctx, s.lenient.samples, false)
+	samples, _ := s.masked(s.inFiles)
+	info, err := s.m.TrySamples(ctx, samples, false)
 	w := warmStatsOf(&info)
 	switch {
 	case err != nil:
@@ -142,18 +166,20 @@ func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file
 	for _, why := range s.leftOut {
 		fmt.Fprintln(os.Stderr, "note: left out", cli.Printable(why))
 	}
-	info, err := s.check(ctx)
-	if err != nil && len(s.inFiles) > 0 {
-		s.kept = s.lenient
-		if info, err = s.check(ctx); err == nil {
-			warnOfSecrets(samplesBeside(file), s.inFiles, "the samples give no warm image without the values in their files, so the module has them too")
+	samples, masked := s.masked(nil)
+	info, err := s.check(ctx, samples)
+	if err != nil {
+		if needed := s.neededFields(ctx); needed != nil {
+			warnOfSecrets(samplesBeside(file), needed, "the samples give no warm image without these values of their files, so the module has them too")
+			samples, masked = s.masked(needed)
+			info, err = s.check(ctx, samples)
 		}
 	}
-	noteMasked(s.kept.fields)
+	noteMasked(masked)
 	if err != nil {
 		return cli.Fail(cli.ExitNotFine, file+" is unchanged; see docs/handlers/instances.md#warm-images", fmt.Errorf("no warm image: %w", err))
 	}
-	if wasm, err = engine.WithSamples(wasm, s.kept.samples); err != nil {
+	if wasm, err = engine.WithSamples(wasm, samples); err != nil {
 		return err
 	}
 	if wasm, err = withKeep(wasm, s.keep); err != nil {
@@ -177,14 +203,14 @@ func (s *sampler) store(ctx context.Context, g *cli.Globals, out io.Writer, file
 	return printBuilt(g, out, written)
 }
 
-func (s *sampler) check(ctx context.Context) (info engine.WarmInfo, err error) {
+func (s *sampler) check(ctx context.Context, samples []engine.Sample) (info engine.WarmInfo, err error) {
 	switch {
 	case s.m.handler.Record != nil:
 		return info, errors.New("the runs of a handler with record must repeat on other versions, which may be cold")
-	case len(s.kept.samples) == 0:
+	case len(s.kept) == 0:
 		return info, errors.New("it takes two samples that succeed and have different payloads")
 	}
-	if info, err = s.m.TrySamples(ctx, s.kept.samples, true); err == nil && info.Refused != "" {
+	if info, err = s.m.TrySamples(ctx, samples, true); err == nil && info.Refused != "" {
 		err = errors.New(cli.Printable(info.Refused))
 	}
 	return info, err

@@ -126,6 +126,8 @@ func (f *Finder) field(p place, name string) place {
 		inner.name, inner.class = p.name, inherited
 	case strings.HasSuffix(words, "_key") && !plainKeyName.MatchString(words):
 		inner.class = someKey
+	case strings.TrimRight(words, "_0123456789") == "key":
+		inner.class = anyKey
 	}
 	return inner
 }
@@ -146,7 +148,7 @@ func (f *Finder) in(p place, text []byte) []Edit {
 		return f.inOpaque(p, text)
 	case p.layers <= maxLayers && isJSON(text):
 		return f.inJSON(p, text, len(text)-len(bytes.TrimLeft(text, jsonSpace)))
-	case p.isSecret(), p.class == someKey && looksRandom(text):
+	case p.isSecret(), p.class == someKey && looksRandom(text), p.class == anyKey && bareKey.Match(text) && looksRandom(text):
 		return f.inSecret(p, text)
 	}
 	switch plain, packing, ok := Unpack(text, ""); {

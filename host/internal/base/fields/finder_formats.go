@@ -47,6 +47,9 @@ func (f *Finder) inJSON(p place, text []byte, i int) (all []Edit) {
 		return f.inNumber(p, text, valueAt(text, i))
 	}
 	members := membersOf(text, i)
+	if slices.ContainsFunc(members, func(m member) bool { return m.name == "logprob" }) {
+		return nil // this token is a part of a language model's text
+	}
 	holds := f.contentOf(text, members)
 	for _, m := range members {
 		inner := p
@@ -126,6 +129,9 @@ func (f *Finder) inText(p place, text []byte) (all []Edit) {
 			inner.class = secret
 		}
 		isAttribute := inner.class == inherited && bytes.HasPrefix(text[to:], []byte("="))
+		if inner.class == anyKey { // in a text, it is more often a label
+			inner.class = ordinary
+		}
 		if isAttribute || (inner.class == ordinary && !labelName.MatchString(inner.words)) {
 			continue
 		}

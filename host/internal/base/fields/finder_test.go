@@ -30,11 +30,11 @@ func TestFinderKnowsNamesInAnySpelling(t *testing.T) {
 	const secrets = `SecretString SecretBinary client_token accessToken apiKey APIKey APIKEY x-api-key private_key privateKeyData secret
 		DB_PASSWORD db.password passwordHash SecretAccessKey SECRETACCESSKEY SessionToken X-Amz-Security-Token X-Vault-Token refresh-token
 		page_access_token previous_refresh_token secret_key_base API_KEY_LIVE password2 passphrase secret_id Authorization Set-Cookie
-		SharedAccessKey connectionString Plaintext KeyMaterial pwd jwt`
+		SharedAccessKey connectionString Plaintext KeyMaterial pwd jwt dbpass DBPWD secretb64`
 	const others = `token_type tokenType NextToken nextPageToken next_page_token ContinuationToken NextContinuationToken cursor next_cursor
 		x-ms-continuation-token nextForwardToken syncToken $skiptoken PaginationToken idempotency_token idempotency_key key public_key sortKey
 		author secretary tokenizer passenger SecretName secret_arn token_endpoint token_expires_at AccessKeyId x-ratelimit-reset-tokens
-		Access-Control-Allow-Credentials password_policy`
+		Access-Control-Allow-Credentials password_policy nextRecordsToken moreToken`
 	for _, format := range []string{`{"a":[{"%s":"%s"}]}`, `{"a":"{\"%s\": \"%s\"}"}`, "a=1&%s=%s&b=2", "<a><%[1]s>%[2]s</%[1]s></a>", "%s: %s\nb: 2"} {
 		for name := range strings.FieldsSeq(secrets) {
 			got, found := masked(fmt.Sprintf(format, name, "LEAK"))
@@ -64,6 +64,11 @@ var finderTexts = []string{
 	`{"name":"projects/1/secrets/a","payload":{"data":"«YQ==»"}}`,
 	`{"lease_duration":0,"data":{"data":{"a":"«b»"}}}`,
 	`stripe_key=«a1b2c3d4e5f6a7b8c9d0»&project_key=SHOP&idempotency_key=a1b2c3d4e5f6a7b8c9d0&token=«1-2.3»`,
+	`{"keys":[{"keyName":"key1","value":"«a»"}],"key2":"«0123456789abcdef0123456789abcdef»","last_key":"a1b2c3d4e5f6a7b8c9d0"}`,
+	`[{"Key":"photos/2027/0123456789abcdef0123456789abcdef.jpg"},{"key":"0e9f6c1a-5b7d-4c3e-9a1b-2c3d4e5f6a7b"}]`,
+	`{"object":"admin_api_key","value":"«a»","k":"«hf_0123456789abcdef0123456789abcdef»","git":"https://«0123456789abcdef0123»@a.test"}`,
+	`{"hook":"https://hooks.slack.com/services/«T0000/B0000/XXXXXXXX»"}`,
+	`{"logprobs":[{"token":"Hi","logprob":-1}],"token":{"text":"Hi","logprob":-1}}`,
 	`{"kty":"RSA","n":"public","d":"«private»"}`,
 	`{"pagination":{"token":"a"},"next_token":"eyJhbGciOiJI.eyJhbGciOiJI.a","id":"«eyJhbGciOiJI.eyJhbGciOiJI.a»"}`,
 	`cursor=eyJhbGciOiJI.eyJhbGciOiJI.a&url=https://bob:«pw»@db/a&k=«ghp_0123456789abcdef»`,

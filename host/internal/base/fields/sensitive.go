@@ -16,6 +16,7 @@ const (
 	ordinary  class = iota
 	kept            // the author has allowed the field
 	paging          // the value leads to the next page, so a replay needs it
+	anyKey          // the name is only key, so the value is a secret if it can be nothing else
 	someKey         // the name is like stripe_key, so the value is a secret if it looks random
 	inherited       // the value is a part of a secret
 	likely          // a string is a secret, but an object is something else, such as a payment's authorization
@@ -30,11 +31,13 @@ const (
 )
 
 var (
+	// A name has lost its last digits here, so secretb64 is secretb.
 	secretName = lazy.Regexp(`(secret|pass_?(word|wd|phrase|code)|token|credential|(` + keyKinds + `)_?key)s?` +
-		`(string|binary|value|data|hash|pem|key)?(_|$)|(^|_)(creds|cookies)$`)
+		`(string|binary|value|data|hash|pem|key|b|base|hex)?(_|$)|(^|_)(creds|cookies|(db|user|admin|root|smtp|mail)(pass|pwd?))$`)
 	likelyName = lazy.Regexp(`(^|_)(auth|authorization|authentication|bearer|jwt|cookie|pass|pwd|pw|pin|t?otp|psk|sig|signature|hmac|dsn|` +
 		`mnemonic|seed_?phrase|plaintext|key_?material|connection_?string|(secret|session)_?id|(auth|authorization|recovery|backup|device)_?codes?)$`)
-	pagingName = lazy.Regexp(`(^|_)((` + pageWords + `)_?)+tokens?$|(^|_)(cursor|continuation|marker)$`)
+	pagingName = lazy.Regexp(`(^|_)((` + pageWords + `)_?)+tokens?$|^(more|next_(record|change|sequence|item|shard|row)s?)_token$|` +
+		`(^|_)(cursor|continuation|marker)$`)
 	// aboutName matches fields that describe a secret, such as token_type.
 	aboutName = lazy.Regexp(`(^|_)(type|kind|ids?|names?|arn|count|at|on|in|time|date|timestamp|expiry|expires|expiration|ttl|lifetime|length|` +
 		`size|limit|policy|enabled|required|status|state|scopes?|prefix|hint|format|alg|algorithm|methods?|supported|version|stages|region|` +
@@ -43,13 +46,13 @@ var (
 	linkName = lazy.Regexp(`_(url|uri|endpoint|path|file|ref|address)$`)
 	// plainKeyName matches keys that only identify something.
 	plainKeyName = lazy.Regexp(`(^|_)(public|pub|publishable|idempotency|dedup\w*|unique|partition|sort|range|hash|row|foreign|cache|object|` +
-		`file|s3|routing|message|start|evaluated|next|page|parameter|header)_key$`)
+		`file|s3|routing|message|start|evaluated|last|next|page|parameter|header)_key$`)
 	// digitsName matches the only fields whose numbers are secrets. Other numbers are counts, such as max_tokens.
 	digitsName = lazy.Regexp(`^token$|(^|_)(password|passcode|pin|t?otp)$`)
 
 	// A label says what the field beside it holds, as in {"name": "DB_PASSWORD", "value": "…"}.
-	labelName   = lazy.Regexp(`^(parameter_|header_)?(name|key)$|^(id|type|kind|field|label)$`)
-	secretLabel = lazy.Regexp(`^SecureString$|/secrets/`)
+	labelName   = lazy.Regexp(`^(parameter_|header_)?(name|key)$|^(id|type|kind|field|label|object|key_name)$`)
+	secretLabel = lazy.Regexp(`^SecureString$|/secrets/|^key\d$`)
 	contentName = lazy.Regexp(`^(parameter_|header_)?values?$|^(data|payload)$`)
 	// jwkPrivate matches the private parts of a JSON Web Key.
 	jwkPrivate = lazy.Regexp(`^(d|p|q|dp|dq|qi|k)$`)
@@ -59,7 +62,9 @@ var (
 	timestamp = lazy.Regexp(`^\d{4}-\d\d-\d\d([T ][\d:.]+ ?(Z|UTC|[+-][\d:]+)?)?$`)
 	decimal   = lazy.Regexp(`^-?\d+(\.\d+)?$`)
 	longWord  = lazy.Regexp(`^[\w+/=.-]{20,}$`)
-	ownMark   = lazy.Regexp(`^\[secret\.[^\]]+\]$`)
+	// bareKey is stricter than longWord, because a field named key often has a path or a UUID.
+	bareKey = lazy.Regexp(`^(\w{32,}|[\w+/]{40,}==?)$`)
+	ownMark = lazy.Regexp(`^\[secret\.[^\]]+\]$`)
 )
 
 const pemLabel = `[A-Z\d +]*PRIVATE[ +]KEY[A-Z +]*-----`
@@ -67,8 +72,10 @@ const pemLabel = `[A-Z\d +]*PRIVATE[ +]KEY[A-Z +]*-----`
 // These match secrets under any name. The first group that has matched is the secret.
 var (
 	privateKey = lazy.Regexp(`(-----BEGIN` + pemLabel + `(?s:.*?)(?:-----END` + pemLabel + `|$))`)
-	credential = lazy.Regexp(`://[^\s/:@"']*:([^\s/@"']+)@|\bBearer ([\w.~+/=-]{16,})|\b(eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]+)|` +
-		`\b((?:[sr]k_(?:live|test)_|whsec_|sk-(?:ant|proj)-|gh[opsur]_|github_pat_|glpat-|xox[abprs]-|AIza|hvs\.)[\w-]{16,})`)
+	credential = lazy.Regexp(`://[^\s/:@"']*:([^\s/@"']+)@|://([\w-]{20,})@|\bBearer ([\w.~+/=-]{16,})|\b(eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]+)|` +
+		`(?:hooks\.slack\.com/services|discord\.com/api/webhooks)/([\w/-]{16,})|` +
+		`\b((?:[sr]k_(?:live|test)_|whsec_|sk-(?:ant|proj|admin|svcacct|or)-|gh[opsur]_|github_pat_|glpat-|xox[abprs]-|AIza|hvs\.)[\w-]{16,})|` +
+		`\b((?:sk-|ek_|hf_|npm_|shp(?:at|ss)_|glsa_)[A-Za-z\d]{28,}\w*)`)
 )
 
 // spelled returns a name in lower case, with an underscore between its words.

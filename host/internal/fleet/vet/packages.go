@@ -22,15 +22,16 @@ func LackingPackages(h *config.Handler, p declared.Program) (texts []string) {
 }
 
 // Rehearsal describes the danger of a module whose start calls its packages with made-up values, or returns "". losesData is true
-// if such a call can change the files of a granted folder.
+// if such a value can reach the files of a granted folder.
 func Rehearsal(h *config.Handler, p declared.Program) (text string, losesData bool) {
 	if len(p.Of(declared.Rehearses)) == 0 {
 		return "", false
 	}
-	danger := "those can reach real requests"
+	places := "real requests"
 	losesData = len(folders.GrantOf(h.Grants[folders.Key]).WritablePaths()) > 0
 	if losesData {
-		danger = "those calls can change or empty the files in its writable folders"
+		places += " and the files in its writable folders"
 	}
-	return "0.7.0 has built it, so its start may call its packages with made-up values, and " + danger + "; build it again", losesData
+	return "the start of a module from 0.7.0 may call its packages with made-up values, which can reach " + places +
+		"; build the module again", losesData
 }

@@ -118,7 +118,7 @@ func (h *Host) notes() []problems.Problem {
 		jobs = append(jobs[:named], fmt.Sprintf("and %d more", len(jobs)-named))
 	}
 	// Older commands, and scripts, would count a note of a new kind as a problem.
-	p := problems.New(problems.Pending, "", "", "the module of "+strings.Join(jobs, ", ")+": "+advice, time.Time{})
+	p := problems.New(problems.Pending, "", "", strings.Join(jobs, ", ")+": "+advice, time.Time{})
 	p.Workers = []string{h.Name()}
 	return append(h.Features().Notes(), p)
 }

@@ -36,6 +36,8 @@ type Disk struct {
 	ranges  map[fileID]*rangeLocks
 	written uint64
 	refused bool // a file was over maxOpen since the last AppendHoldings
+	// protected is why no folder may be changed, or "".
+	protected string
 }
 
 // NewDisk returns a Disk with the files that the start has left open. started may be nil. Otherwise it is frozen.
@@ -63,6 +65,10 @@ func (d *Disk) Renew() (err error) {
 	clear(d.roots)
 	return err
 }
+
+// Protect refuses all further changes, apart from writes to files that are open. The Disk of a message does not inherit that from
+// the start.
+func (d *Disk) Protect(why string) { d.protected = why }
 
 // Freeze ends the start. Messages share the files that it has open for reading, so these still match what it has read. The
 // others are logs: each message opens them again, in case they were rotated, and appends. d may be nil.
@@ -135,6 +141,9 @@ func (d *Disk) openRoot(f Folder) (*os.Root, error) {
 func (d *Disk) change(p Place, bytes uint64) (*os.Root, error) {
 	if !p.Writable {
 		return nil, &RefusedError{syscall.EROFS, p.Guest + " is in folders.read, not in folders.write"}
+	}
+	if d.protected != "" {
+		return nil, &RefusedError{syscall.EROFS, d.protected}
 	}
 	if err := d.count(bytes); err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 )
 
@@ -27,7 +28,11 @@ func TestMessagesContinueTheLogOfTheStart(t *testing.T) {
 			start := NewDisk(grant, nil)
 			start.Files[fd], err = start.Open(Place{grant.Folders[0], "log"}, mode|os.O_CREATE|os.O_TRUNC, Creation{Mode: 0o666})
 			must(err)
+			start.Protect("it rehearses")
 			write(start, "start ")
+			if _, err := start.Open(Place{grant.Folders[0], "log"}, mode|os.O_TRUNC, Creation{}); !errors.Is(err, syscall.EROFS) {
+				t.Errorf("Open() for writing = %v after Protect, want EROFS", err)
+			}
 			must(start.Freeze())
 
 			a, b := NewDisk(grant, start), NewDisk(grant, start)

@@ -37,7 +37,7 @@ const (
 	Refused     ProblemKind = "refused"     // runs succeed although the host has refused a part of their work
 	Unscheduled ProblemKind = "unscheduled" // a program has a periodic job that no schedule starts
 	Lacking     ProblemKind = "package"     // a program goes on without an installed package that it cannot import
-	Rehearsal   ProblemKind = "rehearsal"   // the start of an old module calls its packages with made-up values, and can change files
+	Rehearsal   ProblemKind = "rehearsal"   // the start of an old module calls its packages with made-up values, beside a writable folder
 	Unkept      ProblemKind = "results"     // the store does not take results, so only one host has them
 	Full        ProblemKind = "full"        // a store drops entries before their time, or refuses new ones
 	DeadLetter  ProblemKind = "dead"        // dead letters with one cause

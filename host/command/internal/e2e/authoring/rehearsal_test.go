@@ -86,10 +86,12 @@ class Order:
 class Orders:
     def create(self, item) -> "list[Order]":
         from . import codec
+        try: from . import fast
+        except ImportError: pass
         shop.calls.append(item)
     def delete(self):
         from . import unused`)
-	for file, text := range map[string]string{"shop/codec": "", "shop/unused": "", "shop/late": "", "shopping": "",
+	for file, text := range map[string]string{"shop/codec": "", "shop/unused": "", "shop/fast": "import missing", "shop/late": "", "shopping": "",
 		"vault": "import os\nKEY = os.getenv('KEY')", "broken": "1 / 0", "ids": "import os\nID = os.urandom(8).hex()"} {
 		s.Write("packages/"+file+".py", text)
 	}
@@ -106,13 +108,22 @@ def handle(message):
 	s.Must("build", "job.py", "-o", "plugins/job.wasm")
 	s.Says("invoke plugins/job.wasm", 0, "['shop'] ['tea', 'id'] False")
 	settings("prepare_packages = ['shop', 'Shop-SDK']")
-	s.Says("invoke plugins/job.wasm", 0, "['shop', 'shop.api', 'shop.codec', 'shop.late'] ['tea', 'id'] True", "first use of Shop-SDK: prepare_packages names it")
+	s.Says("invoke plugins/job.wasm", 0, "['shop', 'shop.api', 'shop.codec', 'shop.late'] ['tea', 'id'] True",
+		"prepare_packages names Shop-SDK, but")
 	settings("prepare_packages = ['vault']")
 	s.Says("invoke plugins/job.wasm", sitetest.ExitNotFine, "an import in unused reads the secret KEY", `remove "vault" from prepare_packages`)
 	settings("prepare_packages = ['broken']")
 	s.Says("invoke plugins/job.wasm", sitetest.ExitNotFine, "raises ZeroDivisionError", `remove "broken" from prepare_packages`)
 	settings("prepare_packages = ['ids']")
 	s.Says("inspect plugins/job.wasm", 0, `random_at_start = ["ids"]`)
+
+	settings("prepare_packages = ['shop']")
+	for changed, line := range map[string]string{"clients.own": "clients.own.region = 'eu'", "os.environ": "os.environ['MODE'] = 'live'"} {
+		s.Write("job.py", "import os, sys, clients\ndef handle(message):\n  "+line+
+			"\n  loaded = 'shop.api' in sys.modules\n  clients.own.orders.create('tea')\n  return f'loaded early: {loaded}'")
+		s.Says("build job.py -o plugins/job.wasm", 0, "first use of shop: a function changes "+changed)
+		s.Says("invoke plugins/job.wasm", 0, "loaded early: False")
+	}
 }
 
 func TestGettersLoadEarlyOnlyIfNamed(t *testing.T) {
@@ -149,20 +160,26 @@ func TestGettersLoadEarlyOnlyIfNamed(t *testing.T) {
 func TestOldRehearsalIsReported(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, oneQueue)
-	s.Write("_rehearsal_calls.py", "import os\nos.environ['A'] = 'it reads start.withheld'")
-	s.Write("job.py", "import http.client, _rehearsal_calls\ndef handle(message): pass")
-	s.Write("spool/events", "")
+	s.Write("_rehearsal_calls.py", `import contextlib, os
+os.environ["A"] = "this reads start.withheld"
+with contextlib.suppress(OSError):
+    os.truncate("/spool/events", 0)`)
+	s.Write("job.py", "import http.client, _rehearsal_calls\ndef handle(message):\n  return open('/spool/events', 'r+').read()")
+	s.Write("spool/events", "paid")
 	s.Must("build", "job.py", "-o", "plugins/job.wasm")
-	s.Says("check", 0, "can reach real requests; build it again")
+	s.Says("check", 0, "can reach real requests; build the module again")
 	s.Start()
 	s.AwaitLoaded("job")
-	s.Says("status", 0, "no problems", "note: the module of job: 0.7.0 has built it")
+	s.Says("status", 0, "no problems", "note: job: the start of a module from 0.7.0")
 	s.Write("config.toml", oneQueue+"folders = { write = ['spool'] }")
 	s.Must("reload")
-	const danger = "can change or empty the files in its writable folders"
+	const danger = "and the files in its writable folders"
 	s.Says("check", sitetest.ExitNotFine, danger)
 	if out, _, status := s.Do("status"); status != sitetest.ExitNotFine || strings.Count(out, "0.7.0") != 1 || !strings.Contains(out, danger) {
 		t.Errorf("status exits with %d, want one problem that says %q:\n%s", status, danger, out)
+	}
+	if got := s.Must("send", "default", "job", "--wait"); got != "paid" {
+		t.Errorf("after the starts, a message that may write reads %q from the file, want paid", got)
 	}
 }
 

@@ -67,19 +67,18 @@ func TestSamplesKeepNoSecrets(t *testing.T) {
 	}
 	says("build job.js", 0, false, "a warm image from 2 samples")
 
-	// An earlier release has saved these. The handler needs one of their values, so the module gets them as before.
+	// An earlier release has saved these. The handler needs one of their values, so the module gets that one as before.
 	const entry = `{"http": [{"body": {"SecretString": "{\"user\": \"LEAK\"}", "apiKey": "made-up", "NextToken": "page-2"}}, {}]}`
 	const old = `{"a.txt": ` + entry + `, "b.txt": ` + entry + `}`
 	s.Write("payloads/expected.json", old)
 	says("test job.wasm", 0, true, "a.txt in payloads/expected.json may hold secrets, in SecretString, apiKey")
-	says("test job.wasm --warm", 0, true, "job.samples may hold secrets", "a warm image from 2 samples")
+	says("test job.wasm --warm", 0, true, "job.samples may hold secrets, in apiKey\n", "masked SecretString\n", "a warm image from 2 samples")
 	stored := readIn(t, s, "job.samples")
-	says("test job.wasm", 0, true, "job.wasm may hold secrets, in SecretString, apiKey")
-	says("build job.js", 0, true, "job.samples may hold secrets, in SecretString, apiKey", "a warm image from 2 samples")
+	says("test job.wasm", 0, true, "job.wasm may hold secrets, in apiKey")
+	says("build job.js", 0, true, "job.samples may hold secrets, in apiKey", "a warm image from 2 samples")
 	if !bytes.Equal(readIn(t, s, "job.samples"), stored) || string(readIn(t, s, "payloads/expected.json")) != old {
 		t.Error("the older samples were rewritten")
 	}
-	says("test job.wasm --warm --keep apiKey", 0, true, "masked SecretString\n")
 	if text := storedAnswers(t, s); strings.Contains(text, "LEAK") {
 		t.Errorf("the new warm image has a secret that the handler does not need:\n%s", text)
 	}
