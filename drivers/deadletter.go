@@ -57,6 +57,17 @@ type deadLetterJSON struct {
 // LastAttempt is the number of the run that the message died of, or 0 if it never ran.
 func (d DeadLetter) LastAttempt() int { return d.Tally.Attempt() - 1 }
 
+// Size is the bytes of the payload and the headers, by which QueueOptions.FetchBytes bounds a page. The other fields are small.
+func (d DeadLetter) Size() int {
+	size := len(d.Payload)
+	for name, values := range d.Headers {
+		for _, v := range values {
+			size += len(name) + len(v)
+		}
+	}
+	return size
+}
+
 // MarshalJSON writes the payload as text if it is UTF-8, and as base64 otherwise.
 func (d DeadLetter) MarshalJSON() ([]byte, error) {
 	j := deadLetterJSON{

@@ -121,6 +121,8 @@ type Queue interface {
 type DeadLetters interface {
 	// ListDead returns at most limit dead letters, oldest first. It starts after the entry
 	// named after, which may be gone by now, or at the oldest if after is "".
+	//
+	// With QueueOptions.FetchBytes, a page of large letters is shorter. Only an empty page means the end.
 	ListDead(ctx context.Context, after string, limit int) ([]DeadLetter, error)
 	// GetDead finds dead letters by entry or by message id. A message that died more than
 	// once has several. If there are none, the error is ErrNotFound.
@@ -331,6 +333,8 @@ type QueueOptions struct {
 	KeepSettings bool
 	// FetchBytes is about how many bytes of payloads one call of Receive or ReceiveFrom should bring at most, because the host
 	// cannot know their size beforehand. One message may be larger. 0: the driver chooses.
+	//
+	// Unless it is 0, it also bounds a page of ListDead. The driver must not hold much more while it fetches the page.
 	FetchBytes int
 	// TempDir is where the driver may keep payloads that its broker has sent beyond FetchBytes. "": the system's folder.
 	TempDir string

@@ -122,6 +122,18 @@ func (c *content) Headers() drivers.Header { return c.e.headers() }
 // Payload implements copying.Content.
 func (c *content) Payload() ([]byte, error) { return slices.Clone(c.payload), nil }
 
+// Split implements copying.Splitter.
+func (c *content) Split() ([]byte, func([]byte) copying.Content) {
+	rest := content{e: c.e, kind: c.kind, broken: c.broken}
+	n := len(c.raw)
+	return slices.Concat(c.raw, c.payload), func(body []byte) copying.Content {
+		whole := rest
+		whole.raw = body[:n:n]
+		whole.payload = body[n:]
+		return &whole
+	}
+}
+
 // unwrap decodes the envelope if the body is one.
 func (c *content) unwrap() error {
 	var e envelope

@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -154,8 +155,13 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 				from++
 			}
 		}
-		for _, e := range l.entries[from:min(len(l.entries), from+max(0, limit))] {
+		room := queues.DeadPageBytes(q.o)
+		for _, e := range l.entries[from:] {
+			if len(found) >= limit || room <= 0 {
+				break
+			}
 			found = append(found, e.letter)
+			room -= e.letter.Size()
 		}
 		return nil
 	})

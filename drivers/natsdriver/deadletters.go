@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -60,7 +61,7 @@ func (dl *deadLetters) ListDead(ctx context.Context, after string, limit int) ([
 		from = seq + 1
 	}
 	var out []drivers.DeadLetter
-	for len(out) < limit {
+	for room := queues.DeadPageBytes(dl.o); len(out) < limit && room > 0; {
 		m, err := dl.dead.read(ctx, getRequest{Seq: from, NextFor: dl.n.deadPrefix + ">"})
 		if isAPIError(err, codeNoMessage) {
 			break
@@ -68,7 +69,9 @@ func (dl *deadLetters) ListDead(ctx context.Context, after string, limit int) ([
 		if err != nil {
 			return nil, wrap(err, "dead letters of "+dl.n.queue)
 		}
-		out = append(out, dl.dead.letterOf(m))
+		l := dl.dead.letterOf(m)
+		out = append(out, l)
+		room -= l.Size()
 		from = m.Seq + 1
 	}
 	return out, nil

@@ -13,3 +13,8 @@ func TestFetchesAreBounded(t *testing.T) {
 	o := drivers.QueueOptions{Name: "large", Create: true, FetchBytes: queuetest.FetchBytes, TempDir: t.TempDir()}
 	queuetest.FetchesAreBounded(t, opened(t, natstest.Start(t), natsdriver.Options{}, o))
 }
+
+func TestDeadPagesAreBounded(t *testing.T) {
+	o := drivers.QueueOptions{Name: "letters", Create: true, FetchBytes: queuetest.FetchBytes, TempDir: t.TempDir()}
+	queuetest.DeadPagesAreBounded(t, opened(t, natstest.Start(t), natsdriver.Options{}, o), 256<<10)
+}

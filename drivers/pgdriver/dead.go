@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/deadlog"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -120,8 +121,8 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 		from = n
 	}
 	var all []drivers.DeadLetter
-	for limit > 0 {
-		page, err := q.dead.readDead(ctx, "dead letters of "+q.o.Name, q.d.sql.listDead, from, min(limit, deadPage))
+	for room := queues.DeadPageBytes(q.o); limit > 0 && room > 0; {
+		page, err := q.dead.readDead(ctx, "dead letters of "+q.o.Name, q.d.sql.listDead, from, min(limit, deadPage), room)
 		if err != nil {
 			return nil, err
 		}
@@ -130,6 +131,9 @@ func (q *queue) ListDead(ctx context.Context, after string, limit int) ([]driver
 		}
 		all = append(all, page...)
 		limit -= len(page)
+		for _, l := range page {
+			room -= l.Size()
+		}
 		if from, err = records.EntryNumber(page[len(page)-1].Entry); err != nil {
 			return nil, err
 		}

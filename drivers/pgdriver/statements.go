@@ -299,8 +299,13 @@ SELECT queue, count(*) FROM back GROUP BY queue`),
 ) AS k`),
 		notify: `SELECT pg_notify($1, q) FROM unnest($2::text[]) AS q`,
 
-		listDead: s(`SELECT {letter} FROM guesthand.dead_letters d
-WHERE d.queue = ANY (ARRAY[$1::text]) AND d.state = 'dead' AND d.entry > $2 ORDER BY d.queue, d.entry LIMIT $3`),
+		// It ends with the letter that reaches $4 bytes. The server knows the size of a payload without reading it.
+		listDead: s(`SELECT {letter} FROM (
+	SELECT *, sum(size) OVER (ORDER BY entry) - size AS earlier FROM (
+		SELECT *, octet_length(payload)::bigint + octet_length(headers::text) AS size FROM guesthand.dead_letters
+		WHERE queue = ANY (ARRAY[$1::text]) AND state = 'dead' AND entry > $2 ORDER BY queue, entry LIMIT $3
+	) AS sized
+) AS d WHERE d.earlier < $4::bigint ORDER BY d.entry`),
 		getDead: s(`SELECT {letter} FROM guesthand.dead_letters d WHERE ` + theLetter),
 		getDeadID: s(`SELECT {letter} FROM (
 	SELECT * FROM guesthand.dead_letters WHERE queue = ANY (ARRAY[$1::text]) AND id BETWEEN $2 AND $2 ORDER BY queue, id OFFSET 0

@@ -178,7 +178,7 @@ func (dl *deadLetters) oldestAge(ctx context.Context) (age time.Duration) {
 		return 0
 	}
 	dl.letters.IfIdle(func() { // do not wait, since a settlement waits for this check
-		r, err := dl.newReading(ctx, 1)
+		r, err := dl.newReading(ctx, 1, nil)
 		var ls []*letter
 		if err == nil {
 			ls, err = r.Next(ctx)

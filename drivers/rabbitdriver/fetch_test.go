@@ -12,3 +12,8 @@ func TestFetchesAreBounded(t *testing.T) {
 	o := drivers.QueueOptions{Name: "large", Create: true, FetchBytes: queuetest.FetchBytes, TempDir: t.TempDir()}
 	queuetest.FetchesAreBounded(t, openQueue(t, opened(t, plain.get(t).URL, rabbitdriver.Options{}), o))
 }
+
+func TestDeadPagesAreBounded(t *testing.T) {
+	o := drivers.QueueOptions{Name: "letters", Create: true, FetchBytes: queuetest.FetchBytes, TempDir: t.TempDir()}
+	queuetest.DeadPagesAreBounded(t, openQueue(t, opened(t, plain.get(t).URL, rabbitdriver.Options{}), o), 256<<10)
+}

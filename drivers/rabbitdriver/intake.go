@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/chans"
+	"github.com/guesthand/guesthand/drivers/internal/overflow"
 	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
@@ -40,9 +41,9 @@ type intake struct {
 
 	// The fields below are shared by the goroutines that read from the channel, Receive, Settle and the manager.
 	mu        sync.Mutex
-	buf       []arrival // came, and not yet taken by Receive
-	bytes     int       // of the payloads in buf that are in memory
-	overflow  overflow  // has the other payloads
+	buf       []arrival     // came, and not yet taken by Receive
+	bytes     int           // of the payloads in buf that are in memory
+	overflow  overflow.File // has the other payloads
 	consumers []*consumer
 	prefetch  int       // of the last Qos
 	base      uint64    // the lowest delivery tag in slots
@@ -58,7 +59,7 @@ type arrival struct {
 	m  amqp.Delivery
 	at time.Time
 	// onDisk is where the payload is, if m has none.
-	onDisk extent
+	onDisk overflow.Extent
 }
 
 // consumer is one subscription of a channel. The broker sends up to prefetch messages that are not settled.
@@ -91,7 +92,7 @@ func (q *queue) openIntake(ctx context.Context, s *session) (*intake, error) {
 		return nil, err
 	}
 	in := &intake{q: q, s: s, ch: ch, name: records.NewID(), gone: make(chan struct{}), base: 1, cancelled: time.Now(),
-		overflow: overflow{dir: q.o.TempDir}}
+		overflow: overflow.File{Dir: q.o.TempDir}}
 	closes, cancels := ch.NotifyClose(make(chan *amqp.Error, 1)), ch.NotifyCancel(make(chan string, maxConsumers))
 	in.ending.Go(func() { in.watch(closes, cancels) })
 	return in, nil
@@ -217,11 +218,12 @@ const bufferedFetches = 2
 // fetchBytes returns the bytes at which take stops.
 func (in *intake) fetchBytes() int { return queues.FetchBytes(in.q.o, math.MaxInt/bufferedFetches) }
 
-// buffer appends a message to the buffer; in.mu is held.
+// buffer appends a message to the buffer; in.mu is held. RabbitMQ limits a consumer only by a number of messages. So if large messages
+// follow small ones, it sends hundreds of them at once. They wait on the disk, because returning them would count as a stall of each.
 func (in *intake) buffer(a arrival) {
 	if in.bytes >= bufferedFetches*in.fetchBytes() && len(a.m.Body) > 0 && !in.isGone() {
 		var err error
-		if a.onDisk, err = in.overflow.put(a.m.Body); err == nil {
+		if a.onDisk, err = in.overflow.Put(a.m.Body); err == nil {
 			a.m.Body = nil
 		} else {
 			in.q.overflowFails.Do(func() {
@@ -236,7 +238,7 @@ func (in *intake) buffer(a arrival) {
 func (in *intake) dropOverflow() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if err := in.overflow.close(); err != nil {
+	if err := in.overflow.Close(); err != nil {
 		in.q.log.Warn("could not remove a temporary file", "error", err)
 	}
 }
@@ -253,13 +255,13 @@ func (in *intake) take(skip, n int) []arrival {
 	for bytes := 0; end < len(in.buf) && len(out) < n && bytes < in.fetchBytes(); end++ {
 		a := in.buf[end]
 		in.bytes -= len(a.m.Body)
-		if a.onDisk.size > 0 {
+		if a.onDisk.Size > 0 {
 			var err error
-			if a.m.Body, err = in.overflow.take(a.onDisk); err != nil {
+			if a.m.Body, err = in.overflow.Take(a.onDisk); err != nil {
 				in.abandon(err)
 				continue
 			}
-			a.onDisk = extent{}
+			a.onDisk = overflow.Extent{}
 		}
 		bytes += len(a.m.Body)
 		out = append(out, a)

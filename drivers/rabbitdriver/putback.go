@@ -1,6 +1,7 @@
 package rabbitdriver
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers/internal/connect"
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
 const (
@@ -51,24 +53,30 @@ func (r *reading) replace(ctx context.Context, ls []*letter) error {
 	if r.ch.IsClosed() {
 		return amqp.ErrClosed // the letters are back, so copies would double them
 	}
-	ps := make([]*publication, len(ls))
-	for i, l := range ls {
-		ps[i] = &publication{queue: r.dl.n.dead, msg: l.again(r.dl.bounds.keep)}
-	}
 	copying, cancel := context.WithTimeout(ctx, sendWait) // leaves time for the acknowledgements
 	defer cancel()
-	r.dl.topology.publish(copying, ps)
-	r.count(-r.counts)
 	copied := map[uint64]bool{}
-	var failed error
-	for i, l := range ls {
+	note := func(l *letter, ok bool) {
 		for _, tag := range l.tags() {
-			copied[tag] = ps[i].err == nil
-		}
-		if ps[i].err != nil {
-			failed = ps[i].err
+			copied[tag] = ok
 		}
 	}
+	for _, l := range ls { // a shared acknowledgement must not cover a letter that InParts leaves out
+		note(l, false)
+	}
+	failed := sampling.InParts(r.dl.o, ls, func(part []*letter) (failed error) {
+		ps := make([]*publication, len(part))
+		for i, l := range part {
+			ps[i] = &publication{queue: r.dl.n.dead, msg: l.again(r.dl.bounds.keep)}
+		}
+		r.dl.topology.publish(copying, ps)
+		for i, l := range part {
+			note(l, ps[i].err == nil)
+			failed = cmp.Or(ps[i].err, failed)
+		}
+		return failed
+	})
+	r.count(-r.counts)
 	if err := r.answerAll(ctx, copied); err != nil {
 		return err
 	}

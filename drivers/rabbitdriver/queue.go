@@ -84,7 +84,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 		arrived: make(chan struct{}, 1), kick: make(chan struct{}, 1),
 	}
 	q.dead = &deadLetters{scope: sc, topology: q.topology}
-	q.dead.letters = sampling.New(q.dead.readDead, (*letter).contents)
+	q.dead.letters = sampling.New(o, sc.log, q.dead.readDead)
 	limit := d.o.MaxDelay
 	if limit <= 0 {
 		limit = holdTime(maxStep)

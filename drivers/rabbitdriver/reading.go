@@ -29,10 +29,25 @@ type letter struct {
 	d drivers.DeadLetter
 	m amqp.Delivery
 	// twins are the tags of further messages with the same entry. A crash while letters are put back leaves them.
-	twins []uint64
+	twins   []uint64
+	size    int              // of the body
+	shelved sampling.Shelved // nil if d and m have the body
 }
 
-func (l *letter) contents() drivers.DeadLetter { return l.d }
+// Contents implements sampling.Letter.
+func (l *letter) Contents() drivers.DeadLetter { return l.d }
+
+// Whole implements sampling.Letter.
+func (l *letter) Whole() (*letter, error) {
+	if l.shelved == nil {
+		return l, nil
+	}
+	body, err := l.shelved()
+	whole := &letter{d: l.d, m: l.m, twins: l.twins, size: l.size}
+	whole.d.Payload = body
+	whole.m.Body = body
+	return whole, err
+}
 
 func (l *letter) tags() []uint64 { return append([]uint64{l.m.DeliveryTag}, l.twins...) }
 
@@ -41,6 +56,7 @@ type reading struct {
 	dl     *deadLetters
 	s      *session
 	ch     *amqp.Channel // nil if the queue was empty
+	shelf  *sampling.Shelf
 	began  time.Time
 	ready  int // how many messages waited in the queue
 	most   int // how many of them Next takes; 0 after it has
@@ -51,12 +67,12 @@ type reading struct {
 }
 
 // readDead begins a reading of as many letters as the bounds allow.
-func (dl *deadLetters) readDead(ctx context.Context) (sampling.Reading[*letter], error) {
+func (dl *deadLetters) readDead(ctx context.Context, shelf *sampling.Shelf) (sampling.Reading[*letter], error) {
 	dl.readings.Store(1)
-	return dl.newReading(ctx, sampleMax)
+	return dl.newReading(ctx, sampleMax, shelf)
 }
 
-func (dl *deadLetters) newReading(ctx context.Context, most int) (*reading, error) {
+func (dl *deadLetters) newReading(ctx context.Context, most int, shelf *sampling.Shelf) (*reading, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
 	s, err := dl.d.consuming.get(ctx)
@@ -67,7 +83,7 @@ func (dl *deadLetters) newReading(ctx context.Context, most int) (*reading, erro
 	if err != nil {
 		return nil, err
 	}
-	r := &reading{dl: dl, s: s, began: time.Now(), ready: n, most: min(n, most), consumers: map[uint64]string{}}
+	r := &reading{dl: dl, s: s, shelf: shelf, began: time.Now(), ready: n, most: min(n, most), consumers: map[uint64]string{}}
 	if n > 0 {
 		r.ch, err = s.channel(ctx)
 	}
@@ -82,16 +98,16 @@ func (r *reading) Next(ctx context.Context) ([]*letter, error) {
 	r.most = 0
 	var ls []*letter
 	ours := map[string]*letter{}
-	for i := range ms {
-		m := &ms[i]
+	for _, l := range ms {
+		m := &l.m
 		r.consumers[m.DeliveryTag] = m.ConsumerTag
 		entry, _ := m.Headers[headerDeathEntry].(string)
 		if first := ours[entry]; first != nil && entry != "" {
 			first.twins = append(first.twins, m.DeliveryTag)
 			continue
 		}
-		ours[entry] = &letter{d: r.dl.letter(m), m: *m}
-		ls = append(ls, ours[entry])
+		ours[entry] = l
+		ls = append(ls, l)
 	}
 	r.count(len(ls))
 	if len(ms) > 0 && r.dl.bounds.counted {
@@ -108,7 +124,7 @@ func (r *reading) count(n int) {
 
 // take takes about n messages. It starts with a few, because the broker sends everything that it is asked for,
 // however large.
-func (r *reading) take(ctx context.Context, n int) (all []amqp.Delivery, err error) {
+func (r *reading) take(ctx context.Context, n int) (all []*letter, err error) {
 	size, ask := 0, sampleFirst
 	for len(all) < n && size < sampleBytes {
 		ask = min(ask, n-len(all))
@@ -118,7 +134,7 @@ func (r *reading) take(ctx context.Context, n int) (all []amqp.Delivery, err err
 			return all, err
 		}
 		for i := range some {
-			size += len(some[i].Body)
+			size += some[i].size
 		}
 		ask = min(4*ask, max(1, (sampleBytes-size)/max(1, size/len(all))))
 	}
@@ -126,7 +142,7 @@ func (r *reading) take(ctx context.Context, n int) (all []amqp.Delivery, err err
 }
 
 // consume takes up to n messages with a new consumer.
-func (r *reading) consume(ctx context.Context, n int) (some []amqp.Delivery, err error) {
+func (r *reading) consume(ctx context.Context, n int) (some []*letter, err error) {
 	tag := "guesthand-dead-" + records.NewID()
 	var messages <-chan amqp.Delivery
 	err = r.s.call(ctx, func() (err error) {
@@ -145,7 +161,7 @@ func (r *reading) consume(ctx context.Context, n int) (some []amqp.Delivery, err
 		select {
 		case m, open = <-messages:
 			if open {
-				some = append(some, m)
+				some = append(some, r.arrived(m))
 				quiet.Reset(sampleQuiet)
 			}
 		case <-quiet.C:
@@ -158,9 +174,19 @@ func (r *reading) consume(ctx context.Context, n int) (some []amqp.Delivery, err
 		return some, err
 	}
 	for m := range messages { // those that came meanwhile
-		some = append(some, m)
+		some = append(some, r.arrived(m))
 	}
 	return some, ctx.Err()
+}
+
+// arrived decodes a message, and moves its body to the shelf if the memory is full.
+func (r *reading) arrived(m amqp.Delivery) *letter {
+	l := &letter{d: r.dl.letter(&m), m: m, size: len(m.Body), shelved: r.shelf.Put(m.Body)}
+	if l.shelved != nil {
+		l.d.Payload = nil
+		l.m.Body = nil
+	}
+	return l
 }
 
 // Valid implements sampling.Reading.

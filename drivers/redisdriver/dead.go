@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/deadlog"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/records"
 )
 
@@ -62,28 +63,52 @@ func (dl *deadLetters) ListDead(ctx context.Context, after string, limit int) ([
 		from = "(" + strconv.FormatInt(n, 10)
 	}
 	var found []drivers.DeadLetter
-	err := dl.eachDead(ctx, from, limit, func(l drivers.DeadLetter) { found = append(found, l) })
-	return found, err
-}
-
-// eachDead reads at most limit dead letters in order, page by page.
-func (dl *deadLetters) eachDead(ctx context.Context, from string, limit int, f func(l drivers.DeadLetter)) error {
-	for limit > 0 {
-		entries, err := dl.deadEntries(ctx, from, min(limit, deadPage))
+	for room := queues.DeadPageBytes(dl.o); len(found) < limit && room > 0; {
+		entries, err := dl.deadEntries(ctx, from, min(limit-len(found), deadPage))
+		if err == nil {
+			entries, err = dl.fitting(ctx, entries, room)
+		}
 		if err != nil || len(entries) == 0 {
-			return err
+			return found, err
 		}
 		letters, err := dl.readDead(ctx, entries)
 		if err != nil {
-			return err
+			return found, err
 		}
 		for _, l := range letters {
-			f(l)
+			room -= l.Size()
 		}
+		found = append(found, letters...)
 		from = "(" + entries[len(entries)-1]
-		limit -= len(letters)
 	}
-	return nil
+	return found, nil
+}
+
+// fitting returns the first entries, up to the one whose letter fills the room. It asks only for the sizes.
+func (dl *deadLetters) fitting(ctx context.Context, entries []string, room int) ([]string, error) {
+	if len(entries) <= 1 {
+		return entries, nil
+	}
+	fields := []string{"payload", "headers"}
+	var cmds []redis.Cmder
+	for _, e := range entries {
+		for _, field := range fields {
+			cmds = append(cmds, redis.NewIntCmd(ctx, "hstrlen", dl.prefix+":d:"+e, field))
+		}
+	}
+	dl.d.do(ctx, cmds...)
+	for i, c := range cmds {
+		at := i / len(fields)
+		size, err := c.(*redis.IntCmd).Result()
+		if err != nil {
+			return nil, dl.d.wrap("dead letter "+entries[at], err)
+		}
+		room -= int(size)
+		if room <= 0 {
+			return entries[:at+1], nil
+		}
+	}
+	return entries, nil
 }
 
 // deadEntries returns the numbers of dead letters, as Redis stores them.

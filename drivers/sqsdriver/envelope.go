@@ -333,6 +333,17 @@ func (e *envelope) Payload() ([]byte, error) {
 	return e.payload()
 }
 
+// Split implements copying.Splitter.
+func (e *envelope) Split() ([]byte, func([]byte) copying.Content) {
+	rest := *e
+	rest.body = ""
+	return []byte(e.body), func(body []byte) copying.Content {
+		whole := rest
+		whole.body = string(body)
+		return &whole
+	}
+}
+
 // payload returns the producer's bytes, or the raw body and an error.
 func (e *envelope) payload() ([]byte, error) {
 	v, ok := e.attrs[attributeEncoding]

@@ -92,6 +92,12 @@ type Content interface {
 	Payload() ([]byte, error)
 }
 
+// Splitter is a Content whose large part can wait on the disk.
+type Splitter interface {
+	// Split returns the large part, and a function that makes the content from it again. The function does not hold that part.
+	Split() (body []byte, join func(body []byte) Content)
+}
+
 // Outgoing is a message on its way to the broker.
 type Outgoing struct {
 	Body  any // in the driver's own form

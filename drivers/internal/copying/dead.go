@@ -8,12 +8,18 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/internal/records"
+	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
 // Letter is a dead letter that a reading has received.
 type Letter struct {
 	*Message
 	Dead drivers.DeadLetter
+
+	size int // of the payload
+	// If shelved is not nil, the letter has neither its Content nor its payload. A Broker gets such a letter only to delete it.
+	shelved sampling.Shelved
+	join    func([]byte) Content
 }
 
 // NewLetter returns the dead letter in m. d is the record of the death. If it is nil the caller sets the reason, unless
@@ -41,7 +47,40 @@ func NewLetter(m *Message, entry, queue string, d *Death) *Letter {
 	return l
 }
 
-func (l *Letter) contents() drivers.DeadLetter { return l.Dead }
+// Contents implements sampling.Letter.
+func (l *Letter) Contents() drivers.DeadLetter { return l.Dead }
+
+// shelve moves the letter's body to the shelf if the memory is full.
+func (l *Letter) shelve(shelf *sampling.Shelf) {
+	l.size = len(l.Dead.Payload)
+	content, ok := l.Content.(Splitter)
+	if !ok {
+		return
+	}
+	body, join := content.Split()
+	l.shelved = shelf.Put(body)
+	if l.shelved != nil {
+		l.join = join
+		l.Content = nil
+		l.Dead.Payload = nil
+	}
+}
+
+// Whole implements sampling.Letter.
+func (l *Letter) Whole() (*Letter, error) {
+	if l.shelved == nil {
+		return l, nil
+	}
+	body, err := l.shelved()
+	if err != nil {
+		return nil, err
+	}
+	m := *l.Message
+	m.Content = l.join(body)
+	whole := &Letter{Message: &m, Dead: l.Dead, size: l.size}
+	whole.Dead.Payload, _ = m.Content.Payload() // the raw body if it cannot be decoded
+	return whole, nil
+}
 
 // ListDead implements drivers.DeadLetters. The list is a sample: the letters that the broker hands out.
 func (q *Queue) ListDead(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {

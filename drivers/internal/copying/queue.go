@@ -80,7 +80,7 @@ func New(o Options, b Broker) *Queue {
 		o: o, b: b, done: make(chan struct{}), held: map[string]*Message{},
 		recent: NewRecent[drivers.Verdict](recentKeep), refused: NewRecent[int](countsKeep),
 	}
-	q.dead = sampling.New(q.readDead, (*Letter).contents)
+	q.dead = sampling.New(o.QueueOptions, o.Log, q.readDead)
 	q.extender, _ = b.(Extender)
 	q.life, q.end = context.WithCancel(context.Background())
 	p := o.Polling

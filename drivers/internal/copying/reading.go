@@ -3,9 +3,11 @@ package copying
 import (
 	"context"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers/internal/connect"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
@@ -18,6 +20,8 @@ const (
 	// a fixed lease, a long command would have to read a long queue again and again.
 	readingLease   = 30 * time.Second
 	leasePerLetter = 60 * time.Millisecond
+	// A reading asks at once for as many of the largest letters as fit into FetchBytes, but for at least readingStep.
+	readingStep = 20
 	// readingEmpty is how many answers in a row may be empty although there should be more letters.
 	readingEmpty = 3
 )
@@ -36,6 +40,7 @@ type DeadCount struct {
 // reading receives dead letters. It implements sampling.Reading.
 type reading struct {
 	q     *Queue
+	shelf *sampling.Shelf
 	count DeadCount
 	began time.Time
 	lease time.Duration
@@ -46,13 +51,13 @@ type reading struct {
 	warned      bool
 }
 
-func (q *Queue) readDead(ctx context.Context) (sampling.Reading[*Letter], error) {
+func (q *Queue) readDead(ctx context.Context, shelf *sampling.Shelf) (sampling.Reading[*Letter], error) {
 	count, err := q.b.CountDead(ctx)
 	if err != nil {
 		return nil, err
 	}
 	lease := WholeSeconds(readingLease + leasePerLetter*time.Duration(min(count.About, readingMax)))
-	return &reading{q: q, count: count, began: time.Now(), lease: lease, seen: map[string]*Letter{}}, nil
+	return &reading{q: q, shelf: shelf, count: count, began: time.Now(), lease: lease, seen: map[string]*Letter{}}, nil
 }
 
 // Next implements sampling.Reading.
@@ -85,6 +90,7 @@ func (r *reading) take(ctx context.Context) (fresh []*Letter, err error) {
 	if missing := r.count.About - len(r.seen); missing < most {
 		most = max(1, missing)
 	}
+	most = min(most, max(readingStep, queues.FetchBytes(r.q.o.QueueOptions, math.MaxInt)/max(1, r.q.o.MaxSize)))
 	ls, err := r.q.b.TakeDead(ctx, most, r.lease)
 	for _, l := range ls {
 		if known := r.seen[l.ID]; known != nil {
@@ -93,7 +99,8 @@ func (r *reading) take(ctx context.Context) (fresh []*Letter, err error) {
 		}
 		r.seen[l.ID], fresh = l, append(fresh, l)
 		r.held++
-		r.bytes += len(l.Dead.Payload)
+		l.shelve(r.shelf)
+		r.bytes += l.size
 	}
 	return fresh, err
 }
@@ -116,7 +123,7 @@ func (r *reading) Delete(ctx context.Context, l *Letter) error {
 		return err
 	}
 	r.held--
-	r.bytes -= len(l.Dead.Payload)
+	r.bytes -= l.size
 	r.seen[l.ID] = &Letter{Message: &Message{}} // frees the payload
 	return nil
 }
@@ -125,7 +132,8 @@ func (r *reading) Delete(ctx context.Context, l *Letter) error {
 func (r *reading) PutBack(ctx context.Context, ls []*Letter) {
 	ctx, cancel := context.WithTimeout(ctx, 2*r.q.o.CallTimeout+leasePerLetter*time.Duration(len(ls)))
 	defer cancel()
-	if err := r.q.b.PutBackDead(ctx, ls); err != nil {
+	err := sampling.InParts(r.q.o.QueueOptions, ls, func(part []*Letter) error { return r.q.b.PutBackDead(ctx, part) })
+	if err != nil {
 		r.q.o.Log.Debug("could not put dead letters back, they stay invisible for a while",
 			slog.Duration("for", r.lease), slog.Any("error", err))
 	}

@@ -9,13 +9,14 @@ import (
 // Bury makes n dead letters.
 func Bury(t testing.TB, q drivers.Queue, n int) {
 	t.Helper()
-	ms := make([]drivers.Message, n)
-	for i := range ms {
-		ms[i].Job = "job"
-	}
+	buryMessages(t, q, make([]drivers.Message, n))
+}
+
+func buryMessages(t testing.TB, q drivers.Queue, ms []drivers.Message) {
+	t.Helper()
 	Send(t, q, ms...)
 	var ss []drivers.Settlement
-	for _, d := range Take(t, q, n) {
+	for _, d := range Take(t, q, len(ms)) {
 		ss = append(ss, drivers.Settlement{Delivery: d, Verdict: drivers.Dead, Death: &drivers.Death{Reason: "r"}})
 	}
 	Settle(t, q, ss...)

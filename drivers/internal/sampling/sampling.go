@@ -8,15 +8,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/internal/queues"
 )
 
 // linger is the longest pause between two calls that count as parts of one command.
 const linger = time.Second
+
+// Letter is a dead letter in the driver's own form.
+type Letter[L any] interface {
+	// Contents has no payload while the letter's body is on a Shelf.
+	Contents() drivers.DeadLetter
+	// Whole returns the letter with its body. That is a copy if the body is on a Shelf.
+	Whole() (L, error)
+}
 
 // Reading takes letters out of their queue. Other readers do not see them meanwhile. Calls are never concurrent.
 type Reading[L any] interface {
@@ -38,9 +48,10 @@ type Bounded interface {
 
 // Letters is the dead letters of one queue. Its methods may be called concurrently, and run one at a time. Callers
 // share the letters that they get, and must not change them.
-type Letters[L any] struct {
-	open   func(context.Context) (Reading[L], error)
-	dead   func(L) drivers.DeadLetter
+type Letters[L Letter[L]] struct {
+	o      drivers.QueueOptions
+	log    *slog.Logger
+	open   func(context.Context, *Shelf) (Reading[L], error)
 	closed atomic.Bool
 
 	turn chan struct{} // a lock that respects contexts; it guards the fields below
@@ -48,33 +59,37 @@ type Letters[L any] struct {
 
 	reading Reading[L]     // nil: no letters are out
 	out     map[string][]L // the reading's letters by entry
-	listing listing
+	shelf   *Shelf         // the reading's
+	listing listing[L]
 
 	ended   time.Time // when the last call ended
 	entry   string    // the entry that the last call has found, if it looked for one
 	removed bool      // a letter was removed since the last pause or list
 }
 
-// New returns the letters that open reads. dead returns a letter's contents.
-func New[L any](open func(context.Context) (Reading[L], error), dead func(L) drivers.DeadLetter) *Letters[L] {
-	return &Letters[L]{open: open, dead: dead, turn: make(chan struct{}, 1)}
+// New returns the letters that open reads. A reading offers the body of each letter to its Shelf as soon as the letter arrives.
+func New[L Letter[L]](o drivers.QueueOptions, log *slog.Logger, open func(context.Context, *Shelf) (Reading[L], error)) *Letters[L] {
+	return &Letters[L]{o: o, log: log, open: open, turn: make(chan struct{}, 1)}
 }
 
 // List returns at most limit letters after an entry, oldest first. The first page and the end of the list come from
-// the broker. The pages between them come from memory.
+// the broker. The pages between them come from the listing. A page of large letters is shorter.
 func (s *Letters[L]) List(ctx context.Context, after string, limit int) ([]drivers.DeadLetter, error) {
 	if err := s.enter(ctx); err != nil {
 		return nil, err
 	}
 	defer s.leave()
 	s.entry, s.removed = "", false
-	if page := s.listing.page(after, limit); after != "" && len(page) > 0 {
-		return page, nil
+	room := queues.DeadPageBytes(s.o)
+	if after != "" {
+		if page, err := s.listing.page(after, limit, room); err != nil || len(page) > 0 {
+			return page, err
+		}
 	}
 	if err := s.readAll(ctx); err != nil {
 		return nil, err
 	}
-	return s.listing.page(after, limit), nil
+	return s.listing.page(after, limit, room)
 }
 
 // Get returns the letter with this entry, else those with this id, else drivers.ErrNotFound. It asks the broker,
@@ -86,21 +101,30 @@ func (s *Letters[L]) Get(ctx context.Context, entryOrID string) ([]drivers.DeadL
 	defer s.leave()
 	walking := s.entry != "" && s.entry != entryOrID
 	s.entry = ""
-	l, found := s.listing.find(entryOrID)
-	if !found || !walking {
+	found := s.listing.find(entryOrID)
+	if found == nil || !walking {
 		if err := s.readAll(ctx); err != nil {
 			return nil, err
 		}
-		l, found = s.listing.find(entryOrID)
+		found = s.listing.find(entryOrID)
 	}
-	if found {
+	if found != nil {
 		s.entry = entryOrID
-		return []drivers.DeadLetter{l}, nil
+	} else {
+		found = s.listing.withID(entryOrID)
 	}
-	if ls := s.listing.withID(entryOrID); len(ls) > 0 {
-		return ls, nil
+	if found == nil {
+		return nil, notFound(entryOrID)
 	}
-	return nil, notFound(entryOrID)
+	letters := make([]drivers.DeadLetter, len(found))
+	for i, l := range found {
+		whole, err := l.Whole()
+		if err != nil {
+			return nil, err
+		}
+		letters[i] = whole.Contents()
+	}
+	return letters, nil
 }
 
 // Remove calls first with the letter of an entry, and deletes the letter if first succeeds. A single removal puts the
@@ -137,7 +161,11 @@ func (s *Letters[L]) remove(ctx context.Context, entry string, first func(L) err
 	if len(ls) == 0 {
 		return notFound(entry)
 	}
-	if err := first(ls[0]); err != nil {
+	whole, err := ls[0].Whole()
+	if err != nil {
+		return err
+	}
+	if err := first(whole); err != nil {
 		return err
 	}
 	if err := s.reading.Delete(ctx, ls[0]); err != nil {
@@ -188,16 +216,18 @@ func (s *Letters[L]) Abandon() { s.closed.Store(true) }
 // readUntil takes letters until it has the entry or there are no more. The entry "" reads all.
 func (s *Letters[L]) readUntil(ctx context.Context, entry string) error {
 	if s.reading == nil {
-		r, err := s.open(ctx)
+		shelf := newShelf(s.o, s.log)
+		r, err := s.open(ctx, shelf)
 		if err != nil {
 			return err
 		}
 		s.reading, s.out = r, map[string][]L{}
+		s.shelf = shelf
 	}
 	for entry == "" || len(s.out[entry]) == 0 {
 		ls, err := s.reading.Next(ctx)
 		for _, l := range ls {
-			e := s.dead(l).Entry
+			e := l.Contents().Entry
 			s.out[e] = append(s.out[e], l)
 		}
 		if err != nil || len(ls) == 0 {
@@ -210,17 +240,14 @@ func (s *Letters[L]) readUntil(ctx context.Context, entry string) error {
 // readAll replaces the listing by a new one.
 func (s *Letters[L]) readAll(ctx context.Context) error {
 	s.putBack(ctx)
-	s.listing = listing{}
-	err := s.readUntil(ctx, "")
-	ls := s.putBack(ctx)
-	if err != nil {
+	s.listing.clear()
+	if err := s.readUntil(ctx, ""); err != nil {
+		s.putBack(ctx)
 		return err
 	}
-	all := make([]drivers.DeadLetter, len(ls))
-	for i, l := range ls {
-		all[i] = s.dead(l)
-	}
-	s.listing = listing{letters: all, made: time.Now()}
+	shelf := s.shelf
+	s.shelf = nil // so that putBack leaves it open
+	s.listing = listing[L]{letters: s.putBack(ctx), shelf: shelf, made: time.Now()}
 	return nil
 }
 
@@ -232,16 +259,18 @@ func (s *Letters[L]) putBack(ctx context.Context) (ls []L) {
 	for _, some := range s.out {
 		ls = append(ls, some...)
 	}
-	slices.SortStableFunc(ls, func(a, b L) int { return cmp.Compare(s.dead(a).Entry, s.dead(b).Entry) })
+	slices.SortStableFunc(ls, func(a, b L) int { return cmp.Compare(a.Contents().Entry, b.Contents().Entry) })
 	s.reading.PutBack(context.WithoutCancel(ctx), ls)
-	s.reading, s.out = nil, nil
+	s.shelf.close()
+	s.reading, s.out, s.shelf = nil, nil, nil
 	return ls
 }
 
 // forget ends a command.
 func (s *Letters[L]) forget(ctx context.Context) {
 	s.putBack(ctx)
-	s.listing, s.entry, s.removed = listing{}, "", false
+	s.listing.clear()
+	s.entry, s.removed = "", false
 }
 
 func (s *Letters[L]) enter(ctx context.Context) error {
@@ -253,7 +282,7 @@ func (s *Letters[L]) enter(ctx context.Context) error {
 		return drivers.ErrClosed
 	}
 	if time.Since(s.listing.made) > listingAge {
-		s.listing = listing{}
+		s.listing.clear()
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -14,15 +15,23 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/sampling"
 )
 
+// letter is only an entry.
+type letter string
+
+func (l letter) Contents() drivers.DeadLetter {
+	return drivers.DeadLetter{Entry: string(l), ID: "id" + string(l)}
+}
+func (l letter) Whole() (letter, error) { return l, nil }
+
 // broker hands out its letters ten at a time, the newest first.
 type broker struct {
 	mu    sync.Mutex
-	ready []string
+	ready []letter
 	taken int
 	stale bool
 }
 
-func (b *broker) Next(context.Context) ([]string, error) {
+func (b *broker) Next(context.Context) ([]letter, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	from := max(0, len(b.ready)-10)
@@ -33,9 +42,9 @@ func (b *broker) Next(context.Context) ([]string, error) {
 }
 
 func (b *broker) Valid() bool                          { return !b.stale }
-func (b *broker) Delete(context.Context, string) error { return nil }
+func (b *broker) Delete(context.Context, letter) error { return nil }
 
-func (b *broker) PutBack(_ context.Context, ls []string) {
+func (b *broker) PutBack(_ context.Context, ls []letter) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ready = append(b.ready, ls...)
@@ -49,19 +58,19 @@ func (b *broker) visible() int {
 
 func entry(i int) string { return fmt.Sprintf("%05d", i) }
 
-func open(n int) (*broker, *sampling.Letters[string]) {
+func open(n int) (*broker, *sampling.Letters[letter]) {
 	b := &broker{}
 	for i := range n {
-		b.ready = append(b.ready, entry(i))
+		b.ready = append(b.ready, letter(entry(i)))
 	}
-	return b, sampling.New(func(context.Context) (sampling.Reading[string], error) { return b, nil },
-		func(e string) drivers.DeadLetter { return drivers.DeadLetter{Entry: e, ID: "id" + e} })
+	return b, sampling.New(drivers.QueueOptions{}, slog.Default(),
+		func(context.Context, *sampling.Shelf) (sampling.Reading[letter], error) { return b, nil })
 }
 
-func drop(t *testing.T, s *sampling.Letters[string], entries ...int) {
+func drop(t *testing.T, s *sampling.Letters[letter], entries ...int) {
 	t.Helper()
 	for _, i := range entries {
-		if err := s.Remove(t.Context(), entry(i), func(string) error { return nil }); err != nil {
+		if err := s.Remove(t.Context(), entry(i), func(letter) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -100,18 +109,18 @@ func TestCommandsTakeLinearTime(t *testing.T) {
 
 func TestLettersGoBack(t *testing.T) {
 	refused := errors.New("refused")
-	for name, end := range map[string]func(*testing.T, *sampling.Letters[string]) error{
-		"pause": func(*testing.T, *sampling.Letters[string]) error {
+	for name, end := range map[string]func(*testing.T, *sampling.Letters[letter]) error{
+		"pause": func(*testing.T, *sampling.Letters[letter]) error {
 			time.Sleep(2 * time.Second)
 			return nil
 		},
-		"close": func(t *testing.T, s *sampling.Letters[string]) error { return s.Close(t.Context()) },
-		"list": func(t *testing.T, s *sampling.Letters[string]) error {
+		"close": func(t *testing.T, s *sampling.Letters[letter]) error { return s.Close(t.Context()) },
+		"list": func(t *testing.T, s *sampling.Letters[letter]) error {
 			_, err := s.List(t.Context(), "", 1)
 			return err
 		},
-		"failure": func(t *testing.T, s *sampling.Letters[string]) error {
-			if err := s.Remove(t.Context(), entry(2), func(string) error { return refused }); !errors.Is(err, refused) {
+		"failure": func(t *testing.T, s *sampling.Letters[letter]) error {
+			if err := s.Remove(t.Context(), entry(2), func(letter) error { return refused }); !errors.Is(err, refused) {
 				return fmt.Errorf("got %v, want the refusal", err)
 			}
 			return nil
