@@ -128,7 +128,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	all := brokers.New(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait},
 		drivers.QueueOptions{FetchBytes: max(leastFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
 	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{},
-		Stores: feature.NewBoard(features.Stores())}}
+		Stores: feature.NewBoard(features.Stores()), DeadTurns: dead.NewTurns(h.memory)}}
 	h.status = status.New(h.ops, o.Version)
 	h.ops.JoinFleets(fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
 		Entry: func() any { return h.Features().Entry(h.status.Entry()) }, Answer: h.answer}, h.sharedChanged)

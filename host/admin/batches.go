@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -48,7 +47,6 @@ func (s *Server) batches(w http.ResponseWriter, r *http.Request) {
 
 // batchLetters handles GET /v1/batches/{id}/letters. The answer has a line of JSON for each dead letter.
 func (s *Server) batchLetters(w http.ResponseWriter, r *http.Request) {
-	lines := json.NewEncoder(w)
 	begun := false
 	err := s.view.BatchLetters(r.Context(), r.PathValue("id"), func(l drivers.DeadLetter) error {
 		if !begun {
@@ -56,7 +54,11 @@ func (s *Server) batchLetters(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Content-Type-Options", "nosniff")
 			begun = true
 		}
-		return lines.Encode(l)
+		write, err := encodeLetters([]drivers.DeadLetter{l}, func(one []drivers.DeadLetter) any { return one[0] })
+		if err != nil {
+			return err
+		}
+		return write(w)
 	})
 	switch {
 	case err == nil:

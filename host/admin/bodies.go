@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 )
 
 // errBodies answers a request whose body was dropped.
@@ -43,7 +44,7 @@ type bodies struct {
 	open []*body // oldest first
 }
 
-// fitBodies sets the bounds of the server's bodies by the memory of its host.
+// fitBodies sets the bounds of the server's bodies, and of its answers with dead letters, by the memory of its host.
 func (s *Server) fitBodies() {
 	var memory uint64
 	if h, ok := s.host.(configuredHost); ok {
@@ -55,6 +56,8 @@ func (s *Server) fitBodies() {
 	s.hooks = bodies{room: hookBodies, most: hookBodies}
 	s.hookPlaces = max(maxConnections, min(maxHookPlaces, sysmem.Part(limit, memoryPerPlace), openFiles()/filesPerPlace))
 	s.local = bodies{room: room, most: math.MaxInt} // the commands do not send a request again
+	s.pageBytes = min(fullPage, sysmem.Part(limit, pagePart))
+	s.letterTurns = dead.NewTurns(limit)
 }
 
 // around returns a handler that counts the bodies of next.

@@ -95,8 +95,8 @@ func (s *Server) ownRoutes() []ownRoute {
 		{"GET /v1/causes", api.Read, api.ByJob, s.causes},
 		{"GET /v1/batches", api.Read, api.ByJob, s.batches},
 		{"GET /v1/queues/{queue}/messages", api.Read, api.ByJob, s.backlog},
-		{"GET /v1/queues/{queue}/dead", api.Read, api.ByJob, s.deadList},
-		{"GET /v1/queues/{queue}/dead/{id}", api.Read, api.ByJob, s.deadGet},
+		{"GET /v1/queues/{queue}/dead", api.Read, api.ByJob, s.inTurn(s.deadList)},
+		{"GET /v1/queues/{queue}/dead/{id}", api.Read, api.ByJob, s.inTurn(s.deadGet)},
 
 		{"POST /v1/reload", api.Operate, api.WholeHost, s.reload},
 		{"GET /v1/messages/{id}/calls", api.Details, api.ByJob, s.calls},
@@ -107,8 +107,8 @@ func (s *Server) ownRoutes() []ownRoute {
 		{"POST /v1/queues/{queue}/messages/{id}/promote", api.Operate, api.ByJob, s.promote},
 		{"POST /v1/queues/{queue}/pause", api.Operate, api.ByJob, s.pause},
 		{"POST /v1/queues/{queue}/resume", api.Operate, api.ByJob, s.resume},
-		{"POST /v1/queues/{queue}/dead/{id}/replay", api.Operate, api.ByJob, s.deadReplay},
-		{"DELETE /v1/queues/{queue}/dead/{id}", api.Operate, api.ByJob, s.deadDrop},
+		{"POST /v1/queues/{queue}/dead/{id}/replay", api.Operate, api.ByJob, s.inTurn(s.deadReplay)},
+		{"DELETE /v1/queues/{queue}/dead/{id}", api.Operate, api.ByJob, s.inTurn(s.deadDrop)},
 
 		{"GET /v1/handlers", api.Read | api.Deploy, api.ByJob, s.selecting(s.handlers)},
 	}

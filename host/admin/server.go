@@ -25,13 +25,13 @@ import (
 	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations/service"
 )
 
 const (
 	pingBudget = 2 * time.Second
-	fullPage   = 32 << 20 // an answer ends when it has this many bytes of payloads
 	// The limits of one address: open connections, and bytes in the head of a request.
 	maxConnections = 256
 	maxHeader      = 64 << 10
@@ -65,6 +65,9 @@ type Server struct {
 	local      bodies          // those from the socket
 	hookPlaces int             // the most connections to the listener for webhooks
 	refusals   *rate.Sometimes // limits the log lines about refused requests
+
+	pageBytes   int // where a page of dead letters ends
+	letterTurns dead.Turns
 
 	unready    recent[[]string]
 	latest     recent[[]byte] // the current overview, which streams share
@@ -394,14 +397,21 @@ func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
 	err = service.DeadFiltererOf(s.host).EachDead(r.Context(), queue, f, q.Get("after"), func(l drivers.DeadLetter) bool {
 		if c.seesLetter(queue, l) && (cause == "" || causes.Of(l) == cause) {
 			page.Items = append(page.Items, l)
-			size += len(l.Payload)
+			size += l.Size()
 		}
-		page.More = len(page.Items) == limit || size >= fullPage
+		page.More = len(page.Items) == limit || size >= s.pageBytes
 		return !page.More
 	})
-	page.Items = c.visibleLetters(queue, page.Items)
-	page.Summaries = summariesOf(page.Items)
-	respond(s, w, page, err)
+	if err != nil {
+		s.fail(w, statusOf(err), err)
+		return
+	}
+	visible := c.visibleLetters(queue, page.Items)
+	page.Summaries = summariesOf(visible)
+	s.answerLetters(w, visible, func(letters []drivers.DeadLetter) any {
+		page.Items = letters
+		return page
+	})
 }
 
 // letterPage is a part of a list of dead letters.
@@ -423,15 +433,22 @@ func summariesOf(letters []drivers.DeadLetter) map[string]string {
 }
 
 func (s *Server) deadGet(w http.ResponseWriter, r *http.Request) {
-	s.withDead(w, r, func(d drivers.DeadLetters) (any, error) {
-		c, queue, id := callerOf(r), r.PathValue("queue"), pathName(r, "id")
-		ls, err := d.GetDead(r.Context(), id)
-		ls = c.visibleLetters(queue, ls)
-		if !c.Covers(queue, "") && len(ls) == 0 && (err == nil || errors.Is(err, drivers.ErrNotFound)) {
-			return nil, noLetter(id) // the same answer, whether another job has the id or not
-		}
-		return api.ListOf(ls), err
-	})
+	c, queue, id := callerOf(r), r.PathValue("queue"), pathName(r, "id")
+	d, err := s.host.Dead(r.Context(), queue)
+	if err != nil {
+		s.fail(w, statusOf(err), err)
+		return
+	}
+	ls, err := d.GetDead(r.Context(), id)
+	ls = c.visibleLetters(queue, ls)
+	if !c.Covers(queue, "") && len(ls) == 0 && (err == nil || errors.Is(err, drivers.ErrNotFound)) {
+		err = noLetter(id) // the same answer, whether another job has the id or not
+	}
+	if err != nil {
+		s.fail(w, statusOf(err), err)
+		return
+	}
+	s.answerLetters(w, ls, func(ls []drivers.DeadLetter) any { return api.ListOf(ls) })
 }
 
 func (s *Server) deadReplay(w http.ResponseWriter, r *http.Request) {

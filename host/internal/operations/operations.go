@@ -35,15 +35,16 @@ import (
 
 // Operations works on brokers, the ledger and the features.
 type Operations struct {
-	Config   func() *config.Config
-	Brokers  *brokers.Brokers
-	Journals *brokers.Journals
-	Ledger   *ledger.Ledger
-	Pauses   func() (*worker.Pauses, error)
-	Peers    ask.Peers
-	Lists    sharedlist.Set
-	Boards   map[string]*sharedlist.List[peers.State] // by broker
-	Batches  dead.Batches
+	Config    func() *config.Config
+	Brokers   *brokers.Brokers
+	Journals  *brokers.Journals
+	Ledger    *ledger.Ledger
+	Pauses    func() (*worker.Pauses, error)
+	Peers     ask.Peers
+	Lists     sharedlist.Set
+	Boards    map[string]*sharedlist.List[peers.State] // by broker
+	Batches   dead.Batches
+	DeadTurns dead.Turns
 
 	// These are nil if no host runs.
 	Worker *worker.Worker

@@ -92,10 +92,14 @@ func (g *Globals) RunningHost(ctx context.Context) (*admin.Client, error) {
 // HostExample is an example of --host, for hints.
 const HostExample = "--host http://127.0.0.1:7070"
 
+// commandFetch bounds the dead letters that a command holds at a time if no host runs. It may run in the host's small container.
+const commandFetch = 8 << 20
+
 // local opens the brokers and the ledger for one command, if no host runs.
 func local(ctx context.Context, c *config.Config) (host.Service, func(), error) {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	brokers := host.NewBrokers(c, drivers.OpenOptions{Worker: host.WorkerName(), Logger: log, Visit: true}, drivers.QueueOptions{SendOnly: true})
+	brokers := host.NewBrokers(c, drivers.OpenOptions{Worker: host.WorkerName(), Logger: log, Visit: true},
+		drivers.QueueOptions{SendOnly: true, FetchBytes: commandFetch})
 	l, err := readLedger(ctx, c, log)
 	if err != nil {
 		return nil, nil, err

@@ -56,13 +56,14 @@ func hasWaiting(ctx context.Context, q drivers.Queue, delayed bool, isOwn func(d
 func hasDead(ctx context.Context, q drivers.Queue, isOwn func(job string) bool) (bool, error) {
 	dead, ok := q.(drivers.DeadLetters)
 	after := ""
-	for n := 0; ok && n < searchedPages; n++ {
+	for read := 0; ok && read < searchedPages*pageSize; { // a page of large letters is short
 		letters, err := dead.ListDead(ctx, after, pageSize)
 		found := slices.ContainsFunc(letters, func(l drivers.DeadLetter) bool { return isOwn(l.Job) })
 		if found || err != nil || len(letters) == 0 {
 			return found, err
 		}
 		after = letters[len(letters)-1].Entry
+		read += len(letters)
 	}
 	return false, nil
 }

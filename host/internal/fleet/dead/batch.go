@@ -73,8 +73,8 @@ const batchWorkers = 4
 const changeBudget = 20 * time.Second
 
 // carryOut waits until the batch begins. It then replays or drops the batch's letters, until ctx ends or an operation
-// fails. If follow is true, the batch also counts how the replayed messages end.
-func (bs *Batches) carryOut(ctx context.Context, d drivers.DeadLetters, b *batch, follow bool) {
+// fails. If a host runs, the batch also counts how the replayed messages end.
+func (bs *Batches) carryOut(ctx context.Context, at Site, d drivers.DeadLetters, b *batch) {
 	if begun, err := bs.awaitBegin(ctx, b); !begun {
 		bs.end(b, err)
 		return
@@ -90,7 +90,14 @@ func (bs *Batches) carryOut(ctx context.Context, d drivers.DeadLetters, b *batch
 			break
 		}
 		changing.Go(func() error {
-			if b.Verb == Replay && follow {
+			if l.large { // a driver may read the whole letter, also to drop it
+				done, err := at.Turns.Take(ctx)
+				if err != nil {
+					return nil // the batch was stopped, or another letter has the error
+				}
+				defer done()
+			}
+			if b.Verb == Replay && at.Running {
 				bs.expect(b, l.replay) // must come first, because the message may end before change returns
 			}
 			// Do not let a stop cancel a replay halfway: the message might be sent, and its dead letter stay.

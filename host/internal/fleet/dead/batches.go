@@ -60,7 +60,7 @@ func (bs *Batches) Start(ctx context.Context, at Site, verb Verb, s Selection, w
 	started, err := bs.start(b, func() {
 		defer stop()
 		at.KeepOrigins(b.origins)
-		bs.carryOut(running, d, b, at.Running)
+		bs.carryOut(running, at, d, b)
 		at.shareOrigins(running, b.origins)
 	})
 	if err != nil {

@@ -28,51 +28,69 @@ type Site struct {
 	Ledger  *ledger.Ledger
 	Peers   ask.Peers
 	Owners  whose.Owners
+	Turns   Turns // of the readers that operators start, of which there can be any number
 	// These functions return a queue's dead letters, its counts, and the journals of its messages.
 	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
 	Count    func(ctx context.Context, queue string) (drivers.Counts, error)
 	Journals func(queue string) (*journal.Store, error)
 }
 
-// The first request for dead letters asks for one. Later requests ask for deadChunk letters, or for as many as have about
-// largeDead bytes. As long as a request returns less than smallDead bytes, the next one asks for twice as many, up to mostDead.
+// Our drivers bound a page by bytes, but those of others may not. So the first request for dead letters asks for one. Later requests
+// ask for deadChunk letters, or for as many as have about largeDead bytes. As long as a request returns less than smallDead bytes,
+// the next one asks for twice as many, up to mostDead.
 const (
 	deadChunk = 8
 	mostDead  = 256
-	smallDead = 64 << 10
+	smallDead = 64 << 10 // less than the least drivers.QueueOptions.FetchBytes of a host
 	largeDead = 8 << 20
 )
 
-// wholeSample is the limit that asks for all dead letters at once. A driver without Caps.BrowseDead receives all
-// letters in each call anyway.
+// wholeSample is the limit that asks for all dead letters at once. A driver without Caps.BrowseDead receives all letters again to
+// find the end of the list. That is spared if a page is too small to have been cut short.
 const wholeSample = math.MaxInt
 
 // Read calls f for each dead letter after an entry, oldest first, as long as f returns true.
 func Read(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) error {
+	return Turns{}.read(ctx, d, after, f)
+}
+
+// read is Read with a turn for each page.
+func (t Turns) read(ctx context.Context, d drivers.DeadLetters, after string, f func(drivers.DeadLetter) bool) error {
 	n := 1
 	if q, ok := d.(drivers.Queue); ok && !q.Info().Caps.BrowseDead {
 		n = wholeSample
 	}
-	for {
+	readPage := func() (more bool, err error) {
+		done, err := t.Take(ctx)
+		if err != nil {
+			return false, err
+		}
+		defer done()
 		letters, err := d.ListDead(ctx, after, n)
 		if err != nil || len(letters) == 0 {
-			return err
+			return false, err
 		}
 		size := 0
 		for _, l := range letters {
 			if !f(l) {
-				return nil
+				return false, nil
 			}
-			size += len(l.Payload)
-		}
-		if n == wholeSample {
-			return nil
+			size += l.Size()
 		}
 		after = letters[len(letters)-1].Entry
-		if size < smallDead {
+		switch {
+		case n == wholeSample:
+			return size >= smallDead, nil
+		case size < smallDead:
 			n = min(max(deadChunk, 2*len(letters)), mostDead)
-		} else {
+		default:
 			n = min(max(1, len(letters)*largeDead/size), deadChunk)
+		}
+		return true, nil
+	}
+	for {
+		if more, err := readPage(); !more {
+			return err
 		}
 	}
 }
@@ -109,7 +127,7 @@ func (at Site) Each(ctx context.Context, queue string, f Filter, after string, v
 		return err
 	}
 	selected := at.selects(queue, f)
-	return Read(ctx, d, after, func(l drivers.DeadLetter) bool { return !selected(l) || visit(l) })
+	return at.Turns.read(ctx, d, after, func(l drivers.DeadLetter) bool { return !selected(l) || visit(l) })
 }
 
 // Causes groups the dead letters of a queue by their cause, or those of all queues for "".

@@ -21,7 +21,7 @@ func TestReadAdaptsItsRequests(t *testing.T) {
 	}{
 		"small letters":    {stopAt: 600, want: []int{1, 8, 16, 32, 64, 128, 256, 256}},
 		"large letters":    {payload: smallDead / deadChunk, stopAt: 17, want: []int{1, 8, 8}},
-		"huge letters":     {payload: largeDead / 2, stopAt: 5, want: []int{1, 2, 2}},
+		"huge letters":     {payload: largeDead * 2 / 5, stopAt: 5, want: []int{1, 2, 2}},
 		"without browsing": {stopAt: 600, noBrowse: true, want: []int{wholeSample}},
 	} {
 		s := &store{noBrowse: c.noBrowse}

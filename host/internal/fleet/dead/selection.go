@@ -49,13 +49,14 @@ func (s Selection) validate() error {
 type chosenLetter struct {
 	entry  string
 	replay replayKey // identifies the letter's next replay
+	large  bool
 }
 
 // choose adds the selected dead letters to a batch, without their content.
 func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Selection) error {
 	add := func(l drivers.DeadLetter) {
 		b.First = cmp.Or(b.First, l.ID)
-		b.letters = append(b.letters, chosenLetter{l.Entry, keyOfReplay(s.Queue, l.ID, l.Replays+1)})
+		b.letters = append(b.letters, chosenLetter{l.Entry, keyOfReplay(s.Queue, l.ID, l.Replays+1), l.Size() >= smallDead})
 	}
 	for _, entry := range s.Entries {
 		letters, err := getEntry(ctx, d, entry)
@@ -71,7 +72,7 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	}
 	groups := &causes.Groups{}
 	selected := at.selects(s.Queue, Filter{Job: s.Job, Customer: s.Customer})
-	err := Read(ctx, d, s.After, func(l drivers.DeadLetter) bool {
+	err := at.Turns.read(ctx, d, s.After, func(l drivers.DeadLetter) bool {
 		if s.Cause != "" && causes.Of(l) != s.Cause || !s.Before.IsZero() && !l.Died.Before(s.Before) {
 			return true
 		}
