@@ -99,6 +99,8 @@ type OpenOptions struct {
 	Store KeyValue
 	// Source has the credentials for new connections. If it is nil, the settings never change.
 	Source Source
+	// CacheBytes is about how much memory a broker inside this process may use to cache messages. 0: no limit.
+	CacheBytes int
 }
 
 // Source follows the credentials of a broker while the broker is open.

@@ -102,6 +102,7 @@ var _ Service = (*Host)(nil)
 const (
 	messagesPart = 8  // messages until they are settled; the embedded broker and some clients hold further copies
 	fetchesPart  = 32 // what the requests of all queues bring at once, if their messages are larger than expected
+	cachePart    = 4  // what an embedded broker has read of its store
 	ledgerPart   = 16 // rows that wait for the ledger
 	leastFetch   = 256 << 10
 )
@@ -125,7 +126,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.current.Store(o.Config)
 	h.memory = sysmem.Limit(o.Config.Memory)
 	h.held = admit.NewMemory(int64(sysmem.Part(h.memory, messagesPart)))
-	all := brokers.New(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait},
+	all := brokers.New(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait, CacheBytes: sysmem.Part(h.memory, cachePart)},
 		drivers.QueueOptions{FetchBytes: max(leastFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
 	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{},
 		Stores: feature.NewBoard(features.Stores()), DeadTurns: dead.NewTurns(h.memory)}}

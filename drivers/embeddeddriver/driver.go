@@ -64,6 +64,8 @@ type Options struct {
 	Logger *slog.Logger
 	// MaxDelay, if not 0, is the longest delay given to the server at once.
 	MaxDelay time.Duration
+	// CacheBytes, if not 0, is about how much memory all embedded servers of this process use for the blocks of their stores.
+	CacheBytes int
 
 	// Peers are the addresses, host:port, of all hosts of a cluster; none for a single host. Self is this host's own
 	// entry, by default the one with an address of this machine, or Guest. Secret is shared by all hosts.
@@ -161,6 +163,10 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 			return nil, err
 		}
 		d.secret = n.trust.password
+	}
+	boundPools()
+	if o.CacheBytes > 0 {
+		blocks.most.Store(int64(o.CacheBytes))
 	}
 	d.disk = &disk{dir: dir, space: diskSpace}
 	if !o.clustered() { // the other hosts of a cluster remember the keys

@@ -59,3 +59,6 @@ func (d *Driver) Producers() int {
 	defer d.relay.mu.Unlock()
 	return len(d.relay.producers)
 }
+
+// ForgetCacheBytes ends the effect of Options.CacheBytes on the process.
+func ForgetCacheBytes() { blocks.most.Store(0) }

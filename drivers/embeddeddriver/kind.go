@@ -36,6 +36,7 @@ var Kind = drivers.Kind{
 		own := OptionsOf(s)
 		own.LockWait, own.Worker, own.Logger = o.LockWait, o.Worker, o.Logger
 		own.Visit = o.Visit
+		own.CacheBytes = o.CacheBytes
 		own.source = o.Source
 		return Open(ctx, own)
 	},

@@ -53,6 +53,7 @@ func run(ctx context.Context, o Options, secret string, n *node, store *disk, pr
 	}
 	ctx, r.end = context.WithCancel(context.WithoutCancel(ctx))
 	r.watching.Go(func() { r.watch(ctx, failed) })
+	r.watching.Go(func() { r.unpinCaches(ctx) })
 	return r, nil
 }
 
