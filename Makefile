@@ -244,7 +244,7 @@ soak-clients: ## send 10,000 single messages with each client, while answers are
 	@found=$$(.make/brokers && .make/libraries sending moving); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestSendsSurviveLostAnswers$$' -v $(E2E)/sending
 
-soak-memory: ## drain backlogs of 1 KB to 7 MB on five brokers with memory = "256MiB", and check the host's peak (about 25 minutes)
+soak-memory: ## drain backlogs of 1 KB to 7 MB, and read their dead letters, on five brokers with memory = "256MiB", and check the host's peak (about 25 minutes)
 	@found=$$(.make/brokers postgres rabbitmq redis); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestBacklogWithinMemory$$' -v $(E2E)/brokers
 
