@@ -13,7 +13,7 @@ import (
 )
 
 // The server stores a stream in blocks of up to 8 MiB. If it has read a block from the disk, the garbage collector may take the
-// block's cache. But if a block was read while it was being written, the server pins its cache until nobody has read the block for
+// block's cache. But if a block was read while it was being written, the server pins its cache until the block has had no read for
 // ten seconds. So a backlog that is retried, or dead letters that are watched as they arrive, stay in memory as a whole.
 //
 // The server has no option for that. This file unpins such caches through the server's private fields.

@@ -71,8 +71,9 @@ def follow(package: str, value: Any, attributes: list[str]) -> None:
         value = read(value, name, None)
     if type(value) in (FunctionType, MethodType) and is_in(package, module_of(value)):
         function = inspect.unwrap(getattr(value, "__func__", value))
-        import_early(package, (function.__code__, function.__globals__))
-        _result_types.complete(value)
+        if inspect.isfunction(function):
+            import_early(package, (function.__code__, function.__globals__))
+            _result_types.complete(function)
 
 
 def checked(package: str, what: str, step: Callable[[], None]) -> None:

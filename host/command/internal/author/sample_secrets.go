@@ -58,7 +58,7 @@ func fieldList(names []string) string {
 
 func noteMasked(names []string) {
 	if len(names) > 0 {
-		fmt.Fprintf(os.Stderr, "note: masked %s\n      if the handler needs a value that is no secret, make the sample again, and name the field with --keep\n",
+		fmt.Fprintf(os.Stderr, "note: masked %s\n      if the handler needs a value that is not a secret, make the sample again, and name the field with --keep\n",
 			fieldList(names))
 	}
 }
@@ -109,7 +109,7 @@ func checkStoredSecrets(file string, section []byte) {
 	for _, s := range stored.Samples {
 		names = union(names, secretsIn(engine.Record{Headers: s.Headers, Payload: s.Payload, Calls: s.Calls}, stored.Keep))
 	}
-	warnOfSecrets(file, names, "guesthand test --warm masks those that the handler does not need; its --keep allows made-up ones")
+	warnOfSecrets(file, names, "guesthand test --warm masks the fields that the handler does not need; its --keep allows made-up ones")
 }
 
 // withKeep notes the kept fields in a module's samples section, so that later builds do not warn of them.

@@ -22,7 +22,7 @@ const (
 	hexStandIn = "00"
 )
 
-// Finder finds the secrets of one run that nobody has listed, by the patterns of their names and by their form. Unlike Names, it
+// Finder finds the secrets of one run that no setting lists, by the patterns of their names and by their form. Unlike Names, it
 // keeps the keys, numbers and dates inside a secret, so that a handler can still read the text.
 type Finder struct {
 	keep   map[string]bool   // by squeezed name

@@ -104,7 +104,7 @@ func looksRandom(value []byte) bool {
 	return longWord.Match(value) && bytes.ContainsAny(value, "0123456789")
 }
 
-// isHarmless reports whether a value is no secret, whatever its name. A stream has stand-ins that are cut or padded.
+// isHarmless reports whether a value is not a secret, whatever its name. A stream has stand-ins that are cut or padded.
 func isHarmless(value string) bool {
 	value = strings.TrimSpace(value)
 	return strings.HasPrefix(Redacted, value) || value == "0" || value == hexStandIn || value == "true" || value == "false" ||

@@ -28,7 +28,7 @@ type Site struct {
 	Ledger  *ledger.Ledger
 	Peers   ask.Peers
 	Owners  whose.Owners
-	Turns   Turns // of the readers that operators start, of which there can be any number
+	Turns   Turns // bounds the readers, because operators can start any number of them
 	// These functions return a queue's dead letters, its counts, and the journals of its messages.
 	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
 	Count    func(ctx context.Context, queue string) (drivers.Counts, error)

@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
-// The start calls nothing of a package that nobody has tested, so each message finds it as it would in CPython.
+// The start calls nothing of an untested package, so each message finds it as it would in CPython.
 func TestStartLeavesPythonPackagesAlone(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int32
