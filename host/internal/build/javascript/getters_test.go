@@ -33,8 +33,10 @@ func TestLateFilesOfUntestedPackagesNeedTheSetting(t *testing.T) {
 	code := "\n\n// h.js\nc.api\n\n// node_modules/p/index.js\n" + printedGetter("api", "require_api()") +
 		"\n\n// node_modules/p/api.js\nvar require_api = __commonJS()"
 	for isTested, want := range map[bool]string{true: sharedByRuntime, false: `if (guesthand.attribute("start.prepare")?.split("\0").includes("p")) `} {
-		if got := preparations(code, func(name string) bool { return name == "p" && isTested }); !strings.HasPrefix(got, want) {
+		got := preparations(code, func(name string) bool { return name == "p" && isTested })
+		if !strings.HasPrefix(got, want) {
 			t.Errorf("preparations() = %s for a package that is tested: %t; want %s first", got, isTested, want)
 		}
+		equal(t, "the warning of other names is added", strings.Contains(got, "prepare_packages names"), !isTested)
 	}
 }

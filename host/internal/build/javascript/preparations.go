@@ -38,6 +38,11 @@ var textKinds = []struct {
 // bytesPerMillisecond estimates how fast the runtime evaluates the top level of files.
 const bytesPerMillisecond = 50_000
 
+// warnOfOtherNames is added where the setting matters, because a misspelt name would only show as slow messages.
+const warnOfOtherNames = `for (const name of guesthand.attribute("start.prepare")?.split("\0") ?? []) if (name && !%[1]q.split(", ").includes(name))
+  guesthand.log.warn("prepare_packages names " + name + ", but the script uses only the getters of " + %[1]q);
+`
+
 // preparations returns the lines to append to a bundle. isTested says for which packages it is safe to load late files early.
 func preparations(code string, isTested func(name string) bool) string {
 	var lines strings.Builder
@@ -53,7 +58,9 @@ func preparations(code string, isTested func(name string) bool) string {
 			fmt.Fprintf(&lines, "%s.prepare(() => %s(), 0);\n", sharedByRuntime, m[1])
 		}
 	}
+	var owners []string
 	for _, file := range lateFiles(own, packages) {
+		owners = append(owners, file.owner)
 		// A file may copy a setting that only a message makes. So the author decides for all other packages.
 		if !isTested(file.owner) {
 			fmt.Fprintf(&lines, `if (guesthand.attribute("start.prepare")?.split("\0").includes(%q)) `, file.owner)
@@ -64,6 +71,9 @@ func preparations(code string, isTested func(name string) bool) string {
 			continue
 		}
 		fmt.Fprintf(&lines, "%s.prepareImport(() => %s(), %q, %d);\n", sharedByRuntime, file.loader, name, file.bytes/bytesPerMillisecond)
+	}
+	if slices.ContainsFunc(owners, func(name string) bool { return !isTested(name) }) {
+		fmt.Fprintf(&lines, warnOfOtherNames, strings.Join(slices.Compact(owners), ", "))
 	}
 	texts = slices.DeleteFunc(texts, func(text string) bool { return text[0] == '`' && hasSubstitution.MatchString(text) })
 	for _, kind := range textKinds {

@@ -154,6 +154,8 @@ func TestGettersLoadEarlyOnlyIfNamed(t *testing.T) {
 	s.Says("invoke script.wasm", 0, " api,twilio 0 for-messages 6")
 	s.Write("config.toml", settings)
 	s.Says("invoke script.wasm", 0, " twilio 0 for-messages 6")
+	s.Write("config.toml", settings+"prepare_packages = ['Shop']")
+	s.Says("invoke script.wasm", 0, " twilio 0 for-messages 6", "prepare_packages names Shop, but the script uses only the getters of @corp/sdk, shop, twilio")
 }
 
 // The script makes the imports by which the host knows the rehearsal of a module of 0.7.0.
