@@ -68,6 +68,13 @@ func (c *contents) fetch(ctx context.Context, id string) error {
 	})
 }
 
+var errOtherDigest = errors.New("the module has another digest than its record")
+
+// isLost reports whether a read has failed in a way that only a new deploy mends.
+func isLost(err error) bool {
+	return errors.Is(err, pieces.ErrMissing) || errors.Is(err, errOtherDigest)
+}
+
 // module returns the module of a version, which has the version's digest. Pins and the cache of compiled code rely on that digest,
 // so a host does not take the record's word for it. It computes the digest once.
 func (c *contents) module(ctx context.Context, v record.Version) ([]byte, error) {
@@ -81,7 +88,7 @@ func (c *contents) module(ctx context.Context, v record.Version) ([]byte, error)
 		c.digests.Set(v.Module, digest)
 	}
 	if digest != v.Digest {
-		return nil, fmt.Errorf("its module's sha256 is %s, but its record says %.64s; deploy the module again", digest, v.Digest)
+		return nil, fail(errOtherDigest, "its module's sha256 is %s, but its record says %.64s; deploy the module again", digest, v.Digest)
 	}
 	return module, nil
 }

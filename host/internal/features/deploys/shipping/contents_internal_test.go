@@ -21,7 +21,7 @@ func TestARecordCannotGiveAModuleAnotherDigest(t *testing.T) {
 	forged.Digest = strings.Repeat("0", 64)
 	c := contentsOnDisk(folder)
 	for range 2 { // the second time, the digest is known
-		if _, _, err := c.read(t.Context(), forged); err == nil || !strings.Contains(err.Error(), "its module's sha256 is "+v.Digest) {
+		if _, _, err := c.read(t.Context(), forged); !isLost(err) || !strings.Contains(err.Error(), "its module's sha256 is "+v.Digest) {
 			t.Errorf("reading a version with another digest: %v", err)
 		}
 		if got, _, err := c.read(t.Context(), v); err != nil || string(got) != string(module) {

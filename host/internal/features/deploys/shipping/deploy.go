@@ -364,6 +364,9 @@ func (s *Shipper) try(ctx context.Context, job, digest string, owner whose.Owner
 	defer s.trials.Assign(job, nil)
 	select {
 	case err := <-loaded:
+		if errors.Is(err, plugindir.ErrUnread) && !isLost(err) { // a pipeline may repeat this change, but not one that is refused
+			return "", fmt.Errorf("nothing was changed, because the host cannot read the version now: %w", plugindir.Cause(err))
+		}
 		if err != nil {
 			return "", &refusal{job: job, cause: plugindir.Cause(err)}
 		}

@@ -273,3 +273,25 @@ func TestAPassingErrorLosesNoEarlierVersion(t *testing.T) {
 	a.deploy('C')
 	stagetest.Equal(t, "the versions", describe(a.versions()), "3 after 2 of: 3 ci label C, 2, 1")
 }
+
+func TestAVersionThatCannotBeReadNowIsNotRefused(t *testing.T) {
+	f := sharing(t)
+	a := f.join("")
+	a.deploy('A')
+	a.deploy('B')
+	a.stop() // so that it cannot write a lost module back
+	oldest, answer := pieces.Cut(lettered(t, 'A')).ID, errors.New("no route")
+	answerWith := func(err error) {
+		f.modules.Hook(func(_, key string) error { return map[string]error{oldest: err}[key] })
+	}
+	answerWith(answer)
+	late := f.join("")
+	late.await('B')
+	rollBack := func() error { return errorOf(late.Rollback(t.Context(), "job", shipping.Name{}, "ops")) }
+	wantError(t, "a rollback while the store is away", rollBack(), answer, "nothing was changed")
+	answerWith(drivers.ErrNotFound)
+	wantError(t, "a rollback to a lost module", rollBack(), shipping.ErrRefused, "deploy its module again")
+	f.modules.Hook(nil)
+	stagetest.OK(t, "a rollback when the store is back", rollBack())
+	late.await('A')
+}
