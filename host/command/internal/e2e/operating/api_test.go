@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers/drivertest"
+	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features"
@@ -137,6 +138,12 @@ func TestAPIExamples(t *testing.T) {
 			if d.route == "POST /v1/queues/{queue}/jobs/{job}" && !strings.Contains(answer, "duplicate") {
 				ids[idOf(t, e.answer)] = idOf(t, answer)
 				hosttest.Eventually(t, sitetest.Patience, "its run", func() bool { return len(s.Runs("--id", idOf(t, answer))) == 1 })
+			}
+			if d.route == "POST /v1/batches" { // until the batch has replayed it, the old dead letter is still listed
+				hosttest.Eventually(t, sitetest.Patience, "the end of the batch", func() bool {
+					batches, err := s.Client().Batches(t.Context())
+					return err == nil && len(batches) == 1 && batches[0].State == host.BatchEnded
+				})
 			}
 		}
 	}
