@@ -69,10 +69,10 @@ test-large: ## run the drivers' suites with 2,000 dead letters and races for 1,0
 
 test-go: ## run Go's own tests on optimized code; P="sort time" names other packages
 	GUESTHAND_TEST_GO='$(or $(P),runtime sync reflect encoding/json crypto/sha256)' \
-		go test -count=1 -timeout 0 -run '^TestGoPackages$$' -v ./host/engine/rewrite
+		go test -count=1 -timeout 0 -run '^TestGoPackages$$' -v ./host/internal/sandbox/engine/rewrite
 
 test-arm64: ## run generated functions, and one message in each language, on arm64 under qemu (about 5 minutes)
-	@found=$$(.make/brokers qemu); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -v ./host/engine/internal/processortest
+	@found=$$(.make/brokers qemu); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -v ./host/internal/sandbox/engine/internal/processortest
 
 test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
 	@.make/test-moto
@@ -87,12 +87,12 @@ test-page: ## check the dashboard with axe-core from npm: in three widths, light
 
 test-wasm: ## run large WebAssembly packages in a script, and fuzz inner modules for three minutes
 	@eval "$$(.make/libraries wasm)"; GUESTHAND_SOAK=1 go test -count=1 -run '^TestWebAssemblyEqualsNode$$' ./host/internal/build/javascript
-	go test -run '^$$' -fuzz FuzzFrame -fuzztime 1m ./host/engine/internal/inner
-	go test -run '^$$' -fuzz FuzzSection -fuzztime 1m ./host/engine/internal/inner
-	go test -run '^$$' -fuzz FuzzLower -fuzztime 1m ./host/engine/rewrite
+	go test -run '^$$' -fuzz FuzzFrame -fuzztime 1m ./host/internal/sandbox/engine/internal/inner
+	go test -run '^$$' -fuzz FuzzSection -fuzztime 1m ./host/internal/sandbox/engine/internal/inner
+	go test -run '^$$' -fuzz FuzzLower -fuzztime 1m ./host/internal/sandbox/engine/rewrite
 
 test-flatten: ## fuzz the flattener of components for T=10m
-	go test -run '^$$' -fuzz FuzzFlatten -fuzztime $(or $(T),10m) -fuzzminimizetime 1x ./host/engine/rewrite
+	go test -run '^$$' -fuzz FuzzFlatten -fuzztime $(or $(T),10m) -fuzzminimizetime 1x ./host/internal/sandbox/engine/rewrite
 
 test-npm: ## install popular packages from npm, and compare their results in a handler with those in Node
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
@@ -177,7 +177,7 @@ soak: ## run hostile and healthy handlers with kills, for T=30m, then mixed jobs
 
 soak-fleet: ## kill three hosts that share limits, a fair queue with 100,000 messages, and schedules; 30 minutes on an idle machine
 	@found=$$(.make/brokers) && eval "$$found" && GUESTHAND_FLEET_SOAK=1 go test -count=1 -timeout 0 -p 1 \
-		-run '^Test(FairFleet|(Stored)?SchedulesUnderKill|FairShareOfARate|ManyGroups)$$' -v $(E2E)/fleet ./host ./host/limit
+		-run '^Test(FairFleet|(Stored)?SchedulesUnderKill|FairShareOfARate|ManyGroups)$$' -v $(E2E)/fleet ./host ./host/internal/store/limit
 
 soak-cluster: ## let nodes, hosts and network of a NATS cluster fail under load, for T=30m, then three hosts that are their own broker; fails if a message is lost
 	@GUESTHAND_CLUSTER_SOAK_FOR=$(or $(T),30m) go test -count=1 -timeout 0 -run '^Test(Cluster|Trio)Soak$$' -v $(E2E)/brokers
@@ -187,7 +187,7 @@ soak-failover: ## kill the leaders of PostgreSQL, Redis, RabbitMQ and NATS under
 		go test -count=1 -timeout 0 -p 1 -run '^Test(Failover|LeaderDeath)Soak' -v $(E2E)/brokers ./drivers/natsdriver
 
 soak-durable: ## kill hosts and brokers 1,000 times under durable handlers, replay and compare thousands of runs (15 minutes)
-	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/engine
+	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/internal/sandbox/engine
 	@found=$$(.make/brokers); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^Test(DurableUnderKill|DurableSleepOfAMinute|DurableRollingDeploy|Compare)$$' -v $(E2E)/durable
 
 soak-sql: ## kill hosts and the database under handlers that write rows, on five brokers; then a burst on a small pool, and streams of 1 GiB (about 20 minutes of CPU time)

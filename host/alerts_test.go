@@ -16,7 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers/drivertest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // startShop starts a host with the jobs orders and mails, and waits until the metrics know both.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // cancelSoon cancels a message and does not wait for its end.
@@ -125,7 +125,7 @@ func TestCancelOnAnotherHost(t *testing.T) {
 // hosts returns the bucket in which hosts share what holds for all of them.
 func (r *rig) hosts() sharedBucket {
 	r.t.Helper()
-	b, err := r.driver.(drivers.KeyValue).OpenBucket(r.t.Context(), drivers.BucketOptions{Name: fleet.Bucket})
+	b, err := r.driver.(drivers.KeyValue).OpenBucket(r.t.Context(), drivers.BucketOptions{Name: membership.Bucket})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -195,7 +195,7 @@ func TestMarkOfAnEndedMessageGoes(t *testing.T) {
 	id := h.send("puppet", "12")
 	started := h.end(id)[0].Started
 	marks := fmt.Sprintf(`{"cancelled":[{"queue":"q","id":%q,"until":%q}]}`, id, started.Add(30*24*time.Hour).Format(time.RFC3339Nano))
-	operator := fleet.New(fleet.Options{Bucket: r.hosts(), ID: "operator", Logger: slog.New(slog.DiscardHandler)})
+	operator := membership.New(membership.Options{Bucket: r.hosts(), ID: "operator", Logger: slog.New(slog.DiscardHandler)})
 	err := operator.Share(t.Context(), func(json.RawMessage) (json.RawMessage, error) { return json.RawMessage(marks), nil })
 	if err != nil {
 		t.Fatal(err)

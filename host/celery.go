@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/pipeline/celeryresults"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // attachCelery lets the commands of Celery's producers reach the worker, which must have all its queues.

@@ -18,10 +18,10 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
@@ -156,7 +156,7 @@ func TestCohortsBesideAHostWithoutThem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := fleet.New(fleet.Options{Bucket: r.hosts(), ID: "old", Name: "old", Logger: slog.New(slog.DiscardHandler),
+	old := membership.New(membership.Options{Bucket: r.hosts(), ID: "old", Name: "old", Logger: slog.New(slog.DiscardHandler),
 		Entry:   func() any { return host.HostStatus{Worker: "old"} },
 		Answer:  func(context.Context, json.RawMessage) (any, error) { return nil, errors.ErrUnsupported },
 		Changed: func(json.RawMessage) error { return nil }})

@@ -6,9 +6,9 @@ import (
 	"io"
 
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // programToken stands for the token of a deploy that comes from the program which embeds the host.

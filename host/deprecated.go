@@ -6,7 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/events"
+	"github.com/guesthand/guesthand/host/internal/config/events"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 

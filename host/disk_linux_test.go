@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 

@@ -18,11 +18,11 @@ import (
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // order is a message of a durable script, with its host and the server that it calls.

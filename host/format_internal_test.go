@@ -6,17 +6,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/fleet/hoststores"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
-	"github.com/guesthand/guesthand/host/journal"
 )
 
 // The names and values in these tests are stored. A change that makes them fail needs a new format (docs/reference/compatibility.md).
 
 func TestBucketNamesStay(t *testing.T) {
-	got := strings.Join([]string{fleet.Bucket, journal.BucketName, hoststores.LimitsBucket, schedule.Bucket}, " ")
+	got := strings.Join([]string{membership.Bucket, journal.BucketName, hoststores.LimitsBucket, schedule.Bucket}, " ")
 	if want := "guesthand.hosts guesthand.journals guesthand.limits guesthand.schedules"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // If a handler returns early because the host stops, that does not count as an attempt. Other failures during the

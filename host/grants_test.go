@@ -11,7 +11,7 @@ import (
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/vet"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )

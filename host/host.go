@@ -20,13 +20,14 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/events"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/disk"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
+	"github.com/guesthand/guesthand/host/internal/config/events"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
@@ -45,13 +46,12 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/builtin"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/selfcompile"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tracing"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
-	"github.com/guesthand/guesthand/host/tracing"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // Options configures a Host.
@@ -131,7 +131,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{},
 		Stores: feature.NewBoard(features.Stores()), DeadTurns: dead.NewTurns(h.memory)}}
 	h.status = status.New(h.ops, o.Version)
-	h.ops.JoinFleets(fleet.Options{ID: h.id, Name: h.name, Logger: h.log,
+	h.ops.JoinFleets(membership.Options{ID: h.id, Name: h.name, Logger: h.log,
 		Entry: func() any { return h.Features().Entry(h.status.Entry()) }, Answer: h.answer}, h.sharedChanged)
 	for broker := range h.ops.Peers.Fleets {
 		h.followers[broker] = peers.NewFollower(broker)

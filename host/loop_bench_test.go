@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // BenchmarkBesideALoop measures how an endless loop slows down another handler of the same queue. It reports the

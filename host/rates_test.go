@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 func TestRateSurvivesARestart(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	internal "github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Reload applies the parts of a new configuration that a running host can change. It returns the changed keys:

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 func TestReload(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Resources are what the handlers of a configuration share through their capabilities: its databases. Commands use them

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // suspicious is a queue that returns every message as a suspect. Its broker also counts deliveries that did not run.

@@ -8,7 +8,7 @@ import (
 
 	sdk "github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 func (h *running) hasProblem(kind host.ProblemKind, text string) bool {

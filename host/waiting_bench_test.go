@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // wide is a queue for handlers that wait.

@@ -77,7 +77,7 @@ var shippingCases = []routeCase{
 
 // lettered returns a module whose result is "version " and the letter.
 func lettered(t *testing.T, letter string) string {
-	module := string(readFile(t, current.tree, "host", "plugindir", "testdata", "version.wasm"))
+	module := string(readFile(t, current.tree, "host", "internal", "config", "plugindir", "testdata", "version.wasm"))
 	return strings.Replace(module, "version A", "version "+letter, 1)
 }
 

@@ -18,7 +18,7 @@ import (
 // dependency is one row of docs/reference/dependencies.md.
 type dependency struct {
 	module, reason, licence string
-	users                   []string // folders such as host/engine, or "tests"
+	users                   []string // folders such as host/internal/sandbox/engine, or "tests"
 }
 
 var requirement = regexp.MustCompile(`(?m)^(?:require)?\s+([a-z0-9.-]+\.[a-z]+(?:/\S+)?) v\S+`)

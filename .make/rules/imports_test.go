@@ -82,9 +82,9 @@ func TestImportRule(t *testing.T) {
 		{"host/queue_test.go", module + "/drivers/natsdriver", false},
 		{"host/queue_test.go", nats, false},
 		{"host/queue.go", module + "/cmd/guesthand", false},
-		{policy + "/policy.go", module + "/host/engine", false},
+		{policy + "/policy.go", module + "/host/internal/sandbox/engine", false},
 		{policy + "/policy.go", "github.com/google/uuid", false},
-		{"host/engine/run.go", "github.com/tetratelabs/wazero", true},
+		{"host/internal/sandbox/engine/run.go", "github.com/tetratelabs/wazero", true},
 		{"host/queue.go", module + "/" + commands, false},
 		{commands + "/run.go", module + "/host/admin", true},
 		{commands + "/run.go", mem, true},
@@ -93,24 +93,22 @@ func TestImportRule(t *testing.T) {
 		{"plugins/examples/orders/main.go", "encoding/json", true},
 		{"plugins/examples/orders/main.go", module + "/host", false},
 		{"plugins/examples/examplestest/orders_test.go", module + "/host", true},
-		{"host/queue.go", module + "/host/hosttest", false},
-		{"drivers/natsdriver/main_test.go", module + "/" + barrier, true},
+		{"host/queue.go", module + "/host/internal/base/hosttest", false},
+		{"drivers/natsdriver/main_test.go", module + "/host/loopbacktest", true},
 		{"cmd/guesthand/main.go", module + "/" + barrier, false},
-		{"host/host.go", module + "/host/worker", true},
 		{"host/host.go", module + "/host/admin", false},
 		{"host/internal/store/cas/cas.go", module + "/host/internal/base/clock", true},
 		{"host/internal/store/cas/cas.go", module + "/host/internal/store/fill", true},
 		{"host/internal/store/cas/cas.go", module + "/host/internal/ledger", false},
-		{"host/internal/store/cas/cas.go", module + "/host/engine", false},
-		{"host/engine/internal/cpu/cpu.go", module + "/host/internal/config", false},
+		{"host/internal/store/cas/cas.go", module + "/host/internal/sandbox/engine", false},
+		{"host/internal/sandbox/engine/internal/cpu/cpu.go", module + "/host/internal/config", false},
 		{"host/internal/fleet/api/api.go", module + "/host/internal/features/quota", false},
 		{"host/internal/features/quota/quota_test.go", module + "/host", true},
-		{"host/worker/queue.go", module + "/host", false},
 		{worker + "/attempt.go", module + "/host/internal/pipeline/stage", true},
 		{worker + "/attempt.go", module + "/host/internal/store/cohort", false},
 		{"host/admin/server.go", module + "/host", true},
 		{"host/admin/server.go", module + "/host/config", true},
-		{"host/plugindir/load.go", module + "/host/config", false},
+		{"host/internal/config/plugindir/load.go", module + "/host/config", false},
 	} {
 		rule := importBreaks(tc.file, tc.imp)
 		if (rule == "") != tc.ok {
@@ -143,7 +141,8 @@ func TestHostNamesNoDriver(t *testing.T) {
 		t.Fatalf("found only the drivers %q", names)
 	}
 	// The refusals of components know other platforms' interfaces, which are named after the same servers.
-	allowed := []string{sqlCapability, history, builders, "host/bundle", "host/engine/rewrite/component_refusals.go", "host/engine/rewrite/component_test.go"}
+	allowed := []string{sqlCapability, history, builders, "host/bundle", "host/internal/sandbox/engine/rewrite/component_refusals.go",
+		"host/internal/sandbox/engine/rewrite/component_test.go"}
 	named := regexp.MustCompile(`\b(` + strings.Join(names, "|") + `)\b`)
 	for _, s := range sources(t) {
 		for _, text := range s.strings {
@@ -164,9 +163,10 @@ const (
 )
 
 // workerMayImport has the packages of the host that the worker uses. None of them is a feature: a feature is a stage.
-var workerMayImport = []string{"host/internal/config", "host/engine", "host/events", "host/internal/ledger", "host/limit", "host/logkey", "host/metrics",
-	"host/plugindir", "host/tracing", "host/internal/pipeline/admit", "host/internal/sandbox/capability/builtin", "host/internal/store/health",
-	"host/internal/store/tree", "host/internal/base/runtag", "host/internal/pipeline/stage", policy}
+var workerMayImport = []string{"host/internal/config", "host/internal/sandbox/engine", "host/internal/config/events", "host/internal/ledger",
+	"host/internal/store/limit", "host/internal/store/metrics", "host/internal/config/plugindir", "host/internal/sandbox/tracing",
+	"host/internal/pipeline/admit", "host/internal/sandbox/capability/builtin", "host/internal/store/health", "host/internal/store/tree",
+	"host/internal/pipeline/stage", policy}
 
 // features has the list of the features.
 const features = "host/internal/features"
@@ -236,7 +236,7 @@ func ownBreaks(dir, own string, test bool) string {
 	switch {
 	case own == "drivers/pgdriver/pgcause" && underAny(dir, []string{sqlCapability, history}):
 		return ""
-	case own == barrier && test, own == "drivers/pgdriver/pgtest" && underAny(dir, []string{path.Dir(sqlCapability), history}),
+	case path.Base(own) == path.Base(barrier) && test, own == "drivers/pgdriver/pgtest" && underAny(dir, []string{path.Dir(sqlCapability), history}),
 		own == "drivers/pgdriver/pgtest" && dir == "host/internal/fleet/hoststores": // the inbox and the history are among the stores
 		return ""
 	case under(dir, "abi") && !under(own, "abi"):
@@ -251,7 +251,7 @@ func ownBreaks(dir, own string, test bool) string {
 		return "the worker knows no feature; write one with a stage, and list it in " + features
 	case under(own, commands) && inHost(dir):
 		return "the commands are built on the host, never the other way round"
-	case inHost(dir) && inHost(own) && !test && !strings.HasSuffix(dir, "test") && layerOf(own) > layerOf(dir):
+	case inHost(dir) && inHost(own) && !test && !strings.HasSuffix(dir, "test") && layerOf(dir) >= 0 && layerOf(own) > layerOf(dir):
 		return "the layer " + layers[layerOf(dir)].name + " is below " + layers[layerOf(own)].name
 	case inHost(dir):
 		if underAny(own, []string{"abi", "host"}) || own == "drivers" ||

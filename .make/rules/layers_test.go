@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// layer is a folder of host/internal, with the public packages of host that have the same place.
+// layer is a folder of host/internal, with the packages for other programs that have the same place.
 type layer struct {
 	name   string
 	public []string
@@ -17,15 +17,15 @@ type layer struct {
 // layers has the order from the bottom up. A package imports only its own layer and lower ones. Tests and their helpers, whose names
 // end in test, may import any.
 var layers = []layer{
-	{"base", []string{"hint", "logkey", "perms", "saved"}},
-	{"store", []string{"causes", "fleet", "limit", "metrics", "schedule"}},
-	{"sandbox", []string{"egress", "engine", "journal", "tracing"}},
-	{"ledger", []string{"ledger"}},
-	{"config", []string{"events", "plugindir", "policy", "records"}},
+	{"base", nil},
+	{"store", nil},
+	{"sandbox", nil},
+	{"ledger", nil},
+	{"config", nil},
 	{"pipeline", nil},
 	{"fleet", nil},
 	{"features", nil},
-	{"operations", []string{"config", "worker"}},
+	{"operations", []string{"config"}},
 	{"build", []string{"bundle"}},
 	{"host", []string{"."}},
 	{"admin", []string{"admin"}},
@@ -42,10 +42,10 @@ func layerOf(dir string) int {
 
 // TestImports holds the order, which needs a place for every package.
 func TestEveryPackageHasALayer(t *testing.T) {
+	frozen := frozenPackages(t)
 	for _, s := range sources(t) {
 		dir := path.Dir(s.file)
-		place, isHelper := layerOf(dir), path.Dir(dir) == "host" && strings.HasSuffix(dir, "test")
-		if inHost(dir) && !isHelper && !under(dir, "host/hosttest") && (place < 0 || (under(dir, "host/internal") && place >= folders)) {
+		if place := layerOf(dir); inHost(dir) && !frozen[dir] && (place < 0 || (under(dir, "host/internal") && place >= folders)) {
 			t.Errorf("%s is in no layer; move it into one of the folders that ARCHITECTURE.md lists", s.file)
 		}
 	}

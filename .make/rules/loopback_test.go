@@ -11,12 +11,12 @@ import (
 )
 
 // barrier is the package that keeps tests on loopback.
-const barrier = "host/loopbacktest"
+const barrier = "host/internal/base/loopbacktest"
 
 // The tests of every package that can open a connection put up the barrier.
 func TestTestsAreConfined(t *testing.T) {
 	dirs := append(testsWithNet(t), ".make/peers") // another module
-	if !slices.Contains(dirs, "host/egress") {
+	if !slices.Contains(dirs, "host/internal/sandbox/egress") {
 		t.Fatalf("found only the tests of %q", dirs)
 	}
 	files := treeFiles(t)

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // A wrong selection is refused, because it could mean all dead letters.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // This file has the filters customer and job. A backend may show a filtered answer to that customer, so no route ignores them.

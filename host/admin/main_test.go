@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/admin"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/metrics"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // This file has the lists that grow with the number of handlers. A request without a limit gets a whole list.

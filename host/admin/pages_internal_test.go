@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/metrics"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 )
 
 func TestPagesOfHandlers(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // causes handles GET /v1/causes?queue=Q&job=J&customer=C.

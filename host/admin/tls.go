@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // KeyPair is a certificate and its key in PEM files. It reads the files again when they change, so that a

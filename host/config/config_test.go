@@ -13,8 +13,8 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 const minimal = "[brokers.x]\ndriver = \"memory\"\n[queues.default]\nbroker = \"x\"\n"

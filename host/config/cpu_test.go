@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 func TestCPUOfARun(t *testing.T) {

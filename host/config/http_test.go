@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // certificate is a file with some certificate in it.

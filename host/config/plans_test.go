@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/config"
 	internalconfig "github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 const withPlans = `

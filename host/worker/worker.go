@@ -7,8 +7,10 @@ import (
 	"log/slog"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/events"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/events"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -18,14 +20,12 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/builtin"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tracing"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/health"
-	"github.com/guesthand/guesthand/host/journal"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/metrics"
-	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
-	"github.com/guesthand/guesthand/host/tracing"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 )
 
 // Options is what a Worker needs from its host.

@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/metrics"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 	"github.com/guesthand/guesthand/host/worker"
 )
 

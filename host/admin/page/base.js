@@ -25,7 +25,7 @@ function el(name, attributes, ...children) {
 // plain makes characters visible that would change the direction of the text around them, or that have no picture.
 const plain = (text) => text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, '\u00b7');
 
-// command returns a line to paste into a shell, by the rules of host/hint. words is fixed text, and args may be any text.
+// command returns a line to paste into a shell, by the rules of host/internal/base/hint. words is fixed text, and args may be any text.
 function command(words, ...args) {
   const quote = (text) => {
     if (/^[\w+.,:/@-]+$/.test(text)) return text;

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // wordsOfLimits occur in the errors for limits, but a script may use them in its own errors too.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // BenchmarkAdapters compares a fresh run behind an adapter with a handler of our own that does the same. The two take

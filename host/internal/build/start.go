@@ -13,12 +13,12 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // trial starts a linked module, and decides whether a failed start fails the build. A handler's settings often exist only

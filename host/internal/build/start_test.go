@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // exception is the error of a start that has looked for these missing variables.

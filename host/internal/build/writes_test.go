@@ -15,11 +15,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // written is more than a peer's system takes at once, and less than the handler's does.
@@ -95,7 +95,7 @@ func writers(t *testing.T, test func(t *testing.T, language string, start func(i
 	for language, file := range map[string]string{"javascript": "writes.js", "python": "writes.py", "go": "go/main.go", "component": ""} {
 		t.Run(language, func(t *testing.T) {
 			w := newWorkshop(t)
-			wasm, err := os.ReadFile("../../engine/internal/wasip2/testdata/command.wasm")
+			wasm, err := os.ReadFile("../sandbox/engine/internal/wasip2/testdata/command.wasm")
 			if err != nil {
 				t.Fatal(err)
 			}

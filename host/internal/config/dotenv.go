@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // DotEnv is the name of a file with values for variables that the environment lacks.

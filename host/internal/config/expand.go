@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // maxSecretFile is the largest size of a secret's file, in bytes. Any key or certificate fits.

@@ -13,11 +13,11 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 	kinds "github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
-	"github.com/guesthand/guesthand/host/policy"
 )
 
 // Bounds of a handler's limits, in bytes.

@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
-	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 	"github.com/guesthand/guesthand/host/internal/sandbox/awssign"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // HTTP is a handler's http table: the servers that it may send requests to.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // EnvFile is the environment variable that names the configuration file if no flag does.

@@ -14,8 +14,8 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // This file reads the login of a broker, a database or a feature again while the host runs. All three are a Resource here.

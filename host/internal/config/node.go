@@ -14,7 +14,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // maxFile is the largest size of a configuration file, in bytes.

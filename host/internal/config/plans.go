@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // This file reads [plans.NAME]. within_plan.go reads the settings that a handler brings to its plan.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
 	kinds "github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // Defaults of limits.max_memory and limits.max_timeout.

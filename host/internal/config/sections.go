@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // laterKeys are the keys of handlers that older hosts do not know. They only count if they are set, so that old and new hosts

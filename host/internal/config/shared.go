@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // maxLimits is the most limits of a handler. Each can cost a request to the broker for a message.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // This file has the bounds of a sidecar that hold in every plan. They refuse only new sidecars, and ResolveInPlan does not apply them:

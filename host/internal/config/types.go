@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/policy"
 )
 
 // Config is a checked configuration file. All defaults are set, and all paths are absolute.

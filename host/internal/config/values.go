@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/perms"
+	"github.com/guesthand/guesthand/host/internal/base/perms"
 )
 
 // none switches off an optional limit.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // maxPlanServers is the most servers that a handler of a plan may allow.

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // Row is one run as this host saw it. The worker that notices a stall writes the row of the stalled

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // plainSuccess reports whether the row is an ordinary success. There are many of them and they tell

@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
-	"github.com/guesthand/guesthand/host/journal"
-	"github.com/guesthand/guesthand/host/records"
 )
 
 // Calls gathers the transcripts of a message from all hosts. Only a running host can do that.

@@ -11,13 +11,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/hint"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // cancelLater marks a message that was not found at its broker. The host that has the message, or gets it next,

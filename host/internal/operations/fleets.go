@@ -5,20 +5,20 @@ import (
 	"fmt"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // JoinFleets sets Peers, Lists and Boards, with a fleet for each broker at which queues keep values. f is the same for all, without
 // buckets. changed gets the shared state of each, and is nil for a command.
-func (o *Operations) JoinFleets(f fleet.Options, changed func(broker string, s peers.State)) {
+func (o *Operations) JoinFleets(f membership.Options, changed func(broker string, s peers.State)) {
 	c := o.Config()
-	o.Peers = ask.Peers{Config: o.Config, Fleets: map[string]*fleet.Fleet{}}
+	o.Peers = ask.Peers{Config: o.Config, Fleets: map[string]*membership.Fleet{}}
 	o.Boards = map[string]*sharedlist.List[peers.State]{}
 	o.Lists = sharedlist.Set{Bucket: o.hostsBucket, Data: c.Data, Log: o.Logger()}
 	if changed != nil {
@@ -46,7 +46,7 @@ func (o *Operations) JoinFleets(f fleet.Options, changed func(broker string, s p
 }
 
 func (o *Operations) hostsBucket(broker string, existing bool) cas.ReadBucket {
-	return o.Brokers.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: existing})
+	return o.Brokers.Bucket(broker, drivers.BucketOptions{Name: membership.Bucket, Existing: existing})
 }
 
 // newPulses returns sharedlist.Set.Pulse. The host's own broker is restored only while the host is stopped, so it has none.

@@ -8,13 +8,13 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/fleet/brokers"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -45,11 +45,11 @@ func JoinStores(ctx context.Context, from, to drivers.KeyValue, data []string, l
 			return fmt.Errorf("join the %s: %w", store.Name, err)
 		}
 	}
-	answers, err := fleet.New(fleet.Options{Bucket: m.To(fleet.Bucket), ID: rand.Text(), Logger: log}).Ask(ctx, ask.Question{ReadLists: true})
+	answers, err := membership.New(membership.Options{Bucket: m.To(membership.Bucket), ID: rand.Text(), Logger: log}).Ask(ctx, ask.Question{ReadLists: true})
 	if err != nil {
 		return fmt.Errorf("tell the hosts what is paused and cancelled: %w", err)
 	}
-	if slices.ContainsFunc(answers, func(a fleet.Answer) bool { return a.Value == nil }) { // an older host cannot confirm, but reads by itself
+	if slices.ContainsFunc(answers, func(a membership.Answer) bool { return a.Value == nil }) { // an older host cannot confirm, but reads by itself
 		clock.Sleep(ctx, sharedlist.ReadEvery+sharedlist.StoreTime)
 	}
 	return ctx.Err()

@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features"
@@ -28,9 +28,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Operations works on brokers, the ledger and the features.
@@ -66,7 +66,7 @@ type Operations struct {
 func ForCommand(c *config.Config, b *brokers.Brokers, l *ledger.Ledger) *Operations {
 	o := &Operations{Config: func() *config.Config { return c }, Brokers: b, Ledger: l, Journals: brokers.NewJournals(b, c, b.Options.Logger, nil),
 		Pauses: lazy.UntilSuccess(func() (*worker.Pauses, error) { return worker.OpenPauses(PausesFile(c)) })}
-	o.JoinFleets(fleet.Options{ID: rand.Text(), Name: b.Options.Worker, Logger: b.Options.Logger}, nil)
+	o.JoinFleets(membership.Options{ID: rand.Text(), Name: b.Options.Worker, Logger: b.Options.Logger}, nil)
 	if err := o.OpenFeatures(context.Background(), nil); err != nil {
 		panic(err) // a feature must not fail for a command, so tests find it
 	}

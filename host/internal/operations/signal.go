@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/features/signals"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 )
 
 const (

@@ -18,13 +18,13 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/golang"
 	"github.com/guesthand/guesthand/host/internal/build/javascript"
 	"github.com/guesthand/guesthand/host/internal/build/python"
 	"github.com/guesthand/guesthand/host/internal/build/report"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // languages are the source languages that the command `build` accepts.

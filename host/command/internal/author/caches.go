@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // cacheDir returns the directory in which the engine caches compiled modules, so that the next command starts faster. That

@@ -9,9 +9,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // firstUseTime limits the time that a command spends on replays to find first use.

@@ -18,10 +18,10 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 	scriptwasm "github.com/guesthand/guesthand/host/internal/build/javascript/wasm"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // NewInspect returns the command `inspect`.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // `guesthand test` runs all samples in one module. Like a host, it leaves the default mode to the engine.

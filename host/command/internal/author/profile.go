@@ -15,9 +15,9 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/profiles"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 type profileFlags struct {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/config/records"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // RecordedRun is a line of `guesthand record`.

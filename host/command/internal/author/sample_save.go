@@ -16,13 +16,13 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/web"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 const saveHelp = "\n\nWith --save, a message that succeeds becomes a sample for test: a file in the folder payloads, beside the module,\n" +

@@ -10,9 +10,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 

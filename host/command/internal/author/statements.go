@@ -11,8 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/config/records"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // sqlCapability is the name of the capability whose calls go to a database.

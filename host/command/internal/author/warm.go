@@ -12,9 +12,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/config/records"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 const warmHelp = "\n\nThe last line has what a message costs, cold and warm. --warm stores the samples that succeed in the module, with\n" +

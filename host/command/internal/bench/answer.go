@@ -19,7 +19,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // postHandler is the default handler with --wait. It posts its payload to config.url.

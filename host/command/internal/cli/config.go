@@ -11,8 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	"github.com/guesthand/guesthand/host/perms"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/perms"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // This file has the one rule by which commands find their configuration.

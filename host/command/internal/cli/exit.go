@@ -9,8 +9,8 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/perms"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/base/perms"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 )
 
 // The exit statuses.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/usercache"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // NewCompile returns a hidden command that compiles modules for a host.

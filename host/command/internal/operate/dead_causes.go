@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/operations/service"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // listCauses prints the causes of a queue's dead letters, or those of all queues for "".

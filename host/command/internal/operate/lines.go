@@ -11,8 +11,8 @@ import (
 	"os"
 	"unicode/utf8"
 
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
-	"github.com/guesthand/guesthand/host/saved"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
-	"github.com/guesthand/guesthand/host/saved"
 )
 
 // NewSidecar returns the command `sidecar`.

@@ -15,11 +15,11 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // What stands in place of a package.

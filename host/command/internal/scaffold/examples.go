@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // example is a project that shows more than the default project, the greeter. An example's files are in

@@ -1,6 +1,6 @@
 package scaffold
 
-import "github.com/guesthand/guesthand/host/engine"
+import "github.com/guesthand/guesthand/host/internal/sandbox/engine"
 
 // Language describes a language for `guesthand new`. The project's files are in templates/NAME, and
 // its SDK comes from abi/guest.

@@ -23,8 +23,8 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/author"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 //go:embed all:templates

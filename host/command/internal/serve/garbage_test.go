@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 var garbage []byte

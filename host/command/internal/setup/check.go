@@ -20,15 +20,15 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
+	"github.com/guesthand/guesthand/host/internal/base/perms"
 	"github.com/guesthand/guesthand/host/internal/build/limits"
 	settings "github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/keys"
 	"github.com/guesthand/guesthand/host/internal/fleet/vet"
-	"github.com/guesthand/guesthand/host/perms"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Finding is one line of output.

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/vet"
 	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // additionsHeading introduces the tables that a started program needs, and that the configuration lacks.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // Limit is the largest size of a kind of file.

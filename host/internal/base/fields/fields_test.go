@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/internal/base/fields"
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 )
 
 // The tests of package records cover the formats.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
 )
 
 // First use is worth the author's attention from this time and this share of a run on.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/internal/base/largest"
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }

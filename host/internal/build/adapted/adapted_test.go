@@ -13,8 +13,8 @@ import (
 	"testing/fstest"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 var update = flag.Bool("update", false, "write the tables of docs/reference/packages.md")

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 // section is the custom section that lists a module's Use values as JSON. From it, `inspect` shows what the module's own

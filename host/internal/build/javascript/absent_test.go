@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 const (

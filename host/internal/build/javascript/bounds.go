@@ -17,8 +17,8 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 	"github.com/guesthand/guesthand/host/internal/build"
-	"github.com/guesthand/guesthand/host/saved"
 )
 
 // bounds is a plug-in for esbuild that restricts which files a bundle may contain, because esbuild by itself reads any file

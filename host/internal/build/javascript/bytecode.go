@@ -7,8 +7,8 @@ import (
 	"maps"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/build"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // abi/guest/javascript/engine/bytecode.c reads these sections.

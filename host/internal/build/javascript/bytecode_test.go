@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 const reflective = `class Base { #hidden = 1n << 70n; static of = (é) => é + "世"; get big() { return this.#hidden; } }

@@ -6,11 +6,11 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 	"github.com/guesthand/guesthand/host/internal/build/javascript/analysis"
 	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Language builds handlers in JavaScript and TypeScript.

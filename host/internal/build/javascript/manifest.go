@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // manifest holds the fields of an npm package's package.json that the builder needs.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
 // nearest returns the path of the named file in dir or the closest folder above, or "". Unless root is "", the search ends

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // wasmProject returns a copy of testdata/webassembly with its packages.

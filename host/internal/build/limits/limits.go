@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Starter starts a module once with the given settings.

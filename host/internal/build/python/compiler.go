@@ -17,9 +17,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 	"github.com/guesthand/guesthand/host/internal/build"
-	"github.com/guesthand/guesthand/host/saved"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 const maxCompiled = 64 << 20 // the most bytes of bytecode that one file may compile to

@@ -7,7 +7,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // mayNameDjangoFolders reports whether the project uses Django and seems to have settings for folders of templates or

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
 	"github.com/guesthand/guesthand/host/internal/build"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // distributionNames maps popular modules to their different names on PyPI. A hint must use these names, because the module's

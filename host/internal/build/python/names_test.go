@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // The manual's table is the list of differences. If a change is intended, the flag -update writes the table.

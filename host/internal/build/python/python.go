@@ -11,9 +11,9 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Language builds handlers in Python.

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/report"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // This file turns the result of a dry run into a configuration to start from.

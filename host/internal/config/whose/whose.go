@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
-	"github.com/guesthand/guesthand/host/limit"
 )
 
 // Owners returns the owner of a job's handler, which is zero if the job belongs to no plan. If it is nil, no job has an owner.

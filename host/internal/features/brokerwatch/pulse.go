@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // beater keeps raising the pulse at a broker.
@@ -45,7 +45,7 @@ func (p *beater) look(ctx context.Context, ping func(context.Context) error) err
 		least = firstRest
 	}
 	if !p.Begun() && p.rest == 0 {
-		p.log.Warn("cannot keep a value at the broker, so a restore of it would go unnoticed; allow the bucket "+fleet.Bucket, logkey.Error, err)
+		p.log.Warn("cannot keep a value at the broker, so a restore of it would go unnoticed; allow the bucket "+membership.Bucket, logkey.Error, err)
 	}
 	p.rest = min(max(2*p.rest, least), longestRest)
 	p.next = time.Now().Add(p.rest)

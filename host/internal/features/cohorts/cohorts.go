@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts/cohortstage"
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
@@ -18,7 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // Feature describes the cohorts.
@@ -147,7 +147,7 @@ type entry struct {
 	Tells bool `json:"tells_cohorts"`
 }
 
-func allHostsTell(ctx context.Context, f *fleet.Fleet) (bool, error) {
+func allHostsTell(ctx context.Context, f *membership.Fleet) (bool, error) {
 	entries, err := feature.Entries[entry](ctx, f)
 	return err == nil && !slices.ContainsFunc(entries, func(e entry) bool { return !e.Tells }), err
 }

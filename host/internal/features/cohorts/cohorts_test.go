@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 func TestDeadLettersHoldACohort(t *testing.T) {
@@ -70,7 +70,7 @@ func TestOlderHosts(t *testing.T) {
 		a := s.Start("a")
 		leave := s.Pretend("oldest", `{"worker":"oldest"}`)
 		a.Call("POST /v1/cohorts", `{"queue":"q"}`).Refused(http.StatusUnprocessableEntity, "host oldest runs an older guesthand")
-		s.FailBucket(fleet.Bucket, errDown)
+		s.FailBucket(membership.Bucket, errDown)
 		a.Call("POST /v1/cohorts", `{"queue":"q"}`).Refused(http.StatusBadGateway, errDown.Error())
 		s.Fail(nil)
 		leave()

@@ -7,11 +7,11 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // endedJobs has the jobs of plans whose pauses must not reach the next owner of their names.

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // The pause of a limited token covers what the token reached then, in whichever plan that is now, and what the token has reached since.

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -129,7 +129,7 @@ func TestHostReadsTheListOnlyAfterAChange(t *testing.T) {
 		s.storeList(`{"paused":[{"customer":"acme","at":1}]}`)
 		a := s.Start("a")
 		s.Pass(time.Second)
-		stagetest.OK(t, "storing the list", s.Bucket(fleet.Bucket).Put(t.Context(), []byte("customers"), []byte("{}"), 0))
+		stagetest.OK(t, "storing the list", s.Bucket(membership.Bucket).Put(t.Context(), []byte("customers"), []byte("{}"), 0))
 		s.Pass(11 * time.Second)
 		stagetest.Equal(t, "paused while the version is the same", isPaused(a, "acme"), true)
 		s.storeList("{}")
@@ -184,7 +184,7 @@ func TestNarrowTokenCanResumeButNotPauseInAHalfFullList(t *testing.T) {
 func TestOlderHostPreventsPausesAndErasures(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		a := s.Start("a")
-		older := fleet.New(fleet.Options{Bucket: s.Bucket(fleet.Bucket), ID: "old", Name: "old", Logger: slog.New(slog.DiscardHandler),
+		older := membership.New(membership.Options{Bucket: s.Bucket(membership.Bucket), ID: "old", Name: "old", Logger: slog.New(slog.DiscardHandler),
 			Entry: func() any { return map[string]string{"worker": "old"} }})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -231,7 +231,7 @@ func TestRemovalEndsThePausesOfItsJob(t *testing.T) {
 		}
 		s.Pass(time.Second)
 		s.Fail(func(c featuretest.Call) error {
-			if c.Bucket == fleet.Bucket && c.Key == "board" && c.Writes {
+			if c.Bucket == membership.Bucket && c.Key == "board" && c.Writes {
 				return errBroker
 			}
 			return nil

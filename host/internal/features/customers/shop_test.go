@@ -15,12 +15,12 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 const shopConfig = `
@@ -124,14 +124,14 @@ func (s shop) depth() int {
 // storedList returns the list without its revisions.
 func (s shop) storedList() string {
 	s.T.Helper()
-	text := stagetest.Must(s.Bucket(fleet.Bucket).Get(s.T.Context(), []byte("customers")))(s.T)
+	text := stagetest.Must(s.Bucket(membership.Bucket).Get(s.T.Context(), []byte("customers")))(s.T)
 	return regexp.MustCompile(`,?"revisions":\[.*?]`).ReplaceAllString(string(text), "")
 }
 
 // storeList does what another host does when it changes the list.
 func (s shop) storeList(text string) {
 	s.T.Helper()
-	b := s.Bucket(fleet.Bucket)
+	b := s.Bucket(membership.Bucket)
 	stagetest.OK(s.T, "storing the list", errors.Join(b.Put(s.T.Context(), []byte("customers"), []byte(text), 0),
 		b.Put(s.T.Context(), []byte("customers.version"), []byte(featuretest.Env(text)), 0)))
 }
@@ -139,7 +139,7 @@ func (s shop) storeList(text string) {
 // cutOff makes all calls of a host to the bucket of the hosts fail. The host still runs messages.
 func (s shop) cutOff(host string) {
 	s.Fail(func(c featuretest.Call) error {
-		if c.Host == host && c.Bucket == fleet.Bucket {
+		if c.Host == host && c.Bucket == membership.Bucket {
 			return errBroker
 		}
 		return nil

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
 )
 
@@ -22,7 +22,7 @@ var older = feature.Older{Says: "goes on with the messages of paused and erased 
 	}}
 
 var stores = []feature.Store{{
-	Name: "customers", Manual: "shipping/customers.md", Bucket: fleet.Bucket, Keys: []string{listKind.Key},
+	Name: "customers", Manual: "shipping/customers.md", Bucket: membership.Bucket, Keys: []string{listKind.Key},
 	Bound: "504 KiB, or about 4,000 pauses and erasures", Full: "drops erasures that are over 30 days old, or else refuses",
 	Remedy:  "resume some customers, or wait until erasures are 30 days old",
 	Erasure: feature.Erasing{Says: "the customer's pause ends, and its name stays with the time"},

@@ -13,9 +13,9 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/saved"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
-	"github.com/guesthand/guesthand/host/saved"
 )
 
 // RollbackRequest is the body of a rollback.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
@@ -37,7 +37,7 @@ admin.tokens.ci = { token = "env:CI", roles = ["deploy"] }
 
 // lettered returns a module whose result is "version " and the letter.
 func lettered(t *testing.T, letter string) string {
-	wasm := stagetest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/plugindir/testdata/version.wasm")))(t)
+	wasm := stagetest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/internal/config/plugindir/testdata/version.wasm")))(t)
 	return strings.Replace(string(wasm), "version A", "version "+letter, 1)
 }
 

@@ -17,12 +17,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/logtext"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -30,8 +29,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/followup"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kvstage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // The bounds of a Report.

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 const (
@@ -80,8 +80,8 @@ func newRoster(s *feature.Site, store *pghistory.Store) *roster {
 		case b.NeedsStore():
 			r.unasked = true
 		default:
-			r.brokers = append(r.brokers, shelf{s.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket}),
-				s.Bucket(broker, drivers.BucketOptions{Name: fleet.Bucket, Existing: true})})
+			r.brokers = append(r.brokers, shelf{s.Bucket(broker, drivers.BucketOptions{Name: membership.Bucket}),
+				s.Bucket(broker, drivers.BucketOptions{Name: membership.Bucket, Existing: true})})
 		}
 	}
 	return r

@@ -15,7 +15,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
@@ -25,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // The drivers of a site: for a broker that only one host uses, for a shared one, and for a shared one that keeps no values.
@@ -64,7 +64,7 @@ func (b *flakyBucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 func newSite(t *testing.T, driver, text string) *site {
 	broker := stagetest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
 	t.Cleanup(func() { check(t, broker.Close(context.Background())) })
-	b := stagetest.Must(broker.OpenBucket(t.Context(), drivers.BucketOptions{Name: fleet.Bucket}))(t)
+	b := stagetest.Must(broker.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket}))(t)
 	return &site{T: t, config: stagetest.Must(parse(t, driver, text))(t), bucket: &flakyBucket{Bucket: b.(feature.Bucket)}}
 }
 
@@ -117,7 +117,7 @@ func (s *site) open(name string, host *feature.Host, l *ledger.Ledger) *process 
 	current := func() *config.Config { return s.config }
 	p.part = stagetest.Must(Feature.Open(s.Context(), &feature.Site{Name: name, Config: current, Log: p.log.Logger(), Host: host,
 		Owners: s.owners, Stores: s.stores,
-		Peers:  ask.Peers{Config: current, Fleets: map[string]*fleet.Fleet{"b": nil}},
+		Peers:  ask.Peers{Config: current, Fleets: map[string]*membership.Fleet{"b": nil}},
 		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return s.bucket },
 		Lookup: func() peers.Lookup {
 			return peers.Lookup{Config: current, Ledger: l, Peers: ask.Peers{Config: current}}

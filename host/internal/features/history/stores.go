@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 var stores = []feature.Store{{
@@ -20,7 +20,7 @@ var stores = []feature.Store{{
 	Import:  feature.Importing{Says: "stays in the database"},
 	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "before 0.6.0, keeps its runs to itself"},
 }, {
-	Name: "roster of ledgers", Manual: "operating/history.md", Bucket: fleet.Bucket, Keys: []string{rosterKey},
+	Name: "roster of ledgers", Manual: "operating/history.md", Bucket: membership.Bucket, Keys: []string{rosterKey},
 	Bound: "128 KiB", Full: "its oldest entries become one",
 	Erasure: feature.Erasing{Says: "nothing; it has only hosts and times"},
 	Restore: feature.Restoring{Says: "running hosts write their entries again"},

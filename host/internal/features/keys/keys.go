@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/journalkey"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
@@ -21,10 +22,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/journal"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Feature describes the keys. Its Part.Value is a *Keys.

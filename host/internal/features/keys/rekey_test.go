@@ -11,14 +11,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/features/keys"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
-	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 const rekey = "POST /v1/rekey"
@@ -115,7 +115,7 @@ func TestRekeyLooksAtTheKeysOfAllHosts(t *testing.T) {
 
 func TestRekeyRefusesBesideAnOlderHost(t *testing.T) {
 	run(t, func(t *testing.T, s site) {
-		older := fleet.New(fleet.Options{Bucket: s.Bucket(fleet.Bucket), ID: "old", Name: "old", Logger: slog.New(slog.DiscardHandler),
+		older := membership.New(membership.Options{Bucket: s.Bucket(membership.Bucket), ID: "old", Name: "old", Logger: slog.New(slog.DiscardHandler),
 			Entry: func() any { return map[string]string{"worker": "old"} }})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -176,7 +176,7 @@ func TestRekeyRefusals(t *testing.T) {
 		a.Call(rekey, keys.Request{KeyID: "other"}).Refused(http.StatusConflict,
 			"host a runs with another [store] key than its configuration has now")
 		s.Start("keyless", noStore).Call(rekey, nil).Refused(http.StatusBadRequest, "the host has no key under [store]")
-		for bucket, want := range map[string]string{fleet.Bucket: "list the hosts at broker b",
+		for bucket, want := range map[string]string{membership.Bucket: "list the hosts at broker b",
 			catalog.BucketName: "rewrite the versions at broker b", journal.BucketName: "rewrite the journals at broker b"} {
 			s.failIn(bucket)
 			done, err := featuretest.Of[keys.Keys](a).Rekey(t.Context(), keys.Request{})

@@ -12,8 +12,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // bucketOptions describes the bucket that has an entry for each queue. It is expendable, because a census restores it.

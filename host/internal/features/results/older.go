@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // entry is what a host announces about its results.

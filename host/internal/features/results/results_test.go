@@ -12,8 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -21,6 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -231,7 +231,7 @@ func TestOlderHostsAreKnownWithinTwoSeconds(t *testing.T) {
 		older("after two seconds", true)
 		older("at once again", true)
 		leave()
-		s.FailBucket(fleet.Bucket, errDown)
+		s.FailBucket(membership.Bucket, errDown)
 		s.Pass(2 * time.Second)
 		older("while the store is down", true)
 		stagetest.Equal(t, "the lines about that", strings.Count(a.Log.String(), "could not read the versions of the other hosts"), 1)

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/trees"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -51,7 +51,7 @@ func TestCancellationEndsATreeOnAllHosts(t *testing.T) {
 		stagetest.Equal(t, "a host has warned of delays", strings.Contains(b.Log.String(), "only at their time"), false)
 
 		cancel(a.Client, "m")
-		stagetest.Equal(t, "the list after a repeat", string(stagetest.Must(s.Bucket(fleet.Bucket).Get(t.Context(), []byte(listKey)))(t)),
+		stagetest.Equal(t, "the list after a repeat", string(stagetest.Must(s.Bucket(membership.Bucket).Get(t.Context(), []byte(listKey)))(t)),
 			fmt.Sprintf(`{"trees":[{"tree":%q,"at":%d}],"revisions":[%[2]d]}`, mark, got.CancelledAt.UnixMilli()))
 
 		// A replay must not make the dead letter vanish.
@@ -212,7 +212,7 @@ func TestFullListDropsATreeThatIsOver(t *testing.T) {
 		s.Pass(time.Second)
 		dead, over := cancel(a.Client, "dead").Mark, cancel(a.Client, "over").Mark
 		s.Pass(time.Second)
-		b := s.Bucket(fleet.Bucket)
+		b := s.Bucket(membership.Bucket)
 		stored := func() string { return string(stagetest.Must(b.Get(t.Context(), []byte(listKey)))(t)) }
 		entries, _, _ := strings.Cut(stored(), `],"revisions"`)
 		padding := strings.Repeat("x", sharedlist.MaxBytes-len(entries)-60)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -19,7 +19,7 @@ var older = feature.Older{Says: "goes on with cancelled trees", Lacks: feature.L
 	}}
 
 var stores = []feature.Store{{
-	Name: listKind.Name, Manual: "operating/trees.md", Bucket: fleet.Bucket, Keys: []string{listKind.Key},
+	Name: listKind.Name, Manual: "operating/trees.md", Bucket: membership.Bucket, Keys: []string{listKind.Key},
 	Bound:   "504 KiB, or about 9,000",
 	Full:    "drops the oldest trees that have ended without dead letters, then any over 30 days old, or else refuses",
 	Remedy:  "drop the dead letters of cancelled trees, cancel messages one by one, or pause their job",

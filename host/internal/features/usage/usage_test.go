@@ -14,8 +14,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
@@ -24,7 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -103,7 +103,7 @@ func TestReportNamesWhoCannotWrite(t *testing.T) {
 			stagetest.Equal(t, "the silent hosts for a limited token", report(a.As("TEAM"), "").Silent, []string{api.HiddenReasons})
 			stagetest.Equal(t, "the host's own report", summary(report(b.Client, "customer=acme")),
 				"1s, silent [b (broker b: the broker is away)], cut short []")
-			s.Fail(failing("a", fleet.Bucket))
+			s.Fail(failing("a", membership.Bucket))
 			if got := report(a.Client, "").Silent; len(got) != 1 || !strings.HasPrefix(got[0], "the hosts at broker b: ") {
 				t.Errorf("if the hosts cannot be asked, Silent = %q, want their broker", got)
 			}
@@ -179,7 +179,7 @@ func TestReportNamesTheBrokersThatCannotKeepUsage(t *testing.T) {
 		[]*drivers.Kind{&memdriver.Kind, &bare}))(t)
 	current := func() *config.Config { return c }
 	// The site has no Bucket, because neither broker may be asked for one.
-	site := &feature.Site{Config: current, Peers: ask.Peers{Config: current, Fleets: map[string]*fleet.Fleet{"own": nil, "shared": nil}}}
+	site := &feature.Site{Config: current, Peers: ask.Peers{Config: current, Fleets: map[string]*membership.Fleet{"own": nil, "shared": nil}}}
 	u := stagetest.Must(usage.Feature.Open(t.Context(), site))(t).Value.(*usage.Usage)
 	stagetest.Equal(t, "the brokers without a store", stagetest.Must(u.Report(t.Context(), meter.Query{}))(t).Unshared, []string{"shared"})
 }

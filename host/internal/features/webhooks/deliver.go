@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // deliver sends the message of an event, unless the event has had one.

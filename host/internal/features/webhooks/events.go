@@ -15,13 +15,13 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // This file remembers the ids of events. An id is written only when the broker has confirmed its message, and each doubt counts as "not
@@ -70,7 +70,7 @@ func newEvents(site *feature.Site) *events {
 		records: map[string]feature.Bucket{}, counters: map[string]feature.Bucket{}, warnings: rate.Sometimes{Interval: time.Minute}}
 	for name, b := range site.Config().Brokers {
 		if !b.NeedsStore() {
-			e.records[name], e.counters[name] = site.Bucket(name, Bucket), site.Bucket(name, drivers.BucketOptions{Name: fleet.Bucket})
+			e.records[name], e.counters[name] = site.Bucket(name, Bucket), site.Bucket(name, drivers.BucketOptions{Name: membership.Bucket})
 		}
 	}
 	for _, h := range hooksOf(site.Config()) {

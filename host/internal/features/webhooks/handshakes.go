@@ -6,7 +6,7 @@ import (
 	"net/url"
 
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // This file answers the requests with which providers try an address. None of them becomes a message.

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // refusal is a reason for which a request stores nothing. Anyone may read its text, and the operator also gets the remedy.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // scheme is how a provider signs a request. Except for a token, that is an HMAC of the body with some text around it.

@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 const key = "webhooks"

@@ -12,9 +12,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/health"
-	"github.com/guesthand/guesthand/host/journal"
 )
 
 // Buckets has the key-value buckets of handlers. A handler has one bucket on the broker of [store], or if there is

@@ -7,15 +7,15 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/journalkey"
 	"github.com/guesthand/guesthand/host/internal/pipeline/durable"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/journal"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Journals has the journals of durable handlers, which are stored where the handlers' values are.

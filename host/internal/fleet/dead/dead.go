@@ -11,12 +11,12 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // Site is what this package needs from its caller, which is a running host, or a command while no host runs.

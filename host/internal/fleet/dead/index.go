@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // Index groups the dead letters of a queue by their causes. There may be 100,000 letters, so the index reads each

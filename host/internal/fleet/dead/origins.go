@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // ShownCauses is the most causes that an overview shows. So a replay records the origins of no more causes than that.

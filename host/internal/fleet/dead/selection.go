@@ -8,10 +8,10 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
-	"github.com/guesthand/guesthand/host/journal"
 )
 
 // Selection names dead letters of a queue. It has either Entries or any of the filters. With neither, it selects all.

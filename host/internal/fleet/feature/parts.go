@@ -11,9 +11,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -91,7 +91,7 @@ func (e entry) MarshalJSON() ([]byte, error) {
 
 // Entries returns the fields of T that the other hosts have announced. A host that lacks a feature leaves them zero. The field
 // "worker" has the host's name.
-func Entries[T any](ctx context.Context, f *fleet.Fleet) ([]T, error) {
+func Entries[T any](ctx context.Context, f *membership.Fleet) ([]T, error) {
 	texts, err := f.Entries(ctx)
 	if err != nil {
 		return nil, err

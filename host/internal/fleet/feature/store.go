@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
@@ -87,7 +87,7 @@ func Joining[T any](list sharedlist.Kind[T]) func(context.Context, Move) error {
 		in := func(b cas.ReadBucket) sharedlist.Place {
 			return sharedlist.Keyed{Key: list.Key, Bucket: b, Existing: b}
 		}
-		return list.Import(ctx, in(m.From(fleet.Bucket)), in(m.To(fleet.Bucket)))
+		return list.Import(ctx, in(m.From(membership.Bucket)), in(m.To(membership.Bucket)))
 	}
 }
 

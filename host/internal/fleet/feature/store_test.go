@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 func TestErasureMeansOnlyWhatWasThereAtItsTime(t *testing.T) {
@@ -37,7 +37,7 @@ func TestErasureMeansOnlyWhatWasThereAtItsTime(t *testing.T) {
 
 func TestOnlyAHostThatLacksSomethingInUseIsAProblem(t *testing.T) {
 	s := stagetest.New(t, "", "")
-	b := s.Bucket(fleet.Bucket)
+	b := s.Bucket(membership.Bucket)
 	board := `{"hosts":[{"id":"old"},{"id":"new"},{"id":"damaged"}]}`
 	for key, value := range map[string]string{"board": board, "host.old": `{"worker":"old"}`, "host.new": `{"worker":"new","Knows":true}`,
 		"host.damaged": `{"worker":"damaged","Knows":7}`} {
@@ -47,7 +47,7 @@ func TestOnlyAHostThatLacksSomethingInUseIsAProblem(t *testing.T) {
 	older := feature.Older{Says: "ignores it", Lacks: feature.Lacks(func(e struct{ Knows bool }) bool { return !e.Knows }),
 		InUse: func(context.Context, *feature.Site) bool { return inUse }}
 	site := &feature.Site{Config: s.Host.Config, Declared: []feature.Store{{}, {Older: older}},
-		Peers: ask.Peers{Fleets: map[string]*fleet.Fleet{"b": fleet.New(fleet.Options{Bucket: b})}}}
+		Peers: ask.Peers{Fleets: map[string]*membership.Fleet{"b": membership.New(membership.Options{Bucket: b})}}}
 	stagetest.Equal(t, "Check()", fmt.Sprint(older.Check(t.Context(), site, "b")),
 		"host old runs an older guesthand, which ignores it; upgrade all hosts first")
 	stagetest.Equal(t, "the problems while it is not in use", site.OlderHosts(t.Context()), nil)

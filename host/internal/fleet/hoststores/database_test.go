@@ -7,13 +7,13 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/features/history"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
 )
@@ -36,7 +36,7 @@ func TestEventsForTheStoresInADatabase(t *testing.T) {
 
 	w.h = w.Start("a")
 	beat := func() string {
-		value, _ := w.Bucket(fleet.Bucket).Get(t.Context(), []byte(pulse.Key)) // there is none at first
+		value, _ := w.Bucket(membership.Bucket).Get(t.Context(), []byte(pulse.Key)) // there is none at first
 		return string(value)
 	}
 	w.Until("the first pulse", func() bool { return beat() != "" })

@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/history"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 var update = flag.Bool("update", false, "write the table in docs/reference/stores.md")

@@ -5,17 +5,17 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/journalkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
-	"github.com/guesthand/guesthand/host/journal"
 )
 
 // This file has what a restore, an import and a new key do to the host's own stores.
@@ -23,10 +23,10 @@ import (
 // readLists makes the shared lists write back what they have lost.
 func readLists(ctx context.Context, s *feature.Site, _ pulse.Gap) error { return s.Lists.Refresh(ctx) }
 
-func boardIn(b cas.ReadBucket) sharedlist.Place { return peers.NewPlace(fleet.Options{Bucket: b}) }
+func boardIn(b cas.ReadBucket) sharedlist.Place { return peers.NewPlace(membership.Options{Bucket: b}) }
 
 func joinBoards(ctx context.Context, m feature.Move) error {
-	return peers.Board.Import(ctx, boardIn(m.From(fleet.Bucket)), boardIn(m.To(fleet.Bucket)))
+	return peers.Board.Import(ctx, boardIn(m.From(membership.Bucket)), boardIn(m.To(membership.Bucket)))
 }
 
 // joinPauses shares the pauses that a single host has kept in its file.
@@ -37,7 +37,7 @@ func joinPauses(ctx context.Context, m feature.Move) error {
 			return err
 		}
 		moved := slices.DeleteFunc(worker.OwnPauses(file), func(p worker.Pause) bool { return p.Here }) // those were made in the cluster
-		if err := peers.Board.Add(ctx, boardIn(m.To(fleet.Bucket)), peers.State{Pauses: moved}); err != nil {
+		if err := peers.Board.Add(ctx, boardIn(m.To(membership.Bucket)), peers.State{Pauses: moved}); err != nil {
 			return err
 		}
 	}

@@ -11,8 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
@@ -27,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
@@ -210,7 +210,7 @@ func TestHostThatStartsWithoutTheStoreKeepsThePauses(t *testing.T) {
 		stagetest.OK(t, "pausing", w.h.Pause(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
 		w.h.Put(message("of-eve", "job", "0", 0), drivers.Message{ID: "of-the-job", Job: "effects"})
 		w.h.Stop()
-		w.FailBucket(fleet.Bucket, errors.New("the bucket is away"))
+		w.FailBucket(membership.Bucket, errors.New("the bucket is away"))
 		w.h = w.Start("a")
 		w.Pass(time.Minute)
 		unread := w.h.ProblemsOf(problems.Unread)
@@ -229,7 +229,7 @@ func TestFullListOfPausesShows(t *testing.T) {
 		for i := range 1000 {
 			full.Pauses = append(full.Pauses, worker.Pause{Queue: "q", Job: fmt.Sprint("job", i), Since: time.Now(), Until: time.Now().Add(time.Minute)})
 		}
-		stagetest.OK(t, "Add()", peers.Board.Add(t.Context(), peers.NewPlace(fleet.Options{Bucket: w.Bucket(fleet.Bucket)}), full))
+		stagetest.OK(t, "Add()", peers.Board.Add(t.Context(), peers.NewPlace(membership.Options{Bucket: w.Bucket(membership.Bucket)}), full))
 		err := w.h.Pause(t.Context(), worker.Pause{Queue: "q"})
 		stagetest.Equal(t, "whether another pause is refused", errors.Is(err, drivers.ErrInvalid), true)
 		const labels = `{place="b",store="pauses"}`

@@ -2,14 +2,14 @@
 package hoststores
 
 import (
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
-	"github.com/guesthand/guesthand/host/journal"
 )
 
 const (
@@ -41,21 +41,21 @@ var All = []feature.Store{{
 	Erasure: feature.Erasing{Says: "deleted with their journals", Shared: eachQueue(eraseDead)},
 	Restore: feature.AsInBackup, Import: feature.Importing{Says: "move"}, NewKey: feature.Unencrypted, Older: feature.KnownToAll,
 }, {
-	Name: "hosts", Manual: "operating/several-hosts.md", Bucket: fleet.Bucket, Keys: []string{"host.", "question.", "answer.", pulse.Key},
+	Name: "hosts", Manual: "operating/several-hosts.md", Bucket: membership.Bucket, Keys: []string{"host.", "question.", "answer.", pulse.Key},
 	Bound: "16 MiB for each answer; a minute", Full: "the host counts as silent",
 	Erasure: feature.Erasing{Says: "nothing; an answer is deleted when it is read"},
 	Restore: feature.Restoring{Says: "hosts join again, and notice the restore"},
 	Import:  feature.Importing{Says: "nothing; a single host has none"},
 	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "is silent on questions that it does not know"},
 }, {
-	Name: "pauses", Manual: "operating/pausing-and-cancelling.md", Bucket: fleet.Bucket, Keys: []string{peers.Board.Key}, Files: []string{PausesFile},
+	Name: "pauses", Manual: "operating/pausing-and-cancelling.md", Bucket: membership.Bucket, Keys: []string{peers.Board.Key}, Files: []string{PausesFile},
 	Bound: "1,000", Full: "`pause` fails", Remedy: "resume some queues or jobs",
 	Erasure: feature.Erasing{Says: "those of the customer's handlers end with them"},
 	Restore: writtenBack,
 	Import:  feature.Importing{Says: "then hold for all hosts", Join: joinPauses},
 	NewKey:  feature.Unencrypted, Older: feature.KnownToAll,
 }, {
-	Name: "cancellations", Manual: "operating/pausing-and-cancelling.md", Bucket: fleet.Bucket, Keys: []string{peers.Board.Key},
+	Name: "cancellations", Manual: "operating/pausing-and-cancelling.md", Bucket: membership.Bucket, Keys: []string{peers.Board.Key},
 	Bound: "1,000 messages", Full: "drops a cancellation that is over 30 days old, or else `cancel` fails",
 	Remedy:  "cancel works again when marked messages are delivered, or after 30 days",
 	Erasure: feature.Erasing{Says: "nothing; it has only the ids that were cancelled"},

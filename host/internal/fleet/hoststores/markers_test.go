@@ -12,8 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
-	"github.com/guesthand/guesthand/host/fleet"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
@@ -26,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
@@ -144,7 +144,7 @@ func (w *world) plant() {
 	stagetest.OK(t, "pausing", h.Pause(ctx, worker.Pause{Queue: "q", Job: "paused-job"}))
 	var marked peers.State // the memory broker finds each message, so it never needs a mark
 	stagetest.OK(t, "marking", errors.Join(marked.Cancel("q", worker.Mark{Target: worker.Target{ID: "cancelled-id"}, At: time.Now()}, peers.Terms{}),
-		peers.Board.Add(ctx, peers.NewPlace(fleet.Options{Bucket: w.Bucket(fleet.Bucket)}), marked)))
+		peers.Board.Add(ctx, peers.NewPlace(membership.Options{Bucket: w.Bucket(membership.Bucket)}), marked)))
 	w.Pass(10 * time.Second)
 	h.Call("POST /v1/customers/eve/pause", nil).OK()
 	w.Pass(time.Minute)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Ends wakes the requests that wait for the end of a message. The zero value is ready to use.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/metrics"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 )
 
 // The bounds of what a host announces. If a broker refused the value for its size, the other hosts would forget this one.

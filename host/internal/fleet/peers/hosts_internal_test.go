@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
-	"github.com/guesthand/guesthand/host/metrics"
 )
 
 func report(name, version string) Report {
@@ -109,7 +109,7 @@ func TestFollower(t *testing.T) {
 		s.addWorker()
 		s.others(nil)
 		f = NewFollower("b")
-		lists, place := &sharedlist.Set{Log: s.Worker.Logger}, NewPlace(fleet.Options{Bucket: &shippingtest.Bucket{}})
+		lists, place := &sharedlist.Set{Log: s.Worker.Logger}, NewPlace(membership.Options{Bucket: &shippingtest.Bucket{}})
 		board := sharedlist.Open(lists, sharedlist.Options[State]{Kind: Board, Broker: "b", Changed: func(s State, _ bool) { f.Changed(s) },
 			Place: place})
 		before := State{}

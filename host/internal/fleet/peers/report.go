@@ -4,11 +4,11 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/metrics"
 )
 
 // HostStatus is one line of `guesthand hosts`.
@@ -52,7 +52,7 @@ type Report struct {
 }
 
 // ReportOf reads the answer of a host. If it gave none, the report has what the host last announced.
-func ReportOf(a fleet.Answer) (r Report, err error) {
+func ReportOf(a membership.Answer) (r Report, err error) {
 	if a.Value == nil {
 		err = json.Unmarshal(a.Entry, &r)
 		r.Worker = a.Name

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -53,12 +53,12 @@ var Board = sharedlist.Kind[State]{Name: "pauses and cancellations", Key: "board
 
 // Place is the sharedlist.Place of the State. The hosts read it with the rest of their board.
 type Place struct {
-	Fleet *fleet.Fleet
+	Fleet *membership.Fleet
 	state atomic.Pointer[json.RawMessage]
 }
 
 // NewPlace returns the place with a new fleet.
-func NewPlace(o fleet.Options) *Place {
+func NewPlace(o membership.Options) *Place {
 	p, changed := &Place{}, o.Changed
 	o.Changed = func(state json.RawMessage) error {
 		p.state.Store(&state)
@@ -67,7 +67,7 @@ func NewPlace(o fleet.Options) *Place {
 		}
 		return changed(state)
 	}
-	p.Fleet = fleet.New(o)
+	p.Fleet = membership.New(o)
 	return p
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/features/trees"
@@ -16,7 +17,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // Aspect is a part of what it means to be at rest.

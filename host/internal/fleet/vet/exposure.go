@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/hint"
+	"github.com/guesthand/guesthand/host/internal/base/hint"
+	"github.com/guesthand/guesthand/host/internal/base/perms"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/perms"
 )
 
 // Exposed returns warnings about files that other users could replace. grants names what a handler is allowed.

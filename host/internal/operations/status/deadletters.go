@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // refreshDead updates the indexes for overviews, which also show the errors.

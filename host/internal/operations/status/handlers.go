@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/vet"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // A job is failing if its last failingRuns runs failed, the last of them less than failingFor ago.

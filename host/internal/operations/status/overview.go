@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/operations"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/metrics"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // Overview is what the page shows first. What it says about other hosts is a few seconds old.

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -25,7 +25,7 @@ func TestSurveyOfWrongClocks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := peers.ReportOf(fleet.Answer{Value: text, Asked: now, Received: now})
+		r, err := peers.ReportOf(membership.Answer{Value: text, Asked: now, Received: now})
 		if err != nil {
 			t.Fatal(err)
 		}

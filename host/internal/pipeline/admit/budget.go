@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // budget is the rule for the budgets of processor time among the shared limits. A message takes nothing from a budget before

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 )
 
 // During a rolling restart that removes the setting fair, the hosts that still have it can fill subqueues after the last new host

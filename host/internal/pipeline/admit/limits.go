@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // pool is a throwaway rule: each run needs one of its places.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/guesthand/guesthand/host/policy"
+	"github.com/guesthand/guesthand/host/internal/config/policy"
 )
 
 // turn is the rule for the resources that a run needs on this host: the handler's concurrency and rate, a share of the

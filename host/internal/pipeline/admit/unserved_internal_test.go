@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // idleQueue returns a queue with one slot, whose handler is loaded so long after the first demand.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/pipeline/celeryresults"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // backend stands in for Celery's result backend.

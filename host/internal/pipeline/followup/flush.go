@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/send"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // batchName is the number of characters by which the id of a message names its batch.

@@ -18,11 +18,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Stage returns the feature's stage. countersOf returns where hosts count the follow-up messages of a queue together. If

@@ -19,10 +19,10 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Rows are numbered in the order of their writes, so the oldest come first. owed names the store that is to get a row.

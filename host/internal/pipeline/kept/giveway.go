@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/largest"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 )
 
 // The log has no gaps, so only its first pages can go. With plans, a full bucket takes them apart: it drops the entries of the

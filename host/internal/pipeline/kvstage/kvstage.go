@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/kv"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Stage returns the feature's stage. It must be the last one, because earlier stages can still change the verdict. Every

@@ -7,11 +7,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kvstage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/kv"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 func begin(t *testing.T) (*stagetest.Site, *stagetest.Bucket, *stage.Attempt, kv.Planner) {

@@ -16,9 +16,9 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 const (

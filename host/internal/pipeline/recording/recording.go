@@ -6,11 +6,11 @@ import (
 	"math/rand/v2"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Stage returns the feature's stage. store may be nil if no handler has the setting `record`.

@@ -7,13 +7,13 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/pipeline/recording"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/plugindir"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 func TestWhichRunsAreStored(t *testing.T) {

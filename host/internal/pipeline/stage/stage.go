@@ -13,9 +13,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // Stage has the functions of one feature, in the order in which a message meets them. Each function may be nil. The worker

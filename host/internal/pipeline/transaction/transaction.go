@@ -14,14 +14,14 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
-	"github.com/guesthand/guesthand/host/logkey"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // delivery is a message in flight, from its receipt until its settlement is confirmed or given up. leases.add creates it, and

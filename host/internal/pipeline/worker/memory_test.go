@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // A message counts with its payload and its result until the broker has confirmed its settlement.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
-	"github.com/guesthand/guesthand/host/tracing"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/tracing"
 )
 
 const headerTracestate = "tracestate"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // placeholder is the handler's access key id. AWS repeats it in its error for a URL that the handler has presigned.

@@ -18,7 +18,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/smithy-go/encoding/httpbinding"
 
-	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 const hashHeader = "X-Amz-Content-Sha256"

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 func TestFieldsInEveryFormat(t *testing.T) {

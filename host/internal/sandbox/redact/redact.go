@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // redacted takes the place of a value.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 func TestRedactedBody(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Sample returns a record without what d redacts, and without all else that looks like a secret, apart from the fields in keep.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/fields"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 func answered(name, target, body string) engine.OutsideCall {

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/fields"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // stream is the bodies that a connection has carried in one direction. A value may be split between them.

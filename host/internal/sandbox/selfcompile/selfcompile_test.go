@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 func TestMain(m *testing.M) {

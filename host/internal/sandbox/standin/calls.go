@@ -13,8 +13,8 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // ShownBody is how many bytes of a body a report shows.

@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }

@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Send is a message that a handler sent.

@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 )
 
 // blob is the random name of a JSON text; 0 means none. The text is stored in parts, because brokers limit the size of values.

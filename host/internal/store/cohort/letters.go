@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 )
 
 // Letters are the dead letters of a queue. They tell cohorts when a member is replayed or dropped.

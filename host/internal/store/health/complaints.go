@@ -12,7 +12,7 @@ import (
 	"unicode"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 )
 
 // maxComplaints is how many different complaints of one driver are kept. The oldest one makes room.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/causes"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 // ProblemKind says what is wrong.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // HeaderOverlap marks the message of a schedule with Skip, which sends no other while that one is unfinished. The host

@@ -13,9 +13,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/pulse"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Folder is the folder in the data directory that has the copies.

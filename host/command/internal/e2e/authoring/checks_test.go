@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 const oneQueue = "[admin]\nlisten = 'none'\n[brokers.b]\ndriver = 'embedded'\n[queues.default]\nbroker = 'b'\n" +

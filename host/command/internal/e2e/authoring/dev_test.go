@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // handlerProject makes the project hello, whose build copies the puppet.

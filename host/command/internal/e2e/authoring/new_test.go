@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/command/internal/scaffold"
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // tool finds a compiler: the one in the environment variable, which build.sh also uses, or the first of the

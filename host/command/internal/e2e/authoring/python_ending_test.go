@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // arrivals are the words that a test's servers have received.

@@ -26,7 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/command/internal/operate"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // The drain benchmarks empty a queue of 1 KiB messages with a handler that does nothing. One op is one message.

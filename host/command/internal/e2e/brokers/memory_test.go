@@ -25,8 +25,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 const smallHost = `

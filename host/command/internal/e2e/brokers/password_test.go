@@ -23,7 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // lockedBrokers start a broker with the user app. accept makes it take only one password, and ends all its connections.

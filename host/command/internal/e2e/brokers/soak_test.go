@@ -24,9 +24,9 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/programtest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // soakVariable sets the duration of TestSoak, for example 30m. make soak sets it.
@@ -143,7 +143,7 @@ func soakModules(t *testing.T) map[string][]byte {
 	t.Helper()
 	const dir = "abi/guest/conformance"
 	all := map[string][]byte{"puppet": hosttest.Puppet(t), "effects": hosttest.Effects(t),
-		"hazard":     sitetest.Testdata(t, "host/engine/testdata/hazard.wasm"),
+		"hazard":     sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/hazard.wasm"),
 		"javascript": guest.JavaScript("handler.js", sitetest.Testdata(t, dir+"/javascript/handler.js"))}
 	files, err := filepath.Glob(filepath.Join(hosttest.Root(), filepath.FromSlash(dir), "*.wasm"))
 	if err != nil || len(files) == 0 {

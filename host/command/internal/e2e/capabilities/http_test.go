@@ -18,7 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // web is an HTTPS server for the handlers' requests.
@@ -117,7 +117,7 @@ func TestHTTP(t *testing.T) {
 	hosttest.Install(t, plugins, "ask", hosttest.HTTP(t))
 	s.Puppet("puppet")
 	for job, file := range map[string]string{"busy": "plugins/examples/webhook/webhook.wasm", "wrong": "plugins/examples/webhook/webhook.wasm",
-		"secret": "host/engine/testdata/attribute.wasm"} {
+		"secret": "host/internal/sandbox/engine/testdata/attribute.wasm"} {
 		wasm, err := os.ReadFile(filepath.Join(hosttest.Root(), filepath.FromSlash(file)))
 		if err != nil {
 			t.Fatal(err)
@@ -223,7 +223,7 @@ func TestInspectNeeds(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, "")
 	for name, want := range map[string][]string{"http": {"http"}, "granted": {"http", "kv", "send"}, "effects": {"kv", "send"}, "noop": {}} {
-		file := filepath.Join(hosttest.Root(), "host", "engine", "testdata", name+".wasm")
+		file := filepath.Join(hosttest.Root(), "host", "internal", "sandbox", "engine", "testdata", name+".wasm")
 		if v := sitetest.Lines[sitetest.Inspection](t, s.Must("inspect", file, "--json")); !slices.Equal(v[0].Needs, want) {
 			t.Errorf("%s needs %v", name, v[0].Needs)
 		}

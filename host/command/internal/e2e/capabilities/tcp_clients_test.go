@@ -12,7 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 )
 
 // Unchanged clients of each language use real servers. Their runs can be replayed, and their records have no password.

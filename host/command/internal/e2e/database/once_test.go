@@ -16,7 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 const onceTables = `CREATE TABLE written (what text, token text); CREATE SEQUENCE tries;

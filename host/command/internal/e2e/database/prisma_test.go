@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // Prisma gives Node's results, and a durable run with it writes once through a kill.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 const warmSchema = `CREATE TABLE sales (id text PRIMARY KEY);

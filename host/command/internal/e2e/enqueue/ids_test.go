@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // The job "order" adds a job with an id. That job returns, or catches a refusal, or hangs until its timeout.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // checkLocks shows that the lock of a unique job follows what the host has done with the job, and not what a run believes.

@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // orders returns messages for a job, each with 1 KiB of JSON of which about a third is random.
@@ -33,7 +33,7 @@ func orders(job string, n int) []drivers.Message {
 // ledger drops runs, or stays above its max.
 func BenchmarkKeptDrain(b *testing.B) {
 	const n, ledgerMax = 60_000, 16 << 20
-	talker, err := os.ReadFile(filepath.Join(hosttest.Root(), "host", "engine", "testdata", "talker.wasm"))
+	talker, err := os.ReadFile(filepath.Join(hosttest.Root(), "host", "internal", "sandbox", "engine", "testdata", "talker.wasm"))
 	if err != nil {
 		b.Fatal(err)
 	}

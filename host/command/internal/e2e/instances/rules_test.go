@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // These handlers run their payload as code. The result begins with the number of the instance's messages.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 )
 
 // Hosts with the configuration and the environment of each sample accept one deploy, and all of them serve it, also

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // install imitates pip. metadata is the version, and more lines. module is one in machine code, or "".

@@ -20,7 +20,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host/command/internal/bench"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // benchKeys are the keys of bench --json. Scripts read them, so keys may be added, but not changed.

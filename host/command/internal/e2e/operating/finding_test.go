@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 func TestPeriodsOfCommands(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // The counters match the messages that were sent. Names that producers invent do not become labels.

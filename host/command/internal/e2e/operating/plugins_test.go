@@ -15,9 +15,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 const pluginConfig = `
@@ -231,7 +231,7 @@ func TestReplacedUnderTraffic(t *testing.T) {
 	s.Rename("v.wasm", c)
 	serves(s, "v", digestOf(c))
 	// A version that traps when it starts.
-	s.Rename("v.wasm", sitetest.Testdata(t, "host/plugindir/testdata/start_trap.wasm"))
+	s.Rename("v.wasm", sitetest.Testdata(t, "host/internal/config/plugindir/testdata/start_trap.wasm"))
 	if h := s.Refused("v", "start: trap"); h.Digest != digestOf(c) {
 		t.Errorf("%+v", h)
 	}

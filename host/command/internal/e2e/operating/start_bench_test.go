@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // BenchmarkStart starts a host on the embedded broker, with one compiled Go handler and a waiting message. It

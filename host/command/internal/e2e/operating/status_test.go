@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host"
-	"github.com/guesthand/guesthand/host/causes"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
+	"github.com/guesthand/guesthand/host/internal/config/records"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
 
 const statusConfig = `customer = "header:X-Customer"

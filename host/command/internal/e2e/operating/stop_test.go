@@ -15,7 +15,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // Ctrl-C ends the command while it reads a payload from the terminal.
@@ -115,7 +115,7 @@ func TestSecondSignal(t *testing.T) {
 	})
 	t.Run("while a reload takes its time", func(t *testing.T) {
 		s := sitetest.New(t, sitetest.PlainConfig+"[handlers.slow]\nstart_timeout = \"1s\"\n")
-		slow, err := os.ReadFile(filepath.Join(hosttest.Root(), "host", "engine", "testdata", "init_loop.wasm"))
+		slow, err := os.ReadFile(filepath.Join(hosttest.Root(), "host", "internal", "sandbox", "engine", "testdata", "init_loop.wasm"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestSecondSignal(t *testing.T) {
 func TestStopWhileAModuleStarts(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.PlainConfig+"[handlers.slow]\nstart_timeout = \"10m\"\n")
-	slow, err := os.ReadFile(filepath.Join(hosttest.Root(), "host", "engine", "testdata", "init_loop.wasm"))
+	slow, err := os.ReadFile(filepath.Join(hosttest.Root(), "host", "internal", "sandbox", "engine", "testdata", "init_loop.wasm"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // Each token's value is its name. "queue" and "job" have all roles, within a limit.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 	"github.com/guesthand/guesthand/host/internal/features/drafts"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // TestMain puts this password into this variable.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 const DurableConfig = `

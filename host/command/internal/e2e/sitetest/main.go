@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/cfdriver/cftest"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/command"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
 // BeMain makes the test binary run the command instead of the tests. So tests can start it like a user, and

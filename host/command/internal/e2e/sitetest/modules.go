@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/programtest"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // PostHandler is the module of bench --wait.
@@ -120,7 +120,7 @@ func Testdata(t *testing.T, path string) []byte {
 // Lettered returns a module whose result is "version " and the letter.
 func Lettered(t *testing.T, letter byte) []byte {
 	t.Helper()
-	return bytes.Replace(Testdata(t, "host/plugindir/testdata/version.wasm"), []byte("version A"), []byte{'v', 'e', 'r', 's', 'i', 'o', 'n', ' ', letter}, 1)
+	return bytes.Replace(Testdata(t, "host/internal/config/plugindir/testdata/version.wasm"), []byte("version A"), []byte{'v', 'e', 'r', 's', 'i', 'o', 'n', ' ', letter}, 1)
 }
 
 func (s *Site) Plugin(name string) string { return filepath.Join(s.Dir, "plugins", name) }

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Shell runs commands in the site's directory.

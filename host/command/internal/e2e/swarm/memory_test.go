@@ -9,8 +9,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // memoryBroker is for bubbles. Its calls pass through the link of their process.
@@ -26,7 +26,7 @@ func memoryBroker(t *testing.T) broker {
 		return &kind, ""
 	}
 	backUp := func() func() {
-		b := stagetest.Must(shared.OpenBucket(t.Context(), drivers.BucketOptions{Name: fleet.Bucket, Existing: true}))(t)
+		b := stagetest.Must(shared.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(t)
 		return b.(interface{ BackupBroker() func() }).BackupBroker()
 	}
 	return broker{connect: connect, backUp: backUp}

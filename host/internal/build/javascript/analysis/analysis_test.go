@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/build/javascript"
 	"github.com/guesthand/guesthand/host/internal/build/javascript/analysis"
-	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }

@@ -9,9 +9,9 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
-	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 // asInstance is appended to the path of a .wasm file in an import statement that wants the module's exports and not the

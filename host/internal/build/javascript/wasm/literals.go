@@ -13,8 +13,8 @@ import (
 	"unicode"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/host/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 // This file finds the modules that the code contains as literals, in the forms in which esbuild prints literals.

@@ -23,7 +23,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/host/engine/rewrite"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 // section is the prefix of the names of the custom sections that the runtime reads.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
@@ -19,7 +20,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 const (

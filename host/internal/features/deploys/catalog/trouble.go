@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 )
 
 // repairShown is how long a trouble is reported after its repair, unless the job is deployed again before.

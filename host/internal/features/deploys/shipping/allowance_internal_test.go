@@ -13,7 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
-	"github.com/guesthand/guesthand/host/limit"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 type pausedCustomer struct{ noCustomers }

@@ -10,12 +10,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // counts is what the versions of a job have done. All hosts add to it, so it outlives each of them.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // Draft returns the settings that an upload would have after its deploy. It reads no module, and changes nothing.

@@ -18,24 +18,24 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 const patience = time.Minute
 
 // lettered returns a module whose result is "version " and the letter.
 func lettered(t *testing.T, letter byte) []byte {
-	wasm := stagetest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/plugindir/testdata/version.wasm")))(t)
+	wasm := stagetest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/internal/config/plugindir/testdata/version.wasm")))(t)
 	return bytes.Replace(wasm, []byte("version A"), append([]byte("version "), letter), 1)
 }
 

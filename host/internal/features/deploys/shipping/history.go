@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/store/filebucket"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // history has the records of the jobs that the plug-in directory serves.

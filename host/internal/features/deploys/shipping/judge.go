@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // judge ends canaries. Each host judges a canary by the counts of all hosts. The first one whose change of the record succeeds

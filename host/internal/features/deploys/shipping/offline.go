@@ -5,10 +5,10 @@ import (
 	"log/slog"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // The folders of Dir that commands read too.

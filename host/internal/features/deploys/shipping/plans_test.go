@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 const twoPlans = "[plans.basic]\ntimeout = '10s'\nkv = {}\n[plans.gold]\nmax_handlers = 1\n"
@@ -180,7 +180,7 @@ func TestScopeOfAToken(t *testing.T) {
 	wantError(t, "a second handler", deploy(acme, second), shipping.ErrRefused, "max_handlers")
 	_, charged := a.started.Load("second")
 	stagetest.Equal(t, "whether a handler beyond max_handlers is started", charged, false)
-	third := shipping.Upload{Job: "third", Plan: "basic", Module: bytes.NewReader(stagetest.Must(os.ReadFile("../../../../engine/testdata/init_loop.wasm"))(t)),
+	third := shipping.Upload{Job: "third", Plan: "basic", Module: bytes.NewReader(stagetest.Must(os.ReadFile("../../../sandbox/engine/testdata/init_loop.wasm"))(t)),
 		Sidecar: []byte("start_timeout = '100ms'")}
 	wantError(t, "a start that loops", errorOf(a.Deploy(ctx, third)), shipping.ErrRefused, "start_timeout")
 	_, charged = a.started.Load("third")

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/plugindir"
 )
 
 // records finds the record of a job: in the store's catalog, or else in this host's history.

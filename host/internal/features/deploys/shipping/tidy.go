@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Versions describes the versions of a job. Its fields are those of /v1/handlers/JOB/versions in docs/reference/api.md.

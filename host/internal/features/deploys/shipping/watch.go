@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/guesthand/guesthand/host/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 )
 
 // watcher follows the records, tells the other hosts how far this one has come, and has canaries judged.

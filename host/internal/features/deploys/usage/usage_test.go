@@ -6,10 +6,10 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/journal"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 )
 
 func TestMeter(t *testing.T) {

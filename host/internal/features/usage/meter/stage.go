@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	kinds "github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
-	"github.com/guesthand/guesthand/host/limit"
-	"github.com/guesthand/guesthand/host/metrics"
-	"github.com/guesthand/guesthand/host/plugindir"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
+	"github.com/guesthand/guesthand/host/internal/store/metrics"
 )
 
 // Meter passes the processor time of handlers on to the book, the metrics and the budgets. Its methods may be called concurrently.

@@ -2,8 +2,8 @@ package featuretest
 
 import (
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // Backup copies the messages, dead letters and buckets of the broker "b". Each call of restore puts that copy back under the running
@@ -11,7 +11,7 @@ import (
 // that they log then are expected.
 func (s *Site) Backup() (restore func()) {
 	s.T.Helper()
-	b := stagetest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: fleet.Bucket, Existing: true}))(s.T)
+	b := stagetest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(s.T)
 	s.ExpectError("the broker has lost data", "the store had ")
 	return b.(interface{ BackupBroker() func() }).BackupBroker()
 }

@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/fleet"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // Pretend joins the hosts in a bubble as a host of another version would. It announces entry, which is JSON, and answers no question.
 func (s *Site) Pretend(name, entry string) (leave func()) {
 	s.T.Helper()
-	f := fleet.New(fleet.Options{Bucket: s.Bucket(fleet.Bucket), ID: name, Name: name, Logger: slog.New(slog.DiscardHandler),
+	f := membership.New(membership.Options{Bucket: s.Bucket(membership.Bucket), ID: name, Name: name, Logger: slog.New(slog.DiscardHandler),
 		Entry: func() any { return json.RawMessage(entry) },
 		Answer: func(context.Context, json.RawMessage) (any, error) {
 			return nil, errors.New("this host answers no question")

@@ -12,18 +12,18 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // Peers are the other hosts at all brokers.
 type Peers struct {
 	Config func() *config.Config
-	Fleets map[string]*fleet.Fleet // by broker
+	Fleets map[string]*membership.Fleet // by broker
 }
 
 // Of returns the hosts that share a queue.
-func (p Peers) Of(queue string) *fleet.Fleet { return p.Fleets[p.Config().BucketBroker(queue)] }
+func (p Peers) Of(queue string) *membership.Fleet { return p.Fleets[p.Config().BucketBroker(queue)] }
 
 // Alone reports whether no other host can read the queue.
 func (p Peers) Alone(queue string) bool {
@@ -38,7 +38,7 @@ func (p Peers) Applies(broker, queue string) bool {
 }
 
 // Ask asks all other hosts a Question, or a feature's question. errs has an error for each broker whose hosts could not be asked.
-func (p Peers) Ask(ctx context.Context, q any) (answers []fleet.Answer, errs []error) {
+func (p Peers) Ask(ctx context.Context, q any) (answers []membership.Answer, errs []error) {
 	var asking sync.WaitGroup
 	var mu sync.Mutex
 	if own, ok := q.(Question); ok {
@@ -61,7 +61,7 @@ func (p Peers) Ask(ctx context.Context, q any) (answers []fleet.Answer, errs []e
 	}
 	asking.Wait()
 	// With several brokers, a host may have answered at each of them.
-	byID := map[string]fleet.Answer{}
+	byID := map[string]membership.Answer{}
 	for _, a := range answers {
 		if old, twice := byID[a.ID]; !twice || old.Value == nil {
 			byID[a.ID] = a

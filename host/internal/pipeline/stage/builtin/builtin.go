@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge/mergestage"
@@ -17,9 +18,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/recording"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/transaction"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
-	"github.com/guesthand/guesthand/host/journal"
-	"github.com/guesthand/guesthand/host/records"
 )
 
 // Stores has the places where the stages keep their data. The function that gets a field says what nil means for it.

@@ -19,13 +19,13 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
-	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/sql"
-	"github.com/guesthand/guesthand/host/records"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 const secret = "marker-secret"

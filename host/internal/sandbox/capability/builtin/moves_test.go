@@ -16,10 +16,10 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
-	"github.com/guesthand/guesthand/host/egress"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/sql"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // withoutServer are the capabilities that connect to nothing. All but reverse use the broker, which the drivers' suite covers.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 )
 
@@ -24,7 +24,7 @@ var released = []string{
 // The engine, the records and the worker work on what a capability says about itself. So they import none, have none of
 // its names in a text, and none in a name of their own. Sending is also what hosts do with brokers, so that word is free.
 func TestNobodyNamesACapability(t *testing.T) {
-	texts, names := []string{`capability/(?:[a-z]+)"`, `host/egress`, `\b(?:GET|HEAD|OPTIONS|POST)\b`}, []string{}
+	texts, names := []string{`capability/(?:[a-z]+)"`, `host/internal/sandbox/egress`, `\b(?:GET|HEAD|OPTIONS|POST)\b`}, []string{}
 	for _, k := range builtin.All {
 		if k.Name != "send" {
 			texts = append(texts, `\b`+k.Name+`\b`)
@@ -40,13 +40,13 @@ func TestNobodyNamesACapability(t *testing.T) {
 		}
 	}
 	inText, inName := regexp.MustCompile(strings.Join(texts, "|")), regexp.MustCompile(strings.Join(names, "|"))
-	for _, dir := range []string{"engine", "records", "internal/pipeline/worker"} {
-		files, err := filepath.Glob(filepath.Join(hosttest.Root(), "host", dir, "*.go"))
+	for _, dir := range []string{"sandbox/engine", "config/records", "pipeline/worker"} {
+		files, err := filepath.Glob(filepath.Join(hosttest.Root(), "host", "internal", dir, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: no files, %v", dir, err)
 		}
 		for _, file := range files {
-			place := dir + "/" + filepath.Base(file)
+			place := filepath.Base(dir) + "/" + filepath.Base(file)
 			if strings.HasSuffix(file, "_test.go") || slices.Contains(released, place) {
 				continue
 			}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // A handler that gains a lookup still repeats the journals and records of its earlier version.

@@ -16,11 +16,11 @@ import (
 	guesthand "github.com/guesthand/guesthand/abi/guest/go"
 	"github.com/guesthand/guesthand/abi/guest/go/guesthandtest"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/engine"
-	"github.com/guesthand/guesthand/host/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/programtest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin/testdata/caller"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // These scripts do what caller.Handle does.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // successRules are the part of the suite which says that a success means that the work is done.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi/guest"
-	"github.com/guesthand/guesthand/host/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // A worker instance can use each capability while it starts, in its messages and while it stops, and only with the grant.

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 // Kind describes the capability.

@@ -21,8 +21,8 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
-	"github.com/guesthand/guesthand/host/loopbacktest"
 )
 
 // The tests of this package put pgx in the place of a guest's driver, without WebAssembly between it and the session.

@@ -17,9 +17,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/guesthand/guesthand/host/egress"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
-	"github.com/guesthand/guesthand/host/loopbacktest"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }

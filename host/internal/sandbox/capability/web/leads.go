@@ -1,8 +1,8 @@
 package web
 
 import (
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // leads are the servers to which other servers have redirected a run. A library follows by itself, and its request

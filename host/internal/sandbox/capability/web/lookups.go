@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/dns"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // resolver is a Client that can look up names.

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // Names that begin with a colon are between the guest and the host. No header of a message or a server can have one.

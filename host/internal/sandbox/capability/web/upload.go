@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/egress"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 )
 
 // maxPiece is the most that one http_write takes, in bytes.

@@ -2,7 +2,7 @@
 const { host } = require("../runtime.cjs");
 
 /**
- * These are the types of host/engine/rewrite/lower.go, which explains them.
+ * These are the types of host/internal/sandbox/engine/rewrite/lower.go, which explains them.
  * @typedef {"function" | "table" | "memory" | "global"} Kind
  * @typedef {{module?: string, name: string, kind: Kind, index: number, door: number}} Linked
  * @typedef {{type: string, op?: string, index: number}} Back

@@ -13,9 +13,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
-	"github.com/guesthand/guesthand/host/fleet"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // Host answers the questions for one stand-in. If it returns an error, the host counts as silent.
@@ -38,7 +38,7 @@ func Config() *config.Config {
 // Peers starts the hosts at the broker "b" of c, and returns the means to ask them.
 func Peers(t *testing.T, c *config.Config, hosts map[string]Host) ask.Peers {
 	t.Helper()
-	return ask.Peers{Config: func() *config.Config { return c }, Fleets: map[string]*fleet.Fleet{"b": Fleet(t, Bucket(t), hosts)}}
+	return ask.Peers{Config: func() *config.Config { return c }, Fleets: map[string]*membership.Fleet{"b": Fleet(t, Bucket(t), hosts)}}
 }
 
 // SwapBucket is a bucket with compare-and-swap, as a fleet needs it.
@@ -59,7 +59,7 @@ func Bucket(t *testing.T) SwapBucket {
 			t.Errorf("closing the broker: %v", err)
 		}
 	})
-	bucket, err := broker.OpenBucket(t.Context(), drivers.BucketOptions{Name: fleet.Bucket})
+	bucket, err := broker.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket})
 	if err != nil {
 		t.Fatalf("opening the bucket: %v", err)
 	}
@@ -67,9 +67,9 @@ func Bucket(t *testing.T) SwapBucket {
 }
 
 // Fleet starts the hosts on a bucket, by their names, and returns the fleet of one more host that only asks.
-func Fleet(t *testing.T, bucket SwapBucket, hosts map[string]Host) *fleet.Fleet {
-	join := func(name string, host Host) *fleet.Fleet {
-		return fleet.New(fleet.Options{Bucket: bucket, ID: name, Name: name, Logger: slog.New(slog.DiscardHandler),
+func Fleet(t *testing.T, bucket SwapBucket, hosts map[string]Host) *membership.Fleet {
+	join := func(name string, host Host) *membership.Fleet {
+		return membership.New(membership.Options{Bucket: bucket, ID: name, Name: name, Logger: slog.New(slog.DiscardHandler),
 			Entry:   func() any { return map[string]string{"version": "announced"} },
 			Changed: func(json.RawMessage) error { return nil },
 			Answer: func(_ context.Context, text json.RawMessage) (any, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
@@ -17,7 +18,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/transaction"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
-	"github.com/guesthand/guesthand/host/logkey"
 )
 
 const (

@@ -1,0 +1,219 @@
+// Package budget counts the memory that is reserved for instances, against the limit of the whole process.
+package budget
+
+import (
+	"cmp"
+	"log/slog"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/bytesize"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
+)
+
+const (
+	// MeasureEvery is how long a measurement of the process's memory is valid.
+	MeasureEvery = 20 * time.Millisecond
+	// collectEvery is how often a shortage may force a garbage collection.
+	collectEvery = time.Second
+	// mappingsEach is how many of the process's mappings are counted for an instance. It takes up to four. If they were
+	// all used up, the Go runtime would crash.
+	mappingsEach = 6
+	// mappingsUsed is how many further mappings count as one more instance.
+	mappingsUsed = 4
+)
+
+// Budget keeps the process below its memory limit. It adds up the memory that is reserved for instances and the
+// rest of the process. Measuring alone would notice a shortage too late, because a guest uses its memory
+// only when it writes to it.
+type Budget struct {
+	// Most is the memory for one run, which may exceed the limit if it is the only one.
+	Most uint64
+
+	limit  uint64
+	crowd  uint64 // the most reservations at a time
+	logger *slog.Logger
+
+	mu        sync.Mutex
+	instances uint64    // reserved for instances
+	holders   uint64    // how many have a reservation
+	mappings  int       // that instances take beyond their usual ones
+	images    uint64    // the memory images of all modules, which the system does not count as the process's own
+	lent      uint64    // the part of the limit that a compiler process needs
+	rest      uint64    // used but not reserved at the last measurement
+	measured  time.Time // the zero time: never
+	warned    time.Time
+
+	resident atomic.Uint64 // really used at the last measurement; 0 if the system does not say
+
+	collecting sync.Mutex // guards collected
+	collected  time.Time
+}
+
+// New makes a budget with the given limit. If that is 0, it takes the default of sysmem.Limit.
+func New(limit uint64, logger *slog.Logger) *Budget {
+	safe := sysmem.Limit(0)
+	return &Budget{limit: cmp.Or(limit, safe), Most: max(limit, safe), crowd: max(1, sysmem.Mappings()/mappingsEach),
+		logger: logger}
+}
+
+// Take reserves size bytes for an instance that already holds some. It reports whether they fit below the limit. If no
+// other instance holds memory, Take always succeeds, because waiting would free none.
+func (b *Budget) Take(size, holds uint64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measure(time.Now())
+	if b.instances > holds && b.rest+b.instances+size+b.lent > b.limit || holds == 0 && b.crowded() {
+		return false
+	}
+	b.change(holds, holds+size)
+	return true
+}
+
+// crowded reports whether the process may have no mappings for another instance. The caller holds mu.
+func (b *Budget) crowded() bool {
+	return b.holders > 0 && b.holders+uint64(b.mappings/mappingsUsed) >= b.crowd
+}
+
+// AddMappings counts mappings that an instance takes beyond the usual ones. A negative n gives them back.
+func (b *Budget) AddMappings(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mappings += n
+}
+
+// change replaces a reservation; 0 is none. The caller holds mu.
+func (b *Budget) change(from, to uint64) {
+	b.instances += to - from
+	b.holders += min(1, to) - min(1, from)
+}
+
+// GiveBack ends a reservation.
+func (b *Budget) GiveBack(size uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.change(size, 0)
+}
+
+// Change replaces a reservation by one of another size, even if that exceeds the limit.
+func (b *Budget) Change(from, to uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.change(from, to)
+}
+
+// Lend keeps new reservations out of the memory that another process will take, until the returned function is called. left is
+// how much of the machine's free memory that process leaves. As with the default limit, a quarter stays free.
+func (b *Budget) Lend(left uint64) (end func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measured = time.Time{}
+	b.measure(time.Now())
+	lent := b.limit - min(b.limit, b.rest+b.instances+left/4*3)
+	b.lent += lent
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.lent -= lent
+	}
+}
+
+// Reserved returns the memory that is reserved for instances.
+func (b *Budget) Reserved() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.instances
+}
+
+// measure repeats a measurement that is no longer valid. The caller holds mu.
+func (b *Budget) measure(now time.Time) {
+	if now.Sub(b.measured) > MeasureEvery {
+		b.measured = now
+		own := sysmem.Resident()
+		b.resident.Store(own + b.images)
+		b.rest = max(sysmem.Runtime(), own-min(own, b.instances)) + b.images
+	}
+}
+
+// AddImage counts an image, once for all instances that share it. It warns if the images leave no room for runs.
+func (b *Budget) AddImage(size uint64, job string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images += size
+	b.measured = time.Time{}
+	if b.images+sysmem.Runtime() > b.limit {
+		b.logger.Warn("the host and the memory images of its modules need more than its memory limit, so only one message runs "+
+			"at a time; raise memory", logkey.Job, job, "images", bytesize.Text(b.images), "limit", bytesize.Text(b.limit))
+	}
+}
+
+// GrowImage counts more bytes of an image that was added before.
+func (b *Budget) GrowImage(size uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images += size
+	b.measured = time.Time{}
+}
+
+// RemoveImage undoes AddImage and GrowImage.
+func (b *Budget) RemoveImage(size uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.images -= size
+	b.measured = time.Time{}
+}
+
+// Exceeded reports whether the process really uses more than the limit. All runs ask often, and each would occupy a thread
+// while it waits. So if the budget is busy, the answer is that of the last measurement.
+func (b *Budget) Exceeded(now time.Time) bool {
+	if b.mu.TryLock() {
+		b.measure(now)
+		b.mu.Unlock()
+	}
+	return b.resident.Load() > b.limit
+}
+
+// Share returns the part of the limit that is used or reserved.
+func (b *Budget) Share() float64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measure(time.Now())
+	return float64(b.rest+b.instances) / float64(b.limit)
+}
+
+// Collect gives garbage back to the system, unless it did so a moment ago.
+func (b *Budget) Collect() {
+	b.collecting.Lock()
+	defer b.collecting.Unlock()
+	if time.Since(b.collected) < collectEvery {
+		return
+	}
+	debug.FreeOSMemory()
+	b.collected = time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.measured = time.Time{}
+}
+
+// Warn logs that messages wait, at most once a minute.
+func (b *Budget) Warn() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now := time.Now(); now.Sub(b.warned) > time.Minute {
+		b.warned = now
+		if b.crowded() {
+			b.logger.Warn("the system allows no more instances, messages wait until others have ended; raise vm.max_map_count",
+				"instances", b.holders)
+			return
+		}
+		b.logger.Warn("the host is near its memory limit, messages wait until others have ended", "limit", bytesize.Text(b.limit))
+	}
+}
+
+// Text is the error text of a run for which there was no more memory.
+func (b *Budget) Text() string {
+	return "the host has reached its memory limit of " + bytesize.Text(b.limit)
+}

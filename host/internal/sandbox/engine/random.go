@@ -1,0 +1,176 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/tetratelabs/wazero/api"
+
+	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/draws"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/gorandom"
+)
+
+// All messages that begin with one image share the random numbers that the start has drawn. This file finds those numbers
+// in the memory. It replaces them for each message, or refuses the image.
+
+// drawTracker follows the random numbers of a start whose memory may become an image.
+type drawTracker struct {
+	*draws.Log
+	// controlStart starts the module again with other random numbers, and passes that instance's memory to the function
+	// see. Comparing the two memories shows where the random numbers are kept.
+	controlStart func(log *draws.Log, see func(memory []byte)) error
+	controlLate  bool        // the latest control start has used up Config.StartTimeout
+	cold         *randomness // what was found for the cold image; nil before that, and unless the guest is Go
+}
+
+var errSlowControlStart = errors.New("a start with other random numbers takes longer than start_timeout; raise it")
+
+func newDrawTracker(ctx context.Context, m *Module) *drawTracker {
+	d := &drawTracker{Log: new(draws.Log)}
+	d.controlStart = func(log *draws.Log, see func([]byte)) error {
+		err := controlStart(ctx, m, log, see)
+		d.controlLate = errors.Is(err, errSlowControlStart)
+		return err
+	}
+	return d
+}
+
+// missesImage reports whether a durable handler has no image only because this host was too slow. Other hosts begin the
+// handler's runs from an image, and this host would continue those runs with other random numbers.
+func (d *drawTracker) missesImage(cfg *Config) bool {
+	return d.controlLate && cfg.Durable && cfg.RandomAtStart != nil
+}
+
+// controlStart starts an instance only to pass its memory to the function see. The extra start has no effect outside the
+// host, because a start can reach nothing but the log.
+func controlStart(ctx context.Context, m *Module, log *draws.Log, see func(memory []byte)) error {
+	c := Call{Input: Input{Logger: slog.New(slog.DiscardHandler)}}
+	inst, end := m.supply.startWithoutMessage(ctx, &c, &drawTracker{Log: log})
+	if end.Cause == abi.Timeout {
+		return errSlowControlStart
+	}
+	if inst == nil {
+		return fmt.Errorf("a start with other random numbers has failed: %s", m.scrub.String(end.Text))
+	}
+	defer inst.lifecycle.Close()
+	see(wholeMemory(inst.guest))
+	return nil
+}
+
+func wholeMemory(memory api.Memory) []byte {
+	all, _ := memory.Read(0, memory.Size()) // this range is always valid
+	return all
+}
+
+// goStack returns a function that copies the top of a Go guest's stack. Go's first global is its stack pointer.
+func (p *program) goStack(mod api.Module) func() []byte {
+	const size = 4 << 10
+	return func() []byte {
+		if len(p.code.Globals) == 0 {
+			return nil
+		}
+		memory := wholeMemory(mod.Memory())
+		stack := memory[min(mod.ExportedGlobal(p.code.Globals[0]).Get(), uint64(len(memory))):]
+		return bytes.Clone(stack[:min(size, len(stack))])
+	}
+}
+
+// randomness says which parts of an image must get new random numbers for each message. The runtimes of scripts reseed
+// themselves, so the host only does that for Go.
+type randomness struct {
+	runtime  *gorandom.Generators // the generators of Go's runtime; nil unless the guest is Go
+	packages *gorandom.Renewal    // nil unless the guest's packages also keep random numbers
+	// startedPerMessage is true if earlier releases of guesthand use no image for this module, and start an instance for
+	// each message. A run that such a release has stored can only be repeated in a newly started instance.
+	startedPerMessage bool
+}
+
+// findRandomness examines the memory of a started instance. The error names a value that would be the same in every message.
+func findRandomness(inst *instance, start startReads, memory []byte) (found randomness, err error) {
+	d := start.draws
+	allowed := inst.m.cfg.RandomAtStart
+	defer d.Trim()
+	if d.Overflow {
+		return found, fmt.Errorf("it draws random numbers over %d times while starting; draw them in the handler", len(d.Draws))
+	}
+	// Instances that messages share continue their counters from the image. So even a time, or a number from math/rand,
+	// may become the common prefix of ids that should be unique.
+	unobserved := (start.clock || start.timeOrSeed) && !start.reportsUse
+	if inst.m.kind.SharesMemory && unobserved && !slices.Contains(allowed, draws.Unnamed) {
+		return found, fmt.Errorf("the host cannot see whether its start keeps a time or a random number; "+
+			"if no message makes an id from one, add %q to random_at_start", draws.Unnamed)
+	}
+	mayBeGo := len(d.Draws) > 0 && d.Draws[0].Site == nil && len(d.Draws[0].Bytes) == len(gorandom.Seed{})
+	if mayBeGo {
+		found.runtime, err = gorandom.Find(memory, gorandom.Seed(d.Draws[0].Bytes))
+	}
+	switch {
+	case err != nil && (d.cold != nil || !errors.Is(err, gorandom.ErrNotGo)):
+		return found, err
+	case found.runtime == nil:
+		return randomness{startedPerMessage: len(d.Draws) > 0}, checkNothingShared(start, allowed)
+	case d.cold != nil:
+		found.packages, err = d.cold.packages.After(memory, d.cold.runtime, found.runtime)
+	default:
+		goStart := gorandom.Start{Memory: memory, Runtime: found.runtime, Log: d.Log, Allowed: allowed,
+			Files: inst.files.started.Size() > 0, Again: d.controlStart}
+		found.packages, err = goStart.Renewal()
+		d.cold = &found
+	}
+	found.startedPerMessage = found.packages != nil && found.packages.Needed
+	return found, err
+}
+
+// checkNothingShared is for a guest that the host cannot reseed. It returns an error if the start has read the clock, or
+// has drawn random numbers at a place that Config.RandomAtStart does not allow.
+func checkNothingShared(start startReads, allowed []string) error {
+	var sites []draws.Site
+	for _, d := range start.draws.Draws {
+		sites = append(sites, d.Site)
+	}
+	if err := draws.Refuse(sites, allowed); err != nil {
+		return err
+	}
+	if start.clock { // guests may also make random numbers from the time
+		return errors.New("it reads the clock while starting, and messages would share what it made of that")
+	}
+	return nil
+}
+
+// reseed gives an instance's memory new random numbers.
+func (r *randomness) reseed(memory api.Memory, rec *recording) {
+	if r.runtime != nil {
+		r.runtime.Reseed(memory, rec.random())
+	}
+	if r.packages != nil && rec.reseeded() {
+		r.packages.Apply(wholeMemory(memory), rec.random())
+	}
+}
+
+// plan decides whether the module's new runs are reseeded, which gives them other random numbers than in earlier releases.
+// If the runs need reseeding and cannot get it, plan logs and returns a warning.
+func (r *randomness) plan(m *Module) (reseeds bool, warning string) {
+	if r.runtime != nil && !r.runtime.SeedsSelect() {
+		m.report.warn("this version of Go is unknown to the host, so select makes the same choices in every message; " +
+			"upgrade guesthand, or build the module with an older Go")
+	}
+	reseeds = r.startedPerMessage || r.packages != nil
+	// A host of an earlier release cannot continue the journal of a reseeded run. Such a host also refuses the key
+	// random_at_start. So if the key is set, all hosts have been upgraded.
+	mayMeetReleasedHost := m.cfg.Durable && m.cfg.RandomAtStart == nil
+	if !reseeds || !mayMeetReleasedHost {
+		return reseeds, ""
+	}
+	effect := "a generator from rand.NewPCG repeats its numbers in every message"
+	if r.startedPerMessage {
+		effect = "every message must start an instance"
+	}
+	warning = effect + ", so that older hosts can go on with its durable run; when all hosts are upgraded, set random_at_start = []"
+	m.report.warn(warning)
+	return false, warning
+}

@@ -1,0 +1,33 @@
+package membership
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/guesthand/guesthand/drivers"
+)
+
+// Entries returns what each other running host has last said about itself. Unlike Ask, it waits for no host.
+func (f *Fleet) Entries(ctx context.Context) (entries []json.RawMessage, err error) {
+	if f.o.Existing != nil {
+		return nil, nil
+	}
+	if err := f.Sync(ctx); err != nil {
+		return nil, err
+	}
+	f.mu.Lock()
+	others := f.board.others(f.o.ID)
+	f.mu.Unlock()
+	for _, m := range others {
+		entry, err := f.o.Bucket.Get(ctx, entryKey(m.ID))
+		if errors.Is(err, drivers.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		entries = append(entries, entry)
+	}
+	return entries, nil
+}
