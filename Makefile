@@ -95,7 +95,7 @@ test-flatten: ## fuzz the flattener of components for T=10m
 	go test -run '^$$' -fuzz FuzzFlatten -fuzztime $(or $(T),10m) -fuzzminimizetime 1x ./host/internal/sandbox/engine/rewrite
 
 test-npm: ## install popular packages from npm, and compare their results in a handler with those in Node
-	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp cmd/guesthand/testdata/javascript/npm/package.json "$$dir"; \
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cp host/command/internal/e2e/testdata/javascript/npm/package.json "$$dir"; \
 	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund --loglevel=error; \
 	. .make/moto; GUESTHAND_NPM=$$dir go test -count=1 -timeout 0 -run '^Test(PopularPackages|PlatformInNode|IntlAsInNode)$$' -v $(E2E)/authoring
 

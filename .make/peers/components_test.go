@@ -37,7 +37,7 @@ func buildOrders(t *testing.T, file string) {
 	}
 	target := filepath.Join(cache, "guesthand", "rust", "target")
 	c := rustTool("cargo", "build", "--locked", "--release", "--package", "orders", "--target-dir", target)
-	c.Dir = filepath.Join(hosttest.Root(), "cmd/guesthand/testdata/components/rust")
+	c.Dir = filepath.Join(hosttest.Root(), "host/command/internal/e2e/testdata/components/rust")
 	succeed(t, c)
 	module, err := os.ReadFile(filepath.Join(target, "wasm32-wasip2", "release", "orders.wasm"))
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/hosttest"
 )
 
-// nativeJobs are the functions job of cmd/guesthand/testdata/python/native. A message repeats one count times.
+// nativeJobs are the functions job of host/command/internal/e2e/testdata/python/native. A message repeats one count times.
 var nativeJobs = []struct {
 	name, module string
 	count        int
@@ -46,7 +46,7 @@ func nativeTable(t *testing.T, host *measuredHost, p *page) {
 	config := fmt.Sprintf("admin.listen = 'none'\nbrokers.b.driver = 'embedded'\nqueues.q.broker = 'b'\nlimits.compile_time = '20m'\n"+
 		"databases.main.url = %q\nhandlers.bench = { sql = 'main', start_timeout = '5m' }\n", database.URL)
 	for _, err := range []error{
-		os.CopyFS(dir, os.DirFS(filepath.Join(hosttest.Root(), "cmd/guesthand/testdata/python/native"))),
+		os.CopyFS(dir, os.DirFS(filepath.Join(hosttest.Root(), "host/command/internal/e2e/testdata/python/native"))),
 		os.Symlink(environment, filepath.Join(dir, ".venv")),
 		os.Mkdir(filepath.Join(dir, "plugins"), 0o700),
 		os.WriteFile(filepath.Join(dir, "config.toml"), []byte(config), 0o600),

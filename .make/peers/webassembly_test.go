@@ -22,7 +22,7 @@ var wasmHandlers = []databaseHandler{
 
 const (
 	wasmVariable = "GUESTHAND_TEST_WASM_NPM"
-	wasmProject  = "../../cmd/guesthand/testdata/webassembly"
+	wasmProject  = "../../host/command/internal/e2e/testdata/webassembly"
 )
 
 func buildWithPrisma(t *testing.T, host *measuredHost, handlers []databaseHandler, dir string) {

@@ -64,7 +64,7 @@ func TestKindOfModule(t *testing.T) {
 	for _, tc := range []struct{ dir, handler, want string }{
 		{buildtest.Plant(t, tree{"go.mod": goMod, "main.go": "package main" + handler}), "", "false false true"},
 		{"../testdata/lambdago", "", "true false true"},
-		{"../../../../cmd/guesthand/testdata/moving-go", "", "false true true"},
+		{"../../../command/internal/e2e/testdata/moving-go", "", "false true true"},
 	} {
 		b, _, err := collect(t, tc.dir)
 		if err != nil {

@@ -25,7 +25,7 @@ func wasmProject(t *testing.T) string {
 		t.Skip("needs the packages of .make/libraries wasm")
 	}
 	dir := t.TempDir()
-	err := errors.Join(os.CopyFS(dir, os.DirFS("../../../../cmd/guesthand/testdata/webassembly")),
+	err := errors.Join(os.CopyFS(dir, os.DirFS("../../../command/internal/e2e/testdata/webassembly")),
 		os.Symlink(filepath.Join(installed, "node_modules"), filepath.Join(dir, "node_modules")))
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestWebAssemblyHasTheLimitsOfItsRun(t *testing.T) {
 	w := newWorkshop(t)
 	w.Handler.Timeout = 2 * time.Second
 	w.Handler.Instances = "reuse"
-	m := w.Start("../../../../cmd/guesthand/testdata/webassembly/api.mjs", "")
+	m := w.Start("../../../command/internal/e2e/testdata/webassembly/api.mjs", "")
 	for payload, want := range map[string]abi.Cause{"spin": abi.Timeout, "tooMuch": abi.Memory} {
 		w.Expect(m, message("count"), "success [7,2,2]")
 		w.Expect(m, message("count"), "success [8,3,3]")

@@ -15,7 +15,7 @@ import (
 
 func bulkFile(t *testing.T, name string) string {
 	t.Helper()
-	return string(sitetest.Testdata(t, "cmd/guesthand/testdata/bulk/"+name))
+	return string(sitetest.Testdata(t, "bulk/"+name))
 }
 
 func wantBulkLines(t *testing.T, r engine.Result, file string) {

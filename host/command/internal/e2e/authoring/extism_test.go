@@ -77,7 +77,7 @@ func TestExtismOnTheCommandLine(t *testing.T) {
 	if out := s.Must("inspect", "plugins/letters.wasm"); !strings.Contains(out, "\ndialect    extism\nentry      handle\n") {
 		t.Error(out)
 	}
-	s.Put("two.wasm", sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/extism_two.wasm"))
+	s.Put("two.wasm", sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/extism_two.wasm"))
 	out, _, status := s.Do("inspect", "plugins/two.wasm", "--json")
 	found := sitetest.Lines[sitetest.Inspection](t, out)[0]
 	if status != sitetest.ExitNotFine || found.Entry != "" || !strings.Contains(found.Refused, `function = "first" under [handlers.JOB]`) {
@@ -90,10 +90,10 @@ func TestExtismOnTheCommandLine(t *testing.T) {
 func TestEntryIsExplained(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Embedded+"\n[queues.q]\nbroker = \"b\"\n[handlers.named]\nfunction = \"run_test\"\n")
-	program := sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/program.wasm")
+	program := sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/program.wasm")
 	s.Put("unnamed.wasm", program)
 	s.Put("named.wasm", program)
-	s.Put("tinygo.wasm", sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/refused/extism_program.wasm"))
+	s.Put("tinygo.wasm", sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/refused/extism_program.wasm"))
 	if out := s.Must("inspect", "plugins/unnamed.wasm"); !strings.Contains(out, "\nwarning    messages run the main function only") {
 		t.Error(out)
 	}

@@ -21,7 +21,7 @@ func TestInspectFlattenedFiles(t *testing.T) {
 		{"internal/wasip2/testdata/command.wasm", "wasi:cli/run", []string{"sql", "tcp"}},
 		{"internal/wasip2/testdata/web.wasm", "wasi:http/incoming-handler", []string{"http"}},
 	} {
-		wasm, err := os.ReadFile("../../host/internal/sandbox/engine/" + test.file)
+		wasm, err := os.ReadFile(sitetest.Root + "host/internal/sandbox/engine/" + test.file)
 		if err != nil {
 			t.Fatal(err)
 		}

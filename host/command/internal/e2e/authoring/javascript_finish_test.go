@@ -144,7 +144,7 @@ func TestDecompressionStreamWaitsForItsReader(t *testing.T) {
 
 func TestRecipeForLongIDs(t *testing.T) {
 	t.Parallel()
-	recipe := regexp.MustCompile("(?s)64-bit ids.*?```js\n(.*?)```").FindSubmatch(sitetest.Testdata(t, "docs/languages/javascript.md"))
+	recipe := regexp.MustCompile("(?s)64-bit ids.*?```js\n(.*?)```").FindSubmatch(sitetest.TreeFile(t, "docs/languages/javascript.md"))
 	if recipe == nil {
 		t.Fatal("docs/languages/javascript.md has no recipe for 64-bit ids")
 	}
@@ -179,7 +179,7 @@ http = { allow = [%[1]q], allow_private = ["127.0.0.1"] }
 	if err := os.Symlink(filepath.Join(packages, "node_modules"), filepath.Join(s.Dir, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
-	result(s, t, "exporters.js", string(sitetest.Testdata(t, "cmd/guesthand/testdata/javascript/exporters.js")), "--no-start")
+	result(s, t, "exporters.js", string(sitetest.Testdata(t, "javascript/exporters.js")), "--no-start")
 	for _, word := range []string{"late-error", "late-log", "late-span", "late-upload"} {
 		if _, ok := arrived.Load(word); !ok {
 			t.Errorf("%s has not arrived", word)

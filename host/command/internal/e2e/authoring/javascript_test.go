@@ -30,7 +30,7 @@ func TestWebAPI(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Quiet+"[handlers.script]\nconfig = { color = \"red\" }\n")
 	for file, checks := range map[string]string{"web.js": "45 checks", "intl.js": "40 checks", "buffer.js": "20 checks"} {
-		if got := result(s, t, file, string(sitetest.Testdata(t, "cmd/guesthand/testdata/javascript/"+file))); got != checks {
+		if got := result(s, t, file, string(sitetest.Testdata(t, "javascript/"+file))); got != checks {
 			t.Errorf("%s: %s", file, got)
 		}
 	}
@@ -43,7 +43,7 @@ func TestWebAPI(t *testing.T) {
 func TestPlatform(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Quiet+"[handlers.script]\nstart_timeout = \"2m\"\nconfig = { TZ = \"Europe/Berlin\" }\n")
-	if got := result(s, t, "platform.cjs", string(sitetest.Testdata(t, "cmd/guesthand/testdata/javascript/platform.cjs"))); got != "all right" {
+	if got := result(s, t, "platform.cjs", string(sitetest.Testdata(t, "javascript/platform.cjs"))); got != "all right" {
 		t.Error(got)
 	}
 	got := result(s, t, "unnamed.js", `export default async () => {
@@ -58,7 +58,7 @@ func TestPlatform(t *testing.T) {
 // guesthand.d.ts declares the globals that exist, and no others.
 func TestGlobalsAreDeclared(t *testing.T) {
 	t.Parallel()
-	types := string(sitetest.Testdata(t, "abi/guest/javascript/guesthand.d.ts"))
+	types := string(sitetest.TreeFile(t, "abi/guest/javascript/guesthand.d.ts"))
 	var declared []string
 	for _, m := range regexp.MustCompile(`(?m)^declare (?:class|const|function) (\w+)`).FindAllStringSubmatch(types, -1) {
 		declared = append(declared, m[1])

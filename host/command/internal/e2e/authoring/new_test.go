@@ -113,7 +113,7 @@ func indented(page string) (typed []string) {
 
 func manualPage(t *testing.T, name string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../../" + name)
+	doc, err := os.ReadFile(sitetest.Root + name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -105,7 +105,7 @@ func TestPopularPackages(t *testing.T) {
 		"AWS_ENDPOINT_URL": aws, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b",
 		"AWS_EC2_METADATA_DISABLED": "true", "RESEND_BASE_URL": api.URL, "SENTRY_DSN": "http://key@" + api.Listener.Addr().String() + "/1",
 	})
-	for line := range strings.Lines(string(sitetest.Testdata(t, "cmd/guesthand/testdata/javascript/npm/uses.txt"))) {
+	for line := range strings.Lines(string(sitetest.Testdata(t, "javascript/npm/uses.txt"))) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
@@ -130,7 +130,7 @@ export default async () => JSON.stringify([await (%s), %s]);`, use[1], use[0], a
 
 func TestPlatformInNode(t *testing.T) {
 	n := newNPMSite(t, "", map[string]string{"TZ": "Europe/Berlin"})
-	if got, want := n.results(t, "platform.cjs", string(sitetest.Testdata(t, "cmd/guesthand/testdata/javascript/platform.cjs"))); got != want {
+	if got, want := n.results(t, "platform.cjs", string(sitetest.Testdata(t, "javascript/platform.cjs"))); got != want {
 		t.Errorf("in a handler: %s\nin Node: %s", got, want)
 	}
 }

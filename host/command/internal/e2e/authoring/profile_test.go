@@ -26,7 +26,7 @@ func rowOf(rows []*profiles.Row, name string) profiles.Row {
 // profiled returns a site in which job.wasm is built from a file of testdata/profile.
 func profiled(t *testing.T, file, settings string) (s *sitetest.Site, source string) {
 	s = sitetest.New(t, sitetest.Quiet+"[handlers.job]\nstart_timeout = '2m'\n"+settings)
-	source = string(sitetest.Testdata(t, "cmd/guesthand/testdata/profile/"+file))
+	source = string(sitetest.Testdata(t, "profile/"+file))
 	if file == "main.go" {
 		s.Write("job.wasm", string(sitetest.BuildGuest(t, "profile", "-ldflags=-s -w")))
 	} else {

@@ -44,7 +44,7 @@ func pythonRuns(s *sitetest.Site, t *testing.T, module string, cfg engine.Config
 func TestPythonLibrary(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Quiet)
-	s.Write("h.py", string(sitetest.Testdata(t, "cmd/guesthand/testdata/python/library.py")))
+	s.Write("h.py", string(sitetest.Testdata(t, "python/library.py")))
 	s.Must("build", "h.py", "--no-start")
 	run := pythonRuns(s, t, "h.wasm", engine.Config{Values: map[string]string{"TZ": "Asia/Tokyo"}})
 	for _, tc := range []struct{ expression, outcome, want string }{
@@ -69,7 +69,7 @@ func TestPythonLibrary(t *testing.T) {
 
 // pythonList returns the words of a file in testdata/python, without its comments.
 func pythonList(t *testing.T, name string) (words []string) {
-	for line := range strings.Lines(string(sitetest.Testdata(t, "cmd/guesthand/testdata/python/"+name))) {
+	for line := range strings.Lines(string(sitetest.Testdata(t, "python/"+name))) {
 		line, _, _ = strings.Cut(line, "#")
 		words = append(words, strings.Fields(line)...)
 	}
@@ -86,7 +86,7 @@ func TestPythonRegression(t *testing.T) {
 	if err := os.Symlink(tests, filepath.Join(s.Dir, "packages")); err != nil {
 		t.Fatal(err)
 	}
-	s.Write("h.py", string(sitetest.Testdata(t, "cmd/guesthand/testdata/python/regression.py")))
+	s.Write("h.py", string(sitetest.Testdata(t, "python/regression.py")))
 	s.Must("build", "h.py", "--no-start")
 	run := pythonRuns(s, t, "h.wasm", engine.Config{Memory: 1 << 30})
 	explained := pythonList(t, "regression-failures.txt")

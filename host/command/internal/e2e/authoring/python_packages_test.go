@@ -27,7 +27,7 @@ func TestPopularPythonPackages(t *testing.T) {
 	if installed == "" {
 		t.Skip("needs many packages: make test-pip")
 	}
-	files := txtar.Parse(sitetest.Testdata(t, "cmd/guesthand/testdata/python/uses.txtar")).Files
+	files := txtar.Parse(sitetest.Testdata(t, "python/uses.txtar")).Files
 	services := &mockServices{answers: files}
 	server := httptest.NewServer(services)
 	defer server.Close()
@@ -63,7 +63,7 @@ func TestPillowAndSQLite(t *testing.T) {
 	if err != nil || len(installed) != 1 {
 		t.Fatalf("%s has the package folders %q (%v), want one", env, installed, err)
 	}
-	files := txtar.Parse(sitetest.Testdata(t, "cmd/guesthand/testdata/python/uses.txtar")).Files
+	files := txtar.Parse(sitetest.Testdata(t, "python/uses.txtar")).Files
 	script := files[slices.IndexFunc(files, func(f txtar.File) bool { return f.Name == "pillow-and-sqlite3.py" })]
 	compareWithCPython(t, filepath.Join(env, "bin", "python"), installed[0], string(script.Data), "http://127.0.0.1:1")
 }

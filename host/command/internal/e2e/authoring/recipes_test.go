@@ -37,7 +37,7 @@ var (
 // shows, with a server in this test in place of the servers on the page.
 func TestRecipes(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/handlers/recipes.md")
+	page, err := os.ReadFile(sitetest.Root + "docs/handlers/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ func TestShortcutsAsInNode(t *testing.T) {
 	t.Parallel()
 	sitetest.Provided(t, "GUESTHAND_TEST_TCP_NPM") // so there is Node
 	n := npmSite{dir: sitetest.New(t, sitetest.Quiet+"[handlers.script]\ntimeout = \"5m\"\n").Dir}
-	handler, node := n.results(t, "use.mjs", string(sitetest.Testdata(t, "cmd/guesthand/testdata/javascript/shortcuts.js")))
+	handler, node := n.results(t, "use.mjs", string(sitetest.Testdata(t, "javascript/shortcuts.js")))
 	wantSameLines(t, handler, node)
 }
 

@@ -166,7 +166,7 @@ func TestThousandHeaders(t *testing.T) {
 	sitetest.EachBroker(t, func(t *testing.T, broker string) {
 		s := sitetest.New(t, fmt.Sprintf(faultConfig, broker))
 		s.Puppet("puppet")
-		hosttest.Install(t, filepath.Join(s.Dir, "plugins"), "command", sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/command.wasm"))
+		hosttest.Install(t, filepath.Join(s.Dir, "plugins"), "command", sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/command.wasm"))
 		p := s.Start()
 		header := http.Header{}
 		for i := range 1000 {
@@ -273,8 +273,8 @@ func TestHandlersThatWriteWithoutEnd(t *testing.T) {
 	s := sitetest.New(t, fmt.Sprintf(faultConfig, sitetest.Embedded))
 	s.Puppet("puppet")
 	dir := filepath.Join(s.Dir, "plugins")
-	hosttest.Install(t, dir, "command", sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/command.wasm"))
-	hosttest.Install(t, dir, "hazard", sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/hazard.wasm"))
+	hosttest.Install(t, dir, "command", sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/command.wasm"))
+	hosttest.Install(t, dir, "hazard", sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/hazard.wasm"))
 	p := s.Start()
 	send := func(job, payload string) string {
 		return strings.TrimSpace(s.Must("send", "q", job, "--payload", payload))
@@ -306,7 +306,7 @@ func TestModuleThatNeverStarts(t *testing.T) {
 	s := sitetest.New(t, fmt.Sprintf(faultConfig, sitetest.Embedded))
 	s.ExpectError("plugin refused")
 	s.Puppet("puppet")
-	loop := sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/init_loop.wasm")
+	loop := sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/init_loop.wasm")
 	hosttest.Install(t, filepath.Join(s.Dir, "plugins"), "early", loop)
 	p := s.Start()
 	const why = "start: an instance takes longer than 2s to start (start_timeout)"

@@ -143,15 +143,15 @@ func soakModules(t *testing.T) map[string][]byte {
 	t.Helper()
 	const dir = "abi/guest/conformance"
 	all := map[string][]byte{"puppet": hosttest.Puppet(t), "effects": hosttest.Effects(t),
-		"hazard":     sitetest.Testdata(t, "host/internal/sandbox/engine/testdata/hazard.wasm"),
-		"javascript": guest.JavaScript("handler.js", sitetest.Testdata(t, dir+"/javascript/handler.js"))}
+		"hazard":     sitetest.TreeFile(t, "host/internal/sandbox/engine/testdata/hazard.wasm"),
+		"javascript": guest.JavaScript("handler.js", sitetest.TreeFile(t, dir+"/javascript/handler.js"))}
 	files, err := filepath.Glob(filepath.Join(hosttest.Root(), filepath.FromSlash(dir), "*.wasm"))
 	if err != nil || len(files) == 0 {
 		t.Fatal("no conformance handlers", err)
 	}
 	for _, f := range files {
 		name := strings.TrimSuffix(filepath.Base(f), ".wasm")
-		all[name] = sitetest.Testdata(t, dir+"/"+name+".wasm")
+		all[name] = sitetest.TreeFile(t, dir+"/"+name+".wasm")
 	}
 	for dialect, flags := range map[string][]string{"native": {programtest.Library}, "command": nil} {
 		if all["go-"+dialect], err = programtest.Guest(filepath.Join(hosttest.Root(), dir, "go", dialect), flags...); err != nil {

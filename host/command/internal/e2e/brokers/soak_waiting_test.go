@@ -72,7 +72,7 @@ func TestSoakWaiting(t *testing.T) {
 			defer server.Close()
 			s := &soakSite{name: broker + ", waiting", Site: sitetest.New(t, fmt.Sprintf(soakWaitingConfig,
 				sitetest.EveryBroker[broker].Start(t), server.URL))}
-			hosttest.Install(t, filepath.Join(s.Dir, "plugins"), "post", sitetest.Testdata(t, sitetest.PostHandler))
+			hosttest.Install(t, filepath.Join(s.Dir, "plugins"), "post", sitetest.TreeFile(t, sitetest.PostHandler))
 			s.p = s.Start()
 			want := map[string]int{}
 			for end := time.Now().Add(span); time.Now().Before(end); time.Sleep(300 * time.Millisecond) {

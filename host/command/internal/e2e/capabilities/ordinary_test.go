@@ -46,7 +46,7 @@ func (o ordinary) start(t *testing.T, jobs ...string) {
 			o.Put(job+".wasm", wasm)
 		}
 	} else {
-		o.Write(o.source, string(sitetest.Testdata(t, "cmd/guesthand/testdata/ordinary/"+o.source)))
+		o.Write(o.source, string(sitetest.Testdata(t, "ordinary/"+o.source)))
 		o.BuildFor(o.source, jobs...)
 	}
 	o.Start()

@@ -45,7 +45,7 @@ func rustForWASIP1(t *testing.T) string {
 }
 
 func buildRustFeatures(s *sitetest.Site, rustc string) []byte {
-	source := filepath.Join(hosttest.Root(), "cmd", "guesthand", "testdata", "rust", "features.rs")
+	source := filepath.Join(hosttest.Root(), "host/command/internal/e2e/testdata", "rust", "features.rs")
 	s.Shell(fmt.Sprintf("%s --crate-type cdylib -C opt-level=1 -C strip=symbols -C panic=abort %q -o built.wasm", rustc, source))
 	wasm, err := os.ReadFile(filepath.Join(s.Dir, "built.wasm"))
 	if err != nil {

@@ -176,7 +176,7 @@ func TestSameResults(t *testing.T) {
 	t.Parallel()
 	p := onRedis(t, "1m", true)
 	p.Restless("the last task goes on")
-	want := string(sitetest.Testdata(t, "cmd/guesthand/testdata/celery/flows/results.txt"))
+	want := string(sitetest.Testdata(t, "celery/flows/results.txt"))
 	compare := func(name string, worker *sitetest.Process) {
 		if got := output(t, p.python("produce.py", "alike")); got != want {
 			t.Errorf("the results from %s are\n%s\nwant\n%s\n%s", name, got, want, worker.Tail())

@@ -17,7 +17,7 @@ func TestConnectionsTakeTurns(t *testing.T) {
 	db.Exec("CREATE TABLE t (n int)")
 	s := sitetest.New(t, handlerConfig+fmt.Sprintf("sql = { database = 'main', transaction = true }\n[databases.main]\nurl = %q\n", db.URL))
 	s.Must("migrate")
-	s.Put("program.wasm", sitetest.Testdata(t, "host/internal/sandbox/engine/internal/wasip2/testdata/command.wasm"))
+	s.Put("program.wasm", sitetest.TreeFile(t, "host/internal/sandbox/engine/internal/wasip2/testdata/command.wasm"))
 	s.Start()
 	s.AwaitLoaded("program")
 

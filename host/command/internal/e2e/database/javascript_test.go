@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
-const scriptsWithDatabase = "cmd/guesthand/testdata/database/javascript"
+const scriptsWithDatabase = "database/javascript"
 
 // newScriptSite returns a site with a database, and with the scripts that use it.
 func newScriptSite(t *testing.T, handlers string) (*sitetest.Site, *pgtest.Server) {

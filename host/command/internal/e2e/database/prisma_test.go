@@ -27,7 +27,7 @@ func TestDatabasePrisma(t *testing.T) {
 		}
 	}))
 	t.Cleanup(web.Close)
-	schema := string(sitetest.Testdata(t, "cmd/guesthand/testdata/webassembly/schema.sql"))
+	schema := string(sitetest.Testdata(t, "webassembly/schema.sql"))
 	s, server := sitetest.NewDatabaseSite(t, schema, `
 [queues.short]
 broker = "b"

@@ -84,7 +84,7 @@ func storedSamples(t *testing.T, wasm []byte) string {
 func TestWarmJavaScript(t *testing.T) {
 	t.Parallel()
 	s, _, _ := warmSite(t, func(s *sitetest.Site) {
-		s.Write("price.js", string(sitetest.Testdata(t, "cmd/guesthand/testdata/warm/price.js")))
+		s.Write("price.js", string(sitetest.Testdata(t, "warm/price.js")))
 		s.Shell(`ln -s "$LIBRARIES" node_modules; guesthand build price.js -o author.wasm`, "LIBRARIES="+npmLibraries(t))
 	})
 	s.Says("inspect author.wasm", 0, "ms warm; the module has a warm image from 2 samples")
@@ -100,7 +100,7 @@ func TestWarmJavaScript(t *testing.T) {
 func TestWarmPython(t *testing.T) {
 	t.Parallel()
 	s, host, server := warmSite(t, func(s *sitetest.Site) {
-		s.Write("price.py", string(sitetest.Testdata(t, "cmd/guesthand/testdata/warm/price.py")))
+		s.Write("price.py", string(sitetest.Testdata(t, "warm/price.py")))
 		s.Shell("guesthand build price.py -o author.wasm", "PYTHONPATH="+pythonLibraries(t))
 	})
 	server.Exec("CREATE EXTENSION hstore")
@@ -118,7 +118,7 @@ func TestWarmSessionSettings(t *testing.T) {
 			job, strings.HasSuffix(job, "once"))
 	}
 	s, server := sitetest.NewDatabaseSite(t, "SELECT", handlers)
-	s.Write("settings.py", string(sitetest.Testdata(t, "cmd/guesthand/testdata/warm/settings.py")))
+	s.Write("settings.py", string(sitetest.Testdata(t, "warm/settings.py")))
 	s.Shell("mkdir payloads; guesthand build settings.py -o author.wasm", "PYTHONPATH="+pythonLibraries(t))
 	install := func(jobs []string) {
 		wasm, err := os.ReadFile(filepath.Join(s.Dir, "author.wasm"))

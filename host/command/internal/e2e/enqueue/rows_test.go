@@ -190,7 +190,7 @@ func newProject(t *testing.T, file string) *sitetest.Site {
 	}
 	s := sitetest.New(t, "")
 	if file != "" {
-		s.Write(file, string(sitetest.Testdata(t, "cmd/guesthand/testdata/enqueue/"+file)))
+		s.Write(file, string(sitetest.Testdata(t, "enqueue/"+file)))
 	}
 	return s
 }

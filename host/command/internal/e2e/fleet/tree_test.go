@@ -34,7 +34,7 @@ timeout = "5m"
 func pipelineSite(t *testing.T, config string, handlers ...string) *sitetest.Site {
 	s := sitetest.New(t, config)
 	s.Write(".env", "EMBED=embed-token")
-	module := guest.JavaScript("pipeline.js", sitetest.Testdata(t, "cmd/guesthand/testdata/trees/pipeline.js"))
+	module := guest.JavaScript("pipeline.js", sitetest.Testdata(t, "trees/pipeline.js"))
 	for _, job := range handlers {
 		s.Put(job+".wasm", module)
 	}

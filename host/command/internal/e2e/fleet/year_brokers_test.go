@@ -138,7 +138,7 @@ func yearPostgres(t *testing.T) *yearBroker {
 
 // run runs a block of commands in a section of the manual, and reports whether the hosts have kept running.
 func (b *yearBroker) run(y *year, heading, name string) (sameHosts bool) {
-	_, section, _ := strings.Cut(string(sitetest.Testdata(y.t, "docs/operating/backups.md")), "\n"+heading+"\n")
+	_, section, _ := strings.Cut(string(sitetest.TreeFile(y.t, "docs/operating/backups.md")), "\n"+heading+"\n")
 	block := regexp.MustCompile("(?s)```sh\n# " + name + "\n(.*?)```").FindStringSubmatch(section)
 	if block == nil {
 		y.t.Fatalf("the manual has no %s under %s", name, heading)

@@ -125,7 +125,7 @@ func buildApplication(t *testing.T, s *sitetest.Site, source string) []byte {
 		if err := os.Symlink(packages, filepath.Join(s.Dir, "node_modules")); err != nil {
 			t.Fatal(err)
 		}
-		s.Write(source, string(sitetest.Testdata(t, "cmd/guesthand/testdata/worker/"+source)))
+		s.Write(source, string(sitetest.Testdata(t, "worker/"+source)))
 		s.Must("build", source, "-o", s.Plugin("app.wasm"))
 	}
 	wasm, err := os.ReadFile(s.Plugin("app.wasm"))

@@ -37,7 +37,7 @@ func TestSameAsBullMQ(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"shop.mjs", "producer.mjs"} {
-		s.Write(name, string(sitetest.Testdata(t, "cmd/guesthand/testdata/bullmq/"+name)))
+		s.Write(name, string(sitetest.Testdata(t, "bullmq/"+name)))
 	}
 	node := exec.CommandContext(t.Context(), "node", filepath.Join(s.Dir, "producer.mjs"), shopJobs)
 	node.Env = append(os.Environ(), "REDIS_URL="+redistest.Start(t).URL)

@@ -253,7 +253,7 @@ func (h *containerHost) expectStatus(path string, want int) {
 }
 
 func packaging(t *testing.T, file string) string {
-	return string(sitetest.Testdata(t, ".packaging/"+file))
+	return string(sitetest.TreeFile(t, ".packaging/"+file))
 }
 
 // findAll returns the first group of each match in a sample. It fails the test if nothing matches.

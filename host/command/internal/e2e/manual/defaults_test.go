@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/config"
 )
 
@@ -19,7 +20,7 @@ var update = flag.Bool("update", false, "write the table of defaults in docs/ref
 
 // The table of defaults has what the schema tells editors. TestReferenceDefaults compares config.toml with the code.
 func TestTableOfDefaults(t *testing.T) {
-	const page = "../../docs/reference/limits.md"
+	const page = sitetest.Root + "docs/reference/limits.md"
 	schema, err := config.Schema(cli.StandardKinds)
 	var root schemaNode
 	if err == nil {

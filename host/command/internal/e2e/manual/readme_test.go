@@ -26,7 +26,7 @@ import (
 
 // The table in docs/reference/brokers.md agrees with the capabilities that the drivers state.
 func TestManualShowsCaps(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/brokers.md")
+	page, err := os.ReadFile(sitetest.Root + "docs/reference/brokers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,11 +90,11 @@ func sessionText(s string) string {
 
 // The commands of the README's console session print the output that the README shows.
 func TestReadmeSession(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
+	readme, err := os.ReadFile(sitetest.Root + "README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, err := os.ReadFile("../../config.toml")
+	config, err := os.ReadFile(sitetest.Root + "config.toml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestMakeRunWantsItsAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	script, err := os.ReadFile("../../.make/run")
+	script, err := os.ReadFile(sitetest.Root + ".make/run")
 	if err != nil {
 		t.Fatal(err)
 	}

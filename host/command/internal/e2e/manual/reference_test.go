@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/embeddeddriver"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
 )
@@ -24,7 +25,7 @@ var (
 // reference parses the repository's config.toml, after change has edited its text.
 func reference(t *testing.T, change func(string) string) *config.Config {
 	t.Helper()
-	file := filepath.Join("..", "..", "config.toml")
+	file := sitetest.Root + "config.toml"
 	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +115,7 @@ var knownKeys = regexp.MustCompile(`zzz.*known here: (.*)`)
 
 // config.toml lists every key in its table: as a setting, as a default, or as an example.
 func TestReferenceComplete(t *testing.T) {
-	data, err := os.ReadFile(filepath.Join("..", "..", "config.toml"))
+	data, err := os.ReadFile(sitetest.Root + "config.toml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 )
 
 // The programs in the archive and in the Debian package start, find a valid configuration, and have the manual and the licences.
@@ -36,7 +38,7 @@ func TestRelease(t *testing.T) {
 		}
 		return string(out)
 	}
-	script, err := filepath.Abs("../../.make/release")
+	script, err := filepath.Abs(sitetest.Root + ".make/release")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -104,7 +104,7 @@ func TestEditorsFindTheSchemas(t *testing.T) {
 		t.Error("new has written another schema than the command schema prints")
 	}
 	valid = validator(t, schema)
-	if err := valid(readFile(t, "../../plugins/examples/customers/acme/handler.toml")); err != nil {
+	if err := valid(readFile(t, sitetest.Root+"plugins/examples/customers/acme/handler.toml")); err != nil {
 		t.Error(err)
 	}
 	for _, text := range []string{"timeot = 1", "durable = true"} {
@@ -124,9 +124,9 @@ func TestSchemaAcceptsSamples(t *testing.T) {
 		t.Fatal(err)
 	}
 	valid := validator(t, string(schema))
-	samples := map[string]string{"all of config.toml": uncomment(defaultLine, exampleLine)(readFile(t, "../../config.toml"))}
+	samples := map[string]string{"all of config.toml": uncomment(defaultLine, exampleLine)(readFile(t, sitetest.Root+"config.toml"))}
 	for _, pattern := range []string{"config.toml", ".packaging/*.toml", "plugins/examples/*/config.toml", "README.md", "docs/*.md", "docs/*/*.md"} {
-		files, _ := filepath.Glob("../../" + pattern) // the patterns are valid
+		files, _ := filepath.Glob(sitetest.Root + pattern) // the patterns are valid
 		for _, file := range files {
 			text := readFile(t, file)
 			if filepath.Ext(file) == ".toml" {
@@ -187,7 +187,7 @@ func TestSchemaAgreesWithHost(t *testing.T) {
 	}
 	var described map[string]string
 	if err == nil {
-		_, err = toml.DecodeFile("../../host/internal/config/descriptions.toml", &described)
+		_, err = toml.DecodeFile(sitetest.Root+"host/internal/config/descriptions.toml", &described)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -187,16 +187,16 @@ func (r *reader) stopAll() {
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	r := newReader(t)
-	r.follow(readFile(t, "../../docs/tutorial.md"))
+	r.follow(readFile(t, sitetest.Root+"docs/tutorial.md"))
 	if len(r.running) != 3 {
 		t.Fatalf("%d programs are running, want Redis and two hosts", len(r.running))
 	}
-	r.follow(section(t, "../../docs/sending/webhooks.md", "Another provider"))
-	r.follow(section(t, "../../docs/shipping/deploys.md", "Trying a fix on dead letters"))
+	r.follow(section(t, sitetest.Root+"docs/sending/webhooks.md", "Another provider"))
+	r.follow(section(t, sitetest.Root+"docs/shipping/deploys.md", "Trying a fix on dead letters"))
 	if err := r.canary.Wait(); err != nil {
 		t.Fatalf("the deploy of the fix ends with %v:\n%s", err, readFile(t, r.dir, "canary.log"))
 	}
-	r.follow(readFile(t, "../../docs/shipping/ci.md"))
+	r.follow(readFile(t, sitetest.Root+"docs/shipping/ci.md"))
 	const token = "the-token-of-the-pipeline-0123456789"
 	r.typeIn("echo CI_TOKEN="+token+" >> .env && guesthand reload", "")
 	// The runner's checkout has no .env. Its version returns what the samples expect.

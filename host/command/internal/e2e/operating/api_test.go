@@ -41,7 +41,7 @@ var (
 
 func documentedRoutes(t *testing.T) (all []documented) {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/reference/api.md")
+	b, err := os.ReadFile(sitetest.Root + "docs/reference/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func parseExample(t *testing.T, block string) apiExample {
 
 // docs/reference/api.md has all routes, and no others.
 func TestAPIPageHasEveryRoute(t *testing.T) {
-	code, err := os.ReadFile("../../host/admin/routes.go")
+	code, err := os.ReadFile(sitetest.Root + "host/admin/routes.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -147,7 +147,7 @@ concurrency = 4
 config = { url = %q }
 http = { allow = [%[1]q], allow_private = ["127.0.0.1/32"] }
 `, web.URL))
-	s.Write("mine.wasm", string(sitetest.Testdata(t, sitetest.PostHandler)))
+	s.Write("mine.wasm", string(sitetest.TreeFile(t, sitetest.PostHandler)))
 	return s
 }
 

@@ -68,7 +68,7 @@ func newLogsSite(t *testing.T, broker string) logsSite {
 
 // install builds a file of testdata/logs for the jobs, and returns its source.
 func (s logsSite) install(t *testing.T, file string, jobs ...string) string {
-	source := string(sitetest.Testdata(t, "cmd/guesthand/testdata/logs/"+file))
+	source := string(sitetest.Testdata(t, "logs/"+file))
 	if file == "go/main.go" {
 		s.Put(jobs[0]+".wasm", sitetest.BuildGuest(t, "logs/go"))
 	} else {

@@ -231,7 +231,7 @@ func TestReplacedUnderTraffic(t *testing.T) {
 	s.Rename("v.wasm", c)
 	serves(s, "v", digestOf(c))
 	// A version that traps when it starts.
-	s.Rename("v.wasm", sitetest.Testdata(t, "host/internal/config/plugindir/testdata/start_trap.wasm"))
+	s.Rename("v.wasm", sitetest.TreeFile(t, "host/internal/config/plugindir/testdata/start_trap.wasm"))
 	if h := s.Refused("v", "start: trap"); h.Digest != digestOf(c) {
 		t.Errorf("%+v", h)
 	}

@@ -56,7 +56,7 @@ func build(t *testing.T, s *sitetest.Site, language string) {
 		if err := os.Symlink(packages, filepath.Join(s.Dir, "node_modules")); err != nil {
 			t.Fatal(err)
 		}
-		s.Write("ids.js", string(sitetest.Testdata(t, "cmd/guesthand/testdata/random/javascript/ids.js")))
+		s.Write("ids.js", string(sitetest.Testdata(t, "random/javascript/ids.js")))
 		s.Must("build", "ids.js", "-o", s.Plugin("ids.wasm"), "--no-start")
 	}
 }

@@ -133,7 +133,7 @@ func buildWithSDK(t *testing.T, s *sitetest.Site, file string) (cold, warm []byt
 		}
 		return wasm
 	}
-	s.Write(file, string(sitetest.Testdata(t, "cmd/guesthand/testdata/random/sdks/"+file)))
+	s.Write(file, string(sitetest.Testdata(t, "random/sdks/"+file)))
 	s.Must("build", file, "-o", "warm.wasm", "--no-start")
 	cold = module()
 	for _, payload := range []string{"tea", "cake"} {

@@ -44,7 +44,7 @@ func TestClientsOfABackend(t *testing.T) {
 	s := sitetest.New(t, fmt.Sprintf(backendConfig, address))
 	s.ExpectError("plugin refused")
 	s.Write(".env", "PRODUCT=product\nSTORE_KEY="+strings.Repeat("k", 32))
-	s.Write("backend.js", string(sitetest.Testdata(t, "cmd/guesthand/testdata/sending/backend.js")))
+	s.Write("backend.js", string(sitetest.Testdata(t, "sending/backend.js")))
 	s.Must("build", "backend.js")
 	s.Start()
 	module, err := os.ReadFile(filepath.Join(s.Dir, "backend.wasm"))
@@ -61,7 +61,7 @@ func TestClientsOfABackend(t *testing.T) {
 			}
 			app := sitetest.New(t, sitetest.PlainConfig)
 			app.Write("backend.wasm", string(module))
-			app.Write(script[0], string(sitetest.Testdata(t, "cmd/guesthand/testdata/sending/"+script[0])))
+			app.Write(script[0], string(sitetest.Testdata(t, "sending/"+script[0])))
 			app.Shell(script[1], "GUESTHAND_URL=http://"+address, "GUESTHAND_TOKEN=product")
 			app.Says("sdk --lang go", sitetest.ExitUsage, "not in a Go module")
 		})

@@ -48,7 +48,7 @@ func startServers(t *testing.T) servers {
 	s := sitetest.New(t, sitetest.EveryBroker["cloudflare"].Start(t)+fmt.Sprintf(clientsConfig, database, address))
 	s.Restless("the clients leave delayed messages")
 	s.Write(".env", "SEND=send\nREAD=read\nSTORE_KEY="+strings.Repeat("k", 32))
-	module := guest.JavaScript("handler.js", sitetest.Testdata(t, "cmd/guesthand/testdata/sending/handler.js"))
+	module := guest.JavaScript("handler.js", sitetest.Testdata(t, "sending/handler.js"))
 	jobs := []string{"echo", "small", "header", "fail", "approve", "report", "newest"}
 	for _, job := range jobs {
 		s.Put(job+".wasm", module)

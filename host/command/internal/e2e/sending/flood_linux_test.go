@@ -34,7 +34,7 @@ var floods = []struct {
 
 func goFlood(t testing.TB, env ...string) *project {
 	p := newProject(t, env...)
-	p.run(`go build -C "$ROOT" -ldflags '-s -w' -o "$PWD/flood/flood" ./cmd/guesthand/testdata/sending/flood`)
+	p.run(`go build -C "$ROOT" -ldflags '-s -w' -o "$PWD/flood/flood" ./host/command/internal/e2e/testdata/sending/flood`)
 	return p
 }
 

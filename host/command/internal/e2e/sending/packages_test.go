@@ -19,7 +19,7 @@ type project struct {
 func newProject(t testing.TB, env ...string) *project {
 	t.Helper()
 	p := &project{sitetest.New(t, sitetest.PlainConfig), append([]string{"ROOT=" + hosttest.Root()}, env...)}
-	p.run(`cp -r "$ROOT"/cmd/guesthand/testdata/sending/* . && rm package*.json
+	p.run(`cp -r "$ROOT"/host/command/internal/e2e/testdata/sending/* . && rm package*.json
 		go run -C "$ROOT" ./.make/packages 1.2.3 "$PWD"`)
 	return p
 }

@@ -22,7 +22,7 @@ var (
 func TestReadmeExample(t *testing.T) {
 	t.Parallel()
 	sitetest.Provided(t, "GUESTHAND_TEST_MOVING") // so Python is here
-	readme := string(sitetest.Testdata(t, "README.md"))
+	readme := string(sitetest.TreeFile(t, "README.md"))
 	address := drivertest.FreeAddress(t)
 	clone := sitetest.New(t, "")
 	check(t, os.Mkdir(filepath.Join(clone.Dir, "demo"), 0o700))

@@ -156,7 +156,7 @@ func TestWebhooksSignedByTheProviders(t *testing.T) {
 		hooks += webhook(name, name, "")
 	}
 	s := startWebhooks(t, sitetest.Embedded, secret, hooks+webhook("svix", "standard", ""))
-	s.Write("sign.mjs", string(sitetest.Testdata(t, "cmd/guesthand/testdata/webhooks/sign.mjs")))
+	s.Write("sign.mjs", string(sitetest.Testdata(t, "webhooks/sign.mjs")))
 	s.Shell(`ln -s "$LIBRARIES/node_modules" .`, "LIBRARIES="+libraries)
 	signedAt := func(at time.Time) (all map[string]map[string]string) {
 		out := s.Shell(fmt.Sprintf(`node --no-warnings sign.mjs "$SECRET" "$BODY" %d`, at.Unix()), "SECRET="+secret, "BODY="+body,
@@ -188,7 +188,7 @@ func TestWebhooksSignedByTheProviders(t *testing.T) {
 // The settings come from the manual. The requests are those of the providers' documentation.
 func TestReadySettingsForProviders(t *testing.T) {
 	t.Parallel()
-	_, manual, _ := strings.Cut(string(sitetest.Testdata(t, "docs/sending/webhooks.md")), "## Ready settings")
+	_, manual, _ := strings.Cut(string(sitetest.TreeFile(t, "docs/sending/webhooks.md")), "## Ready settings")
 	manual = strings.Split(manual, "```")[1][len("toml"):]
 	const secret = "user:password"
 	s := startWebhooks(t, sitetest.Embedded, secret, regexp.MustCompile(`(?m)^\[webhooks.*`).ReplaceAllString(manual,

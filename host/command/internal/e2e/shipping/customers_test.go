@@ -126,7 +126,7 @@ func startCustomers(t *testing.T, count, loaded int) *customers {
 // build returns the module of a script in testdata/customer.
 func (c *customers) build(script string) []byte {
 	m := c.members[0]
-	m.Write(script, string(sitetest.Testdata(c.t, "cmd/guesthand/testdata/customer/"+script)))
+	m.Write(script, string(sitetest.Testdata(c.t, "customer/"+script)))
 	m.Must("build", script, "-o", "built.wasm", "--no-start")
 	module, err := os.ReadFile(filepath.Join(m.Dir, "built.wasm"))
 	if err != nil {

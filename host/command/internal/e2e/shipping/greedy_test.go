@@ -50,7 +50,7 @@ func startPlatform(t *testing.T, store storeServer, settings string) *platform {
 		p.members = append(p.members, m)
 	}
 	m := p.members[0]
-	m.Write("greedy.js", string(sitetest.Testdata(t, "cmd/guesthand/testdata/customer/greedy.js")))
+	m.Write("greedy.js", string(sitetest.Testdata(t, "customer/greedy.js")))
 	m.Must("build", "greedy.js", "--no-start")
 	p.module = stagetest.Must(os.ReadFile(filepath.Join(m.Dir, "greedy.wasm")))(t)
 	return p

@@ -189,7 +189,7 @@ const (
 
 // numbered returns a version of testdata/numbered.wat.
 func numbered(t *testing.T, behaviour byte, version int) []byte {
-	module := sitetest.Testdata(t, "host/command/internal/e2e/shipping/testdata/numbered.wasm")
+	module := sitetest.TreeFile(t, "host/command/internal/e2e/shipping/testdata/numbered.wasm")
 	return bytes.Replace(module, []byte("G 0000"), fmt.Appendf(nil, "%c %04d", behaviour, version), 1)
 }
 

@@ -84,7 +84,7 @@ func (c *churn) plan(i int) plannedChange {
 	broken := []byte{traps, 0, loops, rejects, givesUp, retries}[i/2%6]
 	switch {
 	case i%2 == 1 && broken == 0:
-		unloadable := [][]byte{numbered(c.t, succeeds, version)[:100], sitetest.Testdata(c.t, "host/internal/config/plugindir/testdata/start_trap.wasm")}
+		unloadable := [][]byte{numbered(c.t, succeeds, version)[:100], sitetest.TreeFile(c.t, "host/internal/config/plugindir/testdata/start_trap.wasm")}
 		return plannedChange{args: deployNew, module: unloadable[rand.N(2)], serving: c.serving, status: sitetest.ExitNotFine}
 	case i%2 == 1:
 		p := plannedChange{args: deployCanary, module: numbered(c.t, broken, version), serving: c.serving, status: sitetest.ExitNotFine, canary: true}

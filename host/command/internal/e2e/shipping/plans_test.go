@@ -33,7 +33,7 @@ func TestExampleOfAProduct(t *testing.T) {
 	local := strings.NewReplacer("127.0.0.1:7070", address, "https://api.acme.example", server.URL,
 		`allow = ["*"]`, fmt.Sprintf(`allow = [%q], allow_private = ["127.0.0.1"]`, server.URL))
 	file := func(name string) string {
-		return local.Replace(string(sitetest.Testdata(t, "plugins/examples/customers/"+name)))
+		return local.Replace(string(sitetest.TreeFile(t, "plugins/examples/customers/"+name)))
 	}
 	s := sitetest.New(t, file("config.toml"))
 	s.ExpectError("plugin refused", "could not apply a change")

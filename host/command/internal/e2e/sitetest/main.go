@@ -43,13 +43,15 @@ func Main(tests testscript.TestingM) {
 	testscript.Main(suite{tests}, map[string]func(){"guesthand": guesthand})
 }
 
+// Root is the top of the repository. All tests run in the folder e2e, so that they share its testdata.
+const Root = "../../../../"
+
 // suite runs the tests, and ends what they share.
 type suite struct{ tests testscript.TestingM }
 
 func (s suite) Run() int {
 	flag.Parse()
-	// All subjects share cmd/guesthand/testdata.
-	if err := os.Chdir(filepath.Join(hosttest.Root(), "cmd", "guesthand")); err != nil {
+	if err := os.Chdir(filepath.Join(hosttest.Root(), "host/command/internal/e2e")); err != nil {
 		panic(err)
 	}
 	status := pgtest.Run(s.tests)

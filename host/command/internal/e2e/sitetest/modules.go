@@ -107,8 +107,14 @@ func (s *Site) BuildMoved(libraries, file, job string) {
 	}
 }
 
-// Testdata reads a file of the repository.
+// Testdata returns a file of the folder testdata that all tests share.
 func Testdata(t *testing.T, path string) []byte {
+	t.Helper()
+	return TreeFile(t, "host/command/internal/e2e/testdata/"+path)
+}
+
+// TreeFile returns a file of the repository.
+func TreeFile(t *testing.T, path string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(hosttest.Root(), filepath.FromSlash(path)))
 	if err != nil {
@@ -120,7 +126,7 @@ func Testdata(t *testing.T, path string) []byte {
 // Lettered returns a module whose result is "version " and the letter.
 func Lettered(t *testing.T, letter byte) []byte {
 	t.Helper()
-	return bytes.Replace(Testdata(t, "host/internal/config/plugindir/testdata/version.wasm"), []byte("version A"), []byte{'v', 'e', 'r', 's', 'i', 'o', 'n', ' ', letter}, 1)
+	return bytes.Replace(TreeFile(t, "host/internal/config/plugindir/testdata/version.wasm"), []byte("version A"), []byte{'v', 'e', 'r', 's', 'i', 'o', 'n', ' ', letter}, 1)
 }
 
 func (s *Site) Plugin(name string) string { return filepath.Join(s.Dir, "plugins", name) }

@@ -118,7 +118,7 @@ func (b *Tab) Shot(name string) {
 	}
 	Do(b, chromedp.EmulateViewport(1360, 860)) // wide enough for the navigation in one line
 	png := Do(b, chromedp.CaptureScreenshot())
-	if err := os.WriteFile(filepath.Join("..", "..", "docs", "screenshots", name+".png"), png, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(Root, "docs", "screenshots", name+".png"), png, 0o644); err != nil {
 		b.T.Fatal(err)
 	}
 }

@@ -99,7 +99,7 @@ func (s *Site) StartMariaDB() string {
 // StartSMTP returns the port of a mail server. After Certify, it requires STARTTLS.
 func (s *Site) StartSMTP() string {
 	port := VacantPort(s.T)
-	c := exec.Command("python3", filepath.Join(hosttest.Root(), "cmd/guesthand/testdata/tcp/smtpd.py"), port, TCPPassword)
+	c := exec.Command("python3", filepath.Join(hosttest.Root(), "host/command/internal/e2e/testdata/tcp/smtpd.py"), port, TCPPassword)
 	c.Env = append(os.Environ(), "PYTHONPATH="+os.Getenv("GUESTHAND_TEST_AIOSMTPD")+"/usr/lib/python3/dist-packages")
 	s.daemon(c, port)
 	return port

@@ -1,8 +1,8 @@
-module github.com/guesthand/guesthand/cmd/guesthand/testdata/random/go
+module github.com/guesthand/guesthand/host/command/internal/e2e/testdata/random/go
 
 go 1.26.0
 
-replace github.com/guesthand/guesthand => ../../../../..
+replace github.com/guesthand/guesthand => ../../../../../../..
 
 require (
 	github.com/getsentry/sentry-go v0.50.1

@@ -1,5 +1,5 @@
 // A server owes an answer until its last byte has arrived, however the bytes are split.
-import { Dialogue } from "../../../../abi/guest/javascript/stdlib/src/dialogue.cjs";
+import { Dialogue } from "../../../../../../abi/guest/javascript/stdlib/src/dialogue.cjs";
 
 const bytes = (text) => Uint8Array.from(text, (c) => c.charCodeAt(0));
 const packet = (body) => String.fromCharCode(body.length, 0, 0, 0) + body;

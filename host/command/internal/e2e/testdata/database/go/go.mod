@@ -1,8 +1,8 @@
-module github.com/guesthand/guesthand/cmd/guesthand/testdata/database/go
+module github.com/guesthand/guesthand/host/command/internal/e2e/testdata/database/go
 
 go 1.26.0
 
-replace github.com/guesthand/guesthand => ../../../../..
+replace github.com/guesthand/guesthand => ../../../../../../..
 
 require (
 	github.com/aws/aws-sdk-go-v2 v1.51.1

@@ -1,6 +1,6 @@
 //! Reads a price and writes an order, for the test with kills and for the benchmark of databases.
 
-#[path = "../../../../../../../abi/guest/rust/guesthand.rs"]
+#[path = "../../../../../../../../../abi/guest/rust/guesthand.rs"]
 mod guesthand;
 
 use std::cell::RefCell;

@@ -1,6 +1,6 @@
 //! The requests of ../order in Rust.
 
-#[path = "../../../../abi/guest/rust/guesthand.rs"]
+#[path = "../../../../../../abi/guest/rust/guesthand.rs"]
 mod guesthand;
 
 use guesthand::{config, fetch, Message, Request};

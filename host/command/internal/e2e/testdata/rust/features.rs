@@ -1,6 +1,6 @@
 //! A handler that uses the parts of the Rust SDK that need a running host. The payload's words say what it does.
 
-#[path = "../../../../abi/guest/rust/guesthand.rs"]
+#[path = "../../../../../../abi/guest/rust/guesthand.rs"]
 mod guesthand;
 
 use guesthand::tcp::TcpStream;

@@ -3,7 +3,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "../../../../abi/guest/c/guesthand.h"
+#include "../../../../../../abi/guest/c/guesthand.h"
 
 static gh_outcome handle(void) {
 	const char *steps[] = {"charge", "reserve", "pack", "label", "mail"};
