@@ -22,7 +22,6 @@ import (
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/config/events"
@@ -68,11 +67,12 @@ type Options struct {
 	Compiler func() *exec.Cmd
 	// OtherCacheDir is as in engine.Options.
 	OtherCacheDir string
-
-	testTag
+	// Name identifies the host in place of WorkerName. A process that runs several hosts gives each its own.
+	Name string
+	// PollPlugins makes the host scan the plug-in directory without listening for file events. A test in a synctest bubble needs
+	// that, because their reader would stop its clock.
+	PollPlugins bool
 }
-
-type testTag = runtag.Tag[runtag.Host]
 
 // Host is a running worker process. Its methods may be called concurrently.
 type Host struct {
@@ -121,7 +121,7 @@ func WorkerName() string {
 // delay the start.
 func New(ctx context.Context, o Options) (*Host, error) {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
-	h := &Host{log: o.Logger, id: rand.Text(), name: cmp.Or(runtag.Of(&o.testTag).Name, WorkerName()),
+	h := &Host{log: o.Logger, id: rand.Text(), name: cmp.Or(o.Name, WorkerName()),
 		followers: map[string]*peers.Follower{}, replayed: dead.NewReplayLog()}
 	h.current.Store(o.Config)
 	h.memory = sysmem.Limit(o.Config.Memory)
@@ -141,9 +141,8 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.merges = h.newMerges(o.Config)
 	h.ops.Journals = brokers.NewJournals(all, o.Config, o.Logger, h.ops.Stores)
 	h.openLimits(o.Config)
-	reporting := events.Options{Worker: h.name, Config: h.Config, Queue: h.ops.Metered, Count: h.status.Metrics.Event, Logger: h.log}
-	*runtag.Of(&reporting) = runtag.Events{Customer: h.customerOf, Hold: h.held.Count}
-	h.events = events.New(reporting)
+	h.events = events.New(events.Options{Worker: h.name, Config: h.Config, Queue: h.ops.Metered, Count: h.status.Metrics.Event, Logger: h.log,
+		Customer: h.customerOf, Hold: h.held.Count})
 	if err := h.open(ctx, o); err != nil {
 		err = errors.Join(err, status.FullDisk(o.Config)) // SQLite, for one, says only "disk I/O error"
 		return nil, errors.Join(err, h.Close(context.WithoutCancel(ctx)))
@@ -169,8 +168,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.tracer, err = openTracer(ctx, c, h.status.Version, h.name, h.log); err != nil {
 		return err
 	}
-	forHost := ledger.HostOptions{HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(h.memory)}
-	if h.ops.Ledger, err = openLedger(ctx, c, h.ledgerLog(c), forHost); err != nil {
+	if h.ops.Ledger, err = openLedger(ctx, c, h.ledgerOptions(c)); err != nil {
 		return err
 	}
 	if h.status.Resources, err = resources.OpenAll(c, h.log); err != nil {
@@ -181,8 +179,8 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	backends := celeryresults.New(results)
-	h.records = records.Open(records.Dir(c), h.recording, h.ops.Stores.Probe(fill.Store{Name: "records"}, h.log))
-	runtag.Of(h.records).Hold = h.held.Count
+	h.records = records.Open(records.Options{Dir: records.Dir(c), Handler: h.recording, Logger: h.log,
+		Probe: h.ops.Stores.Probe(fill.Store{Name: "records"}), Hold: h.held.Count})
 	core := builtin.New(builtin.Stores{Counters: h.newCounters(c), Resources: h.status.Resources, Celery: backends,
 		Journals: h.ops.Journal, Watch: &h.ops.Journals.Watch, Merges: h.mergesOf, Records: h.records})
 	if err := h.ops.OpenFeatures(ctx, h.forFeatures(o, core)); err != nil {
@@ -191,7 +189,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	h.shipping = feature.Of[shipping.Shipper](h.Features())
 	h.plugins = h.shipping.Plugins
 	h.status.AddFeatures()
-	ledger.SetOwners(h.ops.Ledger, h.shipping.Owners.CustomerOf)
+	h.ops.Ledger.SetOwners(h.shipping.Owners.CustomerOf)
 	stages := core.With(h.Features().Stages()...)
 	if err := stages.Check(); err != nil {
 		return err
@@ -223,15 +221,14 @@ func (h *Host) forFeatures(o Options, core *builtin.Core) *feature.Host {
 	if o.Compiler == nil {
 		o.Compiler = selfcompile.Command
 	}
-	running := &feature.Host{ID: h.id, Metrics: h.status.Metrics, Resources: h.status.Resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
+	return &feature.Host{ID: h.id, Metrics: h.status.Metrics, Resources: h.status.Resources, Limits: h.limitsOf, LastVersion: core.LastVersion,
 		Broker: h.ops.Brokers.Broker, Worker: func() *worker.Worker { return h.ops.Worker }, Journals: &h.ops.Journals.Watch,
 		Leftovers: feature.Leftovers{Dead: h.Dead, Resume: h.Resume, EraseJournal: h.ops.EraseJournal, ForgetCauses: h.status.ForgetCauses},
 		Engine: engine.Options{CacheDir: CacheDir(c), OtherCacheDir: o.OtherCacheDir, Compiler: o.Compiler, Memory: c.Memory,
-			Logger: h.ops.Stores.Probe(fill.Store{Name: "compiled"}, h.log)},
+			Logger: h.log, CacheProbe: h.ops.Stores.Probe(fill.Store{Name: "compiled"})},
 		Plugins: plugindir.Options{Dir: c.Plugins, Config: h.Config, Logger: h.log, OnChange: h.pluginChanged, OnHTTP: h.status.Metrics.HTTPCall,
-			Origin: h.ops.Journals.Origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.status.Version}}
-	*runtag.Of(&running.Plugins) = *runtag.Of(&o.testTag)
-	return running
+			Origin: h.ops.Journals.Origin, Home: h.home, Kept: filepath.Join(c.Data, "modules"), OnDemand: true, Build: h.status.Version,
+			Polled: o.PollPlugins}}
 }
 
 func (h *Host) openQueues(ctx context.Context, c *config.Config) (err error) {
@@ -309,11 +306,12 @@ func CacheDir(c *config.Config) string { return filepath.Join(c.Data, "cache") }
 func ledgerRoom(memory uint64) int { return min(sysmem.Part(memory, ledgerPart), 64<<20) }
 
 // openLedger opens the configured ledger. For "none" it returns nil, which records nothing.
-func openLedger(ctx context.Context, c *config.Config, log *slog.Logger, forHost ledger.HostOptions) (*ledger.Ledger, error) {
+func openLedger(ctx context.Context, c *config.Config, o ledger.Options) (*ledger.Ledger, error) {
 	if c.Ledger.Driver == "none" {
 		return nil, nil
 	}
-	l, err := ledger.OpenForHost(ctx, ledger.Options{Path: c.Ledger.Path, Keep: c.Ledger.Keep, MaxBytes: c.Ledger.Max, Logger: log}, forHost)
+	o.Path, o.Keep, o.MaxBytes = c.Ledger.Path, c.Ledger.Keep, c.Ledger.Max
+	l, err := ledger.Open(ctx, o)
 	if err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}

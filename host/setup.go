@@ -9,7 +9,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -100,7 +99,7 @@ func handlerSetup(c config.Handler) HandlerSetup {
 		if l.Key != "" {
 			text += fmt.Sprintf(", key = %q", l.Key)
 		}
-		if strings.HasPrefix(runtag.Of(&l).Pool, c.Plan+"/") {
+		if strings.HasPrefix(l.Pool, c.Plan+"/") {
 			text += " for the whole customer"
 		}
 		v.Limits = append(v.Limits, text)

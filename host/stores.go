@@ -2,23 +2,23 @@ package host
 
 import (
 	"context"
-	"log/slog"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
-	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
-// ledgerLog returns the logger with which the ledger is opened.
-func (h *Host) ledgerLog(c *config.Config) *slog.Logger {
-	if c.Ledger.Driver == "none" {
-		return h.log
+// ledgerOptions returns the options of the ledger that only a running host has.
+func (h *Host) ledgerOptions(c *config.Config) ledger.Options {
+	o := ledger.Options{Logger: h.log, HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(h.memory)}
+	if c.Ledger.Driver != "none" {
+		o.Probe = h.ops.Stores.Probe(fill.Store{Name: "ledger"})
 	}
-	return h.ops.Stores.Probe(fill.Store{Name: "ledger"}, h.log)
+	return o
 }
 
 // gaugedBucket returns a bucket at a broker. If queues keep their values there, the bucket's fill and its refusals show.
@@ -43,7 +43,7 @@ func (h *Host) gaugeBoard(broker string) {
 		if err != nil {
 			return drivers.BucketSize{}, err
 		}
-		return worker.SizeOfPauses(pauses, broker), nil
+		return pauses.Size(broker), nil
 	}})
 }
 

@@ -3,17 +3,14 @@ package main
 import (
 	"go/parser"
 	"go/token"
+	"go/types"
 	"log"
 	"slices"
 	"strings"
 )
 
-// exceptions are the new names that frozen packages may have. .make/api-added must list them too.
-// Give each in the words of apidiff, with its reason: "./host/ledger.Row.Tree: added". Empty the list after a release.
-var exceptions []string
-
 const frozenAdvice = `A package that is kept only for compatibility gets no new exported name, even if .make/api-added lists it.
-Move the code that needs the name below internal, and leave an alias for each released type that moves with it.`
+Put the name below internal. Only the internal types for which the package has aliases may get new fields and methods.`
 
 // isFrozen reports whether the comment of a package says that it is kept only for compatibility.
 func isFrozen(files []string) bool {
@@ -26,7 +23,15 @@ func isFrozen(files []string) bool {
 	})
 }
 
-// isRefused reports whether a frozen package must not have a change, which is given in the words of apidiff.
-func isRefused(change string) bool {
-	return strings.HasSuffix(change, ": added") && !slices.Contains(exceptions, change)
+// newNames returns the exported names that only the second version of a package has. before is nil for a new package.
+func newNames(before, after *types.Package) (names []string) {
+	if before == nil {
+		return []string{after.Path()}
+	}
+	for _, name := range after.Scope().Names() {
+		if token.IsExported(name) && before.Scope().Lookup(name) == nil {
+			names = append(names, after.Path()+"."+name)
+		}
+	}
+	return names
 }

@@ -6,7 +6,7 @@
 // It differs from golang.org/x/exp/cmd/apidiff in that types may move: from one internal package to another, or out of
 // a public one if they leave an alias. It also compares the internal types behind aliases.
 //
-// It fails if a frozen package has a new name. A package is frozen if it is kept only for compatibility.
+// It fails if a frozen package has a new name other than a field or method. A package is frozen if it is kept only for compatibility.
 package main
 
 import (
@@ -62,9 +62,9 @@ func compare(out io.Writer, before, after *tree) error {
 			if _, err := fmt.Fprintln(out, sign, c.Message); err != nil {
 				return err
 			}
-			if after.frozen[path] && isRefused(c.Message) {
-				refused = append(refused, c.Message)
-			}
+		}
+		if after.frozen[path] {
+			refused = append(refused, newNames(before.public[path], after.public[path])...)
 		}
 	}
 	if len(refused) > 0 {

@@ -30,9 +30,6 @@ func small(t *testing.T, engine, inner string) *tree {
 }
 
 func TestCompare(t *testing.T) {
-	listed := exceptions
-	t.Cleanup(func() { exceptions = listed })
-	exceptions = []string{"./host/engine.Record.QueueARN: added"}
 	const (
 		own    = "type T struct{ A int }"
 		one    = "type Moved struct{ A int }"
@@ -49,12 +46,10 @@ func TestCompare(t *testing.T) {
 		{"a new name in a frozen package", [2]string{frozen}, [2]string{frozen + own}, "+ ./host/engine.T: added\n", true},
 		{"a new frozen package", [2]string{}, [2]string{frozen}, "+ package example.com/m/host/engine: added\n", true},
 		{"a removed package", [2]string{frozen}, [2]string{}, "- package example.com/m/host/engine: removed\n", false},
-		{"an exception", [2]string{frozen + "type Record struct{}"}, [2]string{frozen + "type Record struct{ QueueARN string }"},
-			"+ ./host/engine.Record.QueueARN: added\n", false},
 		{"a type moves", [2]string{frozen + own}, [2]string{frozen + alias, one}, "", false},
 		{"a type moves and gets a field", [2]string{open + own}, [2]string{open + alias, two}, addedB, false},
 		{"a frozen type moves and gets a method", [2]string{frozen + own}, [2]string{frozen + alias, one + "\nfunc (Moved) M() {}"},
-			".M: added\n", true},
+			".M: added\n", false},
 		{"a new field behind a released alias", [2]string{open + alias, one}, [2]string{open + alias, two}, addedB, false},
 		{"a lost field behind a released alias", [2]string{open + alias, two}, [2]string{open + alias, one},
 			"- ./host/engine.T.B: removed\n", false},

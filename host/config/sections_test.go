@@ -7,8 +7,11 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/guesthand/guesthand/host/config"
+	inner "github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // Only the sections that differ have other hashes, and secrets do not count.
@@ -73,6 +76,18 @@ func TestHashOfReleasedHosts(t *testing.T) {
 	const withLimit = "ca46e688"
 	if got := hashOfHandler(t, "limits = [{ running = 5 }]"); got != withLimit {
 		t.Errorf("a handler with a limit has the hash %s, want %s as on released hosts", got, withLimit)
+	}
+}
+
+// The handlers of customers have limits with pools.
+func TestHashOfLimitsAsOnReleasedHosts(t *testing.T) {
+	limits := []limit.Limit{{Running: 2, Key: "header:Shop"}, {Starts: 3, Per: time.Minute}, {CPU: time.Second, Per: time.Hour}}
+	plan := config.Plan{Handler: config.Handler{Plan: "basic"}}
+	plan.Customer.Limits = limits
+	h := config.Handler{Limits: append(limits, inner.LimitsOfCustomer(plan, "acme")...)}
+	const released = "b212415c"
+	if got := config.Defaults().Sections(map[string]config.Handler{"a": h})["handlers.a"]; got != released {
+		t.Errorf("the handler has the hash %s, want %s as on released hosts", got, released)
 	}
 }
 

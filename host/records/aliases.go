@@ -44,7 +44,7 @@ func ForSample(r engine.Record, h config.Handler, names []string) engine.Record 
 func Dir(c *config.Config) string { return records.Dir(c) }
 
 func Open(dir string, handler func(job string) config.Handler, log *slog.Logger) *Store {
-	return records.Open(dir, handler, log)
+	return records.Open(records.Options{Dir: dir, Handler: handler, Logger: log})
 }
 
 func Transcribe(r engine.Record, h config.Handler) Transcript { return records.Transcribe(r, h) }

@@ -127,7 +127,7 @@ func startAndReport(ctx context.Context, t *trial, findings report.Report) ([]by
 	for _, o := range outcome.obstacles {
 		findings.AddObstacle(o)
 	}
-	failedWithinLimits := err != nil && startfail.CauseOf(err) == startfail.Other
+	failedWithinLimits := err != nil && engine.CauseOf(err) == startfail.Other
 	if t.canStart() && (t.module.NeedsDryRun || failedWithinLimits) {
 		more, dryRunErr := t.builder.DryRun(ctx, withDatabase(t.Config))
 		if err == nil && outcome.measured != nil && AtLimit(dryRunErr) {

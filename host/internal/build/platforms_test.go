@@ -14,7 +14,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/build/golang"
@@ -271,7 +270,7 @@ func TestLambdaOnAScheduleAndOnARealQueue(t *testing.T) {
 		m := w.Start(file, "")
 		expect := func(payload, schedule, want string) {
 			in := message(payload)
-			runtag.Of(&in).QueueARN = arn
+			in.QueueARN = arn
 			if schedule != "" {
 				in.Headers.Set("Schedule-Name", schedule)
 			}

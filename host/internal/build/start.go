@@ -126,7 +126,7 @@ func (t *trial) fail(err error, hint string) error {
 // if no exception is to blame, or if the interpreter gives no answer.
 func (t *trial) diagnose(ctx context.Context, cfg engine.Config, failure error) Diagnosis {
 	_, loaded := errors.AsType[*engine.StartError](failure)
-	if !loaded || startfail.CauseOf(failure) != startfail.Other {
+	if !loaded || engine.CauseOf(failure) != startfail.Other {
 		return Diagnosis{}
 	}
 	diagnosis, err := t.builder.Diagnose(ctx, withDatabase(cfg))

@@ -186,7 +186,7 @@ func TestStepsOfATrial(t *testing.T) {
 	_, err := (&trial{Request: Request{File: "h", Progress: progress}, start: start}).run(t.Context())
 	equal(t, "run()", err, "h: limit")
 	equal(t, "the steps", strings.Join(steps, ", "), "starting the module, starting the module with higher limits")
-	equal(t, "the cause, through the wrapping errors", startfail.CauseOf(err), startfail.Memory)
+	equal(t, "the cause, through the wrapping errors", engine.CauseOf(err), startfail.Memory)
 }
 
 func TestStoppedDryRunIsSilent(t *testing.T) {
@@ -203,10 +203,7 @@ func TestStoppedDryRunIsSilent(t *testing.T) {
 
 // failed returns an error with a cause.
 func failed(cause startfail.Cause, text string) error {
-	return struct {
-		startfail.Tag
-		error
-	}{startfail.TagOf(cause), errors.New(text)}
+	return &engine.StartError{Text: text, Cause: cause}
 }
 
 // The dry run adds a section to the module.

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
@@ -40,7 +39,7 @@ type CustomerLimits struct {
 func LimitsOfCustomer(p Plan, customer string) []limit.Limit {
 	all := slices.Clone(p.Customer.Limits)
 	for i := range all {
-		runtag.Of(&all[i]).Pool = p.Handler.Plan + "/" + customer
+		all[i].Pool = p.Handler.Plan + "/" + customer
 	}
 	return all
 }

@@ -75,9 +75,24 @@ func settingText(v any) string {
 	if p, ok := v.(*policy.Policy); ok && p != nil {
 		v = plain(*p)
 	}
-	if limits, ok := v.([]limit.Limit); ok { // older hosts do not have the fields of budgets and pools
-		const noPool = " poolTag:{fields:{Pool:}}}"
-		return strings.NewReplacer(" CPU:0s"+noPool, "}", noPool, "}").Replace(fmt.Sprintf("%+v", limits))
+	if limits, ok := v.([]limit.Limit); ok {
+		texts := make([]string, len(limits))
+		for i, l := range limits {
+			texts[i] = hashedLimit(l)
+		}
+		v = texts
 	}
 	return fmt.Sprintf("%+v", v)
+}
+
+// hashedLimit returns the text that released hosts hash for a limit. The older ones know neither budgets nor pools.
+func hashedLimit(l limit.Limit) string {
+	text := fmt.Sprintf("{Running:%d Starts:%d Per:%s Key:%+v", l.Running, l.Starts, l.Per, l.Key)
+	if l.CPU != 0 || l.Pool != "" {
+		text += " CPU:" + l.CPU.String()
+	}
+	if l.Pool != "" {
+		text += " poolTag:{fields:{Pool:" + l.Pool + "}}"
+	}
+	return text + "}"
 }

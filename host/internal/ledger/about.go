@@ -185,7 +185,7 @@ func (s *store) changeAbout(ctx context.Context, change func(*About)) error {
 }
 
 // Describe returns what the file says about itself. That is nothing for a nil Ledger, and for the file of an older host.
-func Describe(ctx context.Context, l *Ledger) (About, error) {
+func (l *Ledger) Describe(ctx context.Context) (About, error) {
 	if l == nil || !l.store.Load().hasAbout {
 		return About{}, nil
 	}
@@ -197,6 +197,6 @@ func Describe(ctx context.Context, l *Ledger) (About, error) {
 }
 
 // NoteGap stores a gap at once.
-func NoteGap(ctx context.Context, l *Ledger, g Gap) error {
+func (l *Ledger) NoteGap(ctx context.Context, g Gap) error {
 	return l.store.Load().changeAbout(ctx, func(a *About) { a.Note(g) })
 }

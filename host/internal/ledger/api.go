@@ -10,8 +10,6 @@
 // same time, they are packed instead, about a thousand into one row of the table blocks: a row with
 // its indexes for each would cost the host more than the runs themselves. Runs reads both tables.
 // Other processes may read the file while the host writes.
-//
-// host/ledger has aliases for the released types, which therefore get no new methods. What came later is a function.
 package ledger
 
 import (
@@ -108,27 +106,13 @@ type Filter struct {
 	Level string
 	// Running makes a host add its runs in progress that have a log. The ledger itself ignores it.
 	Running bool
+	// Tree selects the rows of the tree with this mark. They have their links and one line of their error, but no payload, log or result.
+	Tree string `json:"-"`
+	// OrAlias lets ID select a row by its Alias too.
+	OrAlias bool `json:"-"`
 
-	again   bool   // select only rows after which the message was to run again
-	orAlias bool   // ID also selects by Alias
-	tree    string // select only rows of this tree
+	again bool // select only rows after which the message was to run again
 }
-
-// OrAlias returns a filter whose ID may also be the Alias of a row.
-func OrAlias(f Filter) Filter {
-	f.orAlias = f.ID != ""
-	return f
-}
-
-// TakesAlias reports whether a filter is from OrAlias.
-func TakesAlias(f Filter) bool { return f.orAlias }
-
-// OfTree returns the filter for the latest rows of a tree. They have their links and one line of their error, but no payload,
-// log or result.
-func OfTree(mark string, limit int) Filter { return Filter{tree: mark, Limit: limit} }
-
-// TreeOf returns the mark that OfTree has got, or "".
-func TreeOf(f Filter) string { return f.tree }
 
 // Validate returns an error for an unknown outcome. It would match no row, which looks like good
 // news.
@@ -149,7 +133,7 @@ func (f Filter) limit() int {
 // maxResult returns the size of the largest result to read, in bytes, or -1 to read none.
 func (f Filter) maxResult() int {
 	switch {
-	case f.again, f.tree != "":
+	case f.again, f.Tree != "":
 		return -1
 	case f.MaxResult <= 0:
 		return math.MaxInt
@@ -166,7 +150,7 @@ func (f Filter) withLogs() bool { return f.ID != "" || f.Logged }
 // has no use for them.
 func (f Filter) withDetails() bool { return f.ID != "" && f.MaxResult <= 0 && !f.again }
 
-func (f Filter) withLinks() bool { return f.withDetails() || f.tree != "" }
+func (f Filter) withLinks() bool { return f.withDetails() || f.Tree != "" }
 
 // listed takes out of a matching row what the filter does not ask for.
 func (f Filter) listed(row Row) Row {
@@ -182,7 +166,7 @@ func (f Filter) listed(row Row) Row {
 	if len(row.Result) > f.maxResult() {
 		row.Result = nil
 	}
-	if f.tree != "" && row.Error != "" {
+	if f.Tree != "" && row.Error != "" {
 		row.Error = causes.First(row.Error)
 	}
 	return row
@@ -195,8 +179,8 @@ func (r *Row) listedTexts() []string {
 
 func (f Filter) matches(r *Row) bool {
 	return (f.Queue == "" || f.Queue == r.Queue) && (f.Job == "" || f.Job == r.Job) && strings.HasPrefix(r.Job, f.JobPrefix) &&
-		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID || (f.orAlias && f.ID == r.Alias)) &&
-		(f.tree == "" || f.tree == r.Tree) &&
+		(f.Outcome == "" || f.Outcome == r.Outcome) && (f.ID == "" || f.ID == r.ID || (f.OrAlias && f.ID == r.Alias)) &&
+		(f.Tree == "" || f.Tree == r.Tree) &&
 		(!f.again || r.runsAgain()) && (!f.Failed || slices.Contains(failures, r.Outcome)) &&
 		(!f.Logged || f.matchesLog(r)) && (!f.Dead || r.Settlement == DeadLettered) &&
 		(f.Customer == "" || f.Customer == r.Customer) &&

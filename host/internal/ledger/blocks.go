@@ -34,7 +34,7 @@ func (r *reader) packed(ctx context.Context, rows []Row) ([]Row, error) {
 // eachBlock calls use for each block that may have matching rows, the latest first, until use wants no more.
 func (r *reader) eachBlock(ctx context.Context, use func(n, last int64) (more bool, err error)) error {
 	query, args := "SELECT n, last, names, NULL FROM blocks WHERE last >= ?", []any{unixNano(r.f.Since)}
-	sought := cmp.Or(r.f.ID, r.f.tree)
+	sought := cmp.Or(r.f.ID, r.f.Tree)
 	if sought != "" {
 		query = "SELECT n, last, names, ids FROM blocks JOIN block_rows USING (n) WHERE last >= ?"
 		if r.f.ID != "" && r.store.version >= 3 {

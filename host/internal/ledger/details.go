@@ -82,8 +82,8 @@ type extra struct {
 	Links    *Links              `json:"links,omitempty"`
 }
 
-// extraOf returns a row's extra as JSON, or nil.
-func extraOf(r *Row) ([]byte, error) {
+// Details returns a row's extra: its links, and its message without the payload, as JSON. Most rows have none.
+func (r *Row) Details() (json.RawMessage, error) {
 	m := r.Message
 	if r.Links == nil && (m == nil || (m.Whole && len(m.Headers)+len(m.Withheld) == 0)) {
 		return nil, nil
@@ -100,8 +100,8 @@ func extraOf(r *Row) ([]byte, error) {
 	return json.Marshal(e)
 }
 
-// setDetails gives a row its Message and Links. payload is nil if the row has no message. The row keeps neither slice.
-func (r *Row) setDetails(payload, extraJSON []byte) error {
+// SetDetails gives a row its Message and Links. payload is nil if the row has no message. The row keeps neither slice.
+func (r *Row) SetDetails(payload, extraJSON []byte) error {
 	var e extra
 	if len(extraJSON) > 0 {
 		if err := json.Unmarshal(extraJSON, &e); err != nil {
@@ -145,7 +145,7 @@ func (p *packer) packDetails(rows []Row) ([]byte, error) {
 		} else {
 			b = append(binary.AppendUvarint(b, uint64(len(m.Payload))+1), m.Payload...)
 		}
-		e, err := extraOf(&rows[i])
+		e, err := rows[i].Details()
 		if err != nil {
 			return nil, err
 		}
@@ -194,7 +194,7 @@ func unpackDetails(rows []Row, column []byte, wanted func(*Row) bool) error {
 		}
 		e := d.bytes(d.uvarint())
 		if d.err == nil && wanted(&rows[i]) {
-			d.err = rows[i].setDetails(payload, e)
+			d.err = rows[i].SetDetails(payload, e)
 		}
 	}
 	return d.err

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/ledger/textsearch"
@@ -72,12 +71,6 @@ func (s *Selection) Rows() []Row {
 
 // SearchedResult is how much of a result a search reads, in bytes.
 const SearchedResult = searchedResult
-
-// Details returns the links of a row, and its message without the payload, as JSON. Most rows have none.
-func Details(r *Row) (json.RawMessage, error) { return extraOf(r) }
-
-// SetDetails is the reverse of Details. payload is nil if the row has no message.
-func SetDetails(r *Row, payload, details []byte) error { return r.setDetails(payload, details) }
 
 // Count returns the counts of rows by minute, queue and job. A period without queue and job has the sum of its minute.
 func Count(rows []Row) (all []Period) {

@@ -28,7 +28,7 @@ type Erasure struct {
 
 // Erase deletes runs with their logs, payloads and copies, and returns their number. It overwrites their bytes in the file. It
 // works in small steps, so the writer goes on meanwhile.
-func Erase(ctx context.Context, l *Ledger, e Erasure) (n int, err error) {
+func (l *Ledger) Erase(ctx context.Context, e Erasure) (n int, err error) {
 	if l == nil {
 		return 0, nil
 	}
@@ -209,7 +209,7 @@ func (r *reader) lost(ctx context.Context, block bool, low, high, found int64) (
 }
 
 // ErasedUntil returns what NoteErasedUntil has stored, or 0. The mark is in the file, so a restored file is erased again.
-func ErasedUntil(ctx context.Context, l *Ledger) (mark int64, err error) {
+func (l *Ledger) ErasedUntil(ctx context.Context) (mark int64, err error) {
 	if l != nil {
 		err = l.store.Load().read.QueryRowContext(ctx, "SELECT coalesce((SELECT mark FROM erased_until), 0)").Scan(&mark)
 	}
@@ -217,7 +217,7 @@ func ErasedUntil(ctx context.Context, l *Ledger) (mark int64, err error) {
 }
 
 // NoteErasedUntil stores which erasure the ledger has had last. It also forgets the numbers that were erased a month ago.
-func NoteErasedUntil(ctx context.Context, l *Ledger, mark int64) error {
+func (l *Ledger) NoteErasedUntil(ctx context.Context, mark int64) error {
 	if l == nil {
 		return nil
 	}

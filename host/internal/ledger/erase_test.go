@@ -37,7 +37,7 @@ func TestEraseLeavesOnlyTheOthers(t *testing.T) {
 
 	for _, dryRun := range []bool{true, false} {
 		e := ledger.Erasure{Customers: []string{"eve"}, Meant: func(*ledger.Row) bool { return true }, DryRun: dryRun}
-		if n, err := ledger.Erase(t.Context(), l, e); n != made["eve"] || err != nil {
+		if n, err := l.Erase(t.Context(), e); n != made["eve"] || err != nil {
 			t.Fatalf("Erase() with DryRun %v = %d, %v, want %d", dryRun, n, err, made["eve"])
 		}
 	}
@@ -50,13 +50,13 @@ func TestEraseLeavesOnlyTheOthers(t *testing.T) {
 	if got := runs(t, l, ledger.Filter{ID: "steve1"}); len(got) != 1 || got[0].Log != "text-of-steve" || string(got[0].Message.Payload) != got[0].Log {
 		t.Errorf("a run of a rewritten block is %+v, want it with its log and payload", got)
 	}
-	_, segments, err := ledger.Segments(t.Context(), l, 0)
+	_, segments, err := l.Segments(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	exported := 0
 	for at, high := (ledger.Position{}), segments[len(segments)-1].High; at != high; {
-		e, err := ledger.Export(t.Context(), l, at, high)
+		e, err := l.Export(t.Context(), at, high)
 		if err != nil || e.Skipped {
 			t.Fatalf("Export() reports a loss: %v, error %v; want neither for erased runs", e.Skipped, err)
 		}

@@ -62,7 +62,7 @@ func tidySegments(ctx context.Context, tx *sql.Tx) error {
 }
 
 // Segments returns the segments from the one with the number from on, oldest first. They have all runs that About includes.
-func Segments(ctx context.Context, l *Ledger, from int64) (a About, all []Segment, err error) {
+func (l *Ledger) Segments(ctx context.Context, from int64) (a About, all []Segment, err error) {
 	err = l.reading(ctx, func(r *reader) error {
 		if a, err = readAbout(ctx, r.tx); err != nil {
 			return err
@@ -112,7 +112,7 @@ type Exported struct {
 const exportBytes = 8 << 20
 
 // Export returns the next rows after a position, up to high.
-func Export(ctx context.Context, l *Ledger, after, high Position) (e Exported, err error) {
+func (l *Ledger) Export(ctx context.Context, after, high Position) (e Exported, err error) {
 	e.Next = after
 	err = l.reading(ctx, func(r *reader) error {
 		if err := r.exportPlain(ctx, &e, high.Run); err != nil {

@@ -39,7 +39,7 @@ type taker struct {
 
 func (k *taker) take(t *testing.T, l *ledger.Ledger) {
 	t.Helper()
-	_, segments, err := ledger.Segments(t.Context(), l, 0)
+	_, segments, err := l.Segments(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func (k *taker) take(t *testing.T, l *ledger.Ledger) {
 			at = s.Low
 		}
 		for at.Run < s.High.Run || at.Block < s.High.Block {
-			e, err := ledger.Export(t.Context(), l, at, s.High)
+			e, err := l.Export(t.Context(), at, s.High)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -111,7 +111,7 @@ func TestExportHasEachRunOnce(t *testing.T) {
 	want = append(want, "older")
 	process("upgraded")
 	l := openedWith(t, o)
-	about, err := ledger.Describe(t.Context(), l)
+	about, err := l.Describe(t.Context())
 	if err != nil || len(about.Gaps) != 1 || about.Gaps[0].Kind != ledger.Unmarked || !about.Gaps[0].Until.Equal(later) {
 		t.Errorf("the gaps are %+v, want one for the older host's run: %v", about.Gaps, err)
 	}
@@ -137,7 +137,7 @@ func TestExportNoticesDeletedRuns(t *testing.T) {
 		recorded(t, l, []ledger.Row{{ID: "new", Finished: time.Now()}})
 		k := &taker{at: map[string]ledger.Position{}}
 		k.take(t, l)
-		about, err := ledger.Describe(t.Context(), l)
+		about, err := l.Describe(t.Context())
 		if !k.skipped || !slices.Equal(k.ids, []string{"new"}) || err != nil || !about.Deleted.Equal(old[n-1].Finished) || about.Full {
 			t.Errorf("after %d runs have expired: %+v and %+v, %v", n, k, about, err)
 		}
@@ -156,10 +156,10 @@ func TestTreesAndAliases(t *testing.T) {
 		recorded(t, l, rows)
 		first, second := rows[0], rows[5]
 		first.Message, second.Log = nil, ""
-		if got := runs(t, l, ledger.OfTree("oak", 10)); !reflect.DeepEqual(got, []ledger.Row{second, first}) {
+		if got := runs(t, l, ledger.Filter{Tree: "oak", Limit: 10}); !reflect.DeepEqual(got, []ledger.Row{second, first}) {
 			t.Errorf("the tree among %d runs has %+v", n, got)
 		}
-		for _, f := range []ledger.Filter{ledger.OrAlias(ledger.Filter{ID: "zz-task"}), ledger.OrAlias(ledger.Filter{ID: first.ID}),
+		for _, f := range []ledger.Filter{ledger.Filter{ID: "zz-task", OrAlias: true}, ledger.Filter{ID: first.ID, OrAlias: true},
 			{Text: "ZZ-task"}, {Text: "zz-task", Deep: true}} {
 			if got := runs(t, l, f); len(got) != 1 || got[0].ID != first.ID {
 				t.Errorf("%+v finds %d of %d runs, want the task", f, len(got), n)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 // Each batch has a run of the quiet customer among those of the greedy one. Small batches become plain rows, and large ones blocks.
@@ -26,14 +26,14 @@ func TestLargestHolderLosesItsOldestRuns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			const limit = 2 << 20
-			path, p := filepath.Join(t.TempDir(), "ledger.db"), &probe.Probe{Dropped: func(int) {}}
-			o := ledger.Options{Path: path, MaxBytes: limit, Logger: p.In(slog.New(slog.DiscardHandler))}
-			l, err := ledger.OpenForHost(t.Context(), o, ledger.HostOptions{HasPlans: func() bool { return true }})
+			path, p := filepath.Join(t.TempDir(), "ledger.db"), &fill.Probe{}
+			o := ledger.Options{Path: path, MaxBytes: limit, Logger: slog.New(slog.DiscardHandler), Probe: p, HasPlans: func() bool { return true }}
+			l, err := ledger.Open(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer closed(t, l)
-			ledger.SetOwners(l, func(job string) string { return job })
+			l.SetOwners(func(job string) string { return job })
 			total := 0
 			record := func(job string, size int) {
 				r := c.row(fmt.Sprint(total))

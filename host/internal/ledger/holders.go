@@ -12,7 +12,7 @@ type holders struct {
 func (h *holders) shared() bool { return h.exist != nil && h.exist() }
 
 // SetOwners gives a ledger the function that returns the customer of a job's handler, or "".
-func SetOwners(l *Ledger, of func(job string) string) {
+func (l *Ledger) SetOwners(of func(job string) string) {
 	if l != nil {
 		l.holders.of.Store(&of)
 	}

@@ -4,7 +4,7 @@ import "testing"
 
 func TestFullBufferTakesTheRunsOfQuietHolders(t *testing.T) {
 	l := &Ledger{holders: holders{exist: func() bool { return true }}} // it has no writer
-	SetOwners(l, func(job string) string { return job })
+	l.SetOwners(func(job string) string { return job })
 	result := make([]byte, 1<<20)
 	for range 2 * defaultWaiting / len(result) {
 		l.Record(Row{Job: "eve", Result: result})

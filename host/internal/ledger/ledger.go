@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 // Options configures a Ledger. Path is required.
@@ -24,22 +25,20 @@ type Options struct {
 	Logger   *slog.Logger  // default: slog.Default()
 	// ReadOnly opens an existing file for reading. A host may write to it at the same time.
 	ReadOnly bool
-}
-
-// HostOptions has the options that only a host sets.
-type HostOptions struct {
 	// While HasPlans returns true, the ledger deletes no run for room before SetOwners was called. It may be nil.
 	HasPlans func() bool
 	// MaxWaiting bounds the bytes of all rows that are not in the file yet. One larger row is taken beside few others. So that a tight
 	// bound costs no rows, Record then waits for a writer that works. With 0, the bound is 128 MiB, and Record never waits.
 	MaxWaiting int
+	// Probe is told how full the ledger is. It may be nil.
+	Probe *fill.Probe
 }
 
 // Bounds for the rows that wait for the writer, and when it writes them.
 const (
 	maxSuccesses     = 32 << 10
 	maxOthers        = 128 << 10
-	defaultWaiting   = 128 << 20              // bytes; see HostOptions.MaxWaiting
+	defaultWaiting   = 128 << 20              // bytes; see Options.MaxWaiting
 	roomWait         = 2 * time.Second        // the longest time that Record waits for the writer
 	batchRows        = 4096                   // write at once if this many rows are waiting
 	batchBytes       = 4 << 20                // or this many bytes
@@ -52,11 +51,10 @@ const (
 // Ledger is an open ledger. Its methods may be called concurrently. On a nil Ledger they do
 // nothing, so a host without a ledger needs no special case.
 type Ledger struct {
-	o          Options
-	log        *slog.Logger
-	store      atomic.Pointer[store]
-	holders    holders
-	maxWaiting int // as in HostOptions
+	o       Options
+	log     *slog.Logger
+	store   atomic.Pointer[store]
+	holders holders
 
 	mu      sync.Mutex
 	waiting batch
@@ -100,10 +98,7 @@ func (b *batch) bytes() int { return b.successBytes + b.othersBytes }
 
 // Open opens a ledger and creates the file if it is missing. A damaged file is renamed and replaced
 // by a new one. A file from a newer version is an error. ctx bounds only the opening.
-func Open(ctx context.Context, o Options) (*Ledger, error) { return OpenForHost(ctx, o, HostOptions{}) }
-
-// OpenForHost is Open for a running host.
-func OpenForHost(ctx context.Context, o Options, forHost HostOptions) (*Ledger, error) {
+func Open(ctx context.Context, o Options) (*Ledger, error) {
 	if o.Path == "" {
 		return nil, errors.New("open ledger: no path")
 	}
@@ -113,16 +108,15 @@ func OpenForHost(ctx context.Context, o Options, forHost HostOptions) (*Ledger, 
 	}
 	o.Path = path
 	l := &Ledger{
-		o:          o,
-		log:        o.Logger,
-		holders:    holders{exist: forHost.HasPlans},
-		maxWaiting: forHost.MaxWaiting,
-		wake:       make(chan struct{}, 1),
-		full:       make(chan struct{}, 1),
-		flushes:    make(chan chan error),
-		damage:     make(chan damage, 1),
-		closing:    make(chan struct{}),
-		done:       make(chan struct{}),
+		o:       o,
+		log:     o.Logger,
+		holders: holders{exist: o.HasPlans},
+		wake:    make(chan struct{}, 1),
+		full:    make(chan struct{}, 1),
+		flushes: make(chan chan error),
+		damage:  make(chan damage, 1),
+		closing: make(chan struct{}),
+		done:    make(chan struct{}),
 	}
 	l.log = cmp.Or(l.log, slog.Default())
 	s, err := openStore(ctx, path, o.ReadOnly)
@@ -156,13 +150,12 @@ func (l *Ledger) setAside(damage error) error {
 	return nil
 }
 
-// Record queues a row for writing. It does no I/O, and never waits unless HostOptions says so. The caller must not change
+// Record queues a row for writing. It does no I/O, and never waits unless Options says so. The caller must not change
 // r.Result, r.Message or r.Links afterwards.
-func (l *Ledger) Record(r Row) { RecordCopy(l, &r) }
+func (l *Ledger) Record(r Row) { l.RecordCopy(&r) }
 
-// RecordCopy is Record for the path of a message, which copies a row only once. It is not a method, because a frozen package has
-// an alias of Ledger.
-func RecordCopy(l *Ledger, r *Row) {
+// RecordCopy is Record for the path of a message, which copies a row only once.
+func (l *Ledger) RecordCopy(r *Row) {
 	if l == nil {
 		return
 	}
@@ -196,7 +189,7 @@ const yieldRows = 128
 
 // room returns how many bytes all unwritten rows may have with a further one. Successes leave a quarter to the other rows.
 func (l *Ledger) room(success bool) int {
-	all := cmp.Or(l.maxWaiting, defaultWaiting)
+	all := cmp.Or(l.o.MaxWaiting, defaultWaiting)
 	if success {
 		return all / 4 * 3
 	}
@@ -208,7 +201,7 @@ func (l *Ledger) held() int { return l.taken + l.waiting.bytes() }
 
 // mayWait reports whether Record waits for room. A disk that fails or is slow must not hold up messages. The caller holds mu.
 func (l *Ledger) mayWait() bool {
-	return l.maxWaiting > 0 && !l.closed && !l.slow && l.trouble.Err == nil
+	return l.o.MaxWaiting > 0 && !l.closed && !l.slow && l.trouble.Err == nil
 }
 
 // awaitRoom reports whether a row fits, if possible after it has waited for the writer. The caller holds mu, which is released meanwhile.
@@ -277,8 +270,8 @@ type Trouble struct {
 	Since time.Time
 }
 
-// TroubleOf returns the present trouble of a ledger, which may be nil.
-func TroubleOf(l *Ledger) Trouble {
+// Trouble returns the present trouble of a ledger, which may be nil.
+func (l *Ledger) Trouble() Trouble {
 	if l == nil {
 		return Trouble{}
 	}

@@ -18,12 +18,12 @@ const tightRoom = 64 << 10
 func openTight(t *testing.T) (l *ledger.Ledger, path string, log *logBuffer) {
 	t.Helper()
 	path, log = filepath.Join(t.TempDir(), "ledger.db"), &logBuffer{}
-	l, err := ledger.OpenForHost(t.Context(), ledger.Options{Path: path, Logger: log.logger()},
-		ledger.HostOptions{MaxWaiting: tightRoom, HasPlans: func() bool { return true }})
+	l, err := ledger.Open(t.Context(), ledger.Options{Path: path, Logger: log.logger(),
+		MaxWaiting: tightRoom, HasPlans: func() bool { return true }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ledger.SetOwners(l, func(job string) string { return job })
+	l.SetOwners(func(job string) string { return job })
 	return l, path, log
 }
 
@@ -86,8 +86,8 @@ func TestTheBoundHoldsWhileTheLedgerCannotWrite(t *testing.T) {
 	const refuse = "CREATE TRIGGER refuse BEFORE INSERT ON runs BEGIN SELECT RAISE(FAIL, 'no room'); END"
 	execute(refuse)
 	recordLarge(l, success("taken by the writer"), 3)
-	if err := l.Flush(t.Context()); err == nil || ledger.TroubleOf(l).Err == nil {
-		t.Fatalf("Flush() = %v and TroubleOf() = %v, want errors", err, ledger.TroubleOf(l))
+	if err := l.Flush(t.Context()); err == nil || l.Trouble().Err == nil {
+		t.Fatalf("Flush() = %v and Trouble() = %v, want errors", err, l.Trouble())
 	}
 	recordLarge(l, success("s"), 10)
 	recordLarge(l, failure("f"), 10)
@@ -95,7 +95,7 @@ func TestTheBoundHoldsWhileTheLedgerCannotWrite(t *testing.T) {
 
 	execute("DROP TRIGGER refuse")
 	flush(t, l)
-	if got, trouble := len(runs(t, l, ledger.Filter{})), ledger.TroubleOf(l); got != 7 || trouble.Err != nil {
+	if got, trouble := len(runs(t, l, ledger.Filter{})), l.Trouble(); got != 7 || trouble.Err != nil {
 		t.Errorf("afterwards the ledger has %d rows and the trouble %v, want 7 and none", got, trouble)
 	}
 

@@ -138,7 +138,7 @@ func (r *reader) eachPlain(ctx context.Context, clauses string, args []any, use 
 		if len(payload) > 0 {
 			payload = payload[1:]
 		}
-		if err := row.setDetails(payload, extra); err != nil {
+		if err := row.SetDetails(payload, extra); err != nil {
 			return fmt.Errorf("the details of a run of %.100q: %w", row.ID, err)
 		}
 		row.CPU = time.Duration(ns)
@@ -159,7 +159,7 @@ func conditions(f Filter) (where string, args []any) {
 	switch {
 	case f.ID != "":
 		index = "id"
-	case f.again, f.Logged, f.tree != "":
+	case f.again, f.Logged, f.Tree != "":
 		index = "" // the index runs_again, runs_logged or runs_tree
 	case f.Outcome != "" && f.Outcome != abi.Success.String():
 	case f.Job != "":
@@ -168,14 +168,14 @@ func conditions(f Filter) (where string, args []any) {
 		index = "queue"
 	}
 	var parts []string
-	if f.orAlias {
+	if f.OrAlias {
 		parts = append(parts, "(id = ? OR (alias = ? AND alias != ''))")
 		args = append(args, f.ID, f.ID)
 		f.ID = ""
 	}
-	if f.tree != "" {
+	if f.Tree != "" {
 		parts = append(parts, "tree = ? AND tree != ''")
-		args = append(args, f.tree)
+		args = append(args, f.Tree)
 	}
 	for _, c := range []struct{ column, value string }{
 		{"queue", f.Queue}, {"job", f.Job}, {"outcome", f.Outcome}, {"id", f.ID}, {"customer", f.Customer},

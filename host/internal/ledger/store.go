@@ -429,7 +429,7 @@ func (s *store) addRows(ctx context.Context, tx *sql.Tx, at *Position, rows []Ro
 }
 
 func values(r *Row) ([]any, error) {
-	extra, err := extraOf(r)
+	extra, err := r.Details()
 	if err != nil {
 		return nil, err
 	}

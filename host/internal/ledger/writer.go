@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // writing is the state of the writer goroutine. No other goroutine uses it.
@@ -34,7 +32,7 @@ type writing struct {
 func (l *Ledger) writer(ctx context.Context) {
 	defer close(l.done)
 	defer l.cancel()
-	w := &writing{Ledger: l, retain: retainer{probe: probe.Of(l.log), holders: &l.holders}, dropsNotedAt: time.Now()}
+	w := &writing{Ledger: l, retain: retainer{probe: l.o.Probe, holders: &l.holders}, dropsNotedAt: time.Now()}
 	ticker := time.NewTicker(retainEvery)
 	defer ticker.Stop()
 	due := time.After(0) // an earlier process may have left a file over its limits
@@ -247,7 +245,7 @@ func (w *writing) reportDrops(now time.Time) {
 	w.reported = now
 	w.reportedSuccesses = successes
 	w.reportedOthers = others
-	if err := TroubleOf(w.Ledger).Err; err != nil {
+	if err := w.Ledger.Trouble().Err; err != nil {
 		w.log.Error("the ledger could not write and dropped runs", "others", newOthers, "successes", newSuccesses, "error", err)
 		return
 	}

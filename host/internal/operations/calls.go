@@ -13,7 +13,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 )
 
 // Calls gathers the transcripts of a message from all hosts. Only a running host can do that.
@@ -122,5 +121,5 @@ func (o *Operations) EraseJournal(ctx context.Context, queue string, l drivers.D
 	if err != nil {
 		return err
 	}
-	return store.Abandon(parts.Erasing(ctx), queue, l)
+	return store.Erase(ctx, queue, l)
 }

@@ -181,7 +181,7 @@ func (o *Operations) endedWith(ctx context.Context, queue string, t worker.Targe
 
 // lastRunOf returns the last run with the id and a job of a target that a ledger has, on whatever host, or the zero row.
 func (o *Operations) lastRunOf(ctx context.Context, queue string, t worker.Target) ledger.Row {
-	runs, err := o.Lookup().AllRuns(ctx, ledger.OrAlias(ledger.Filter{Queue: queue, ID: t.ID, MaxResult: 1}))
+	runs, err := o.Lookup().AllRuns(ctx, ledger.Filter{Queue: queue, ID: t.ID, MaxResult: 1, OrAlias: true})
 	if err != nil && !errors.Is(err, peers.ErrNoLedger) {
 		o.Logger().Warn("could not read the runs of a message, cancelling it without them", logkey.Queue, queue, logkey.ID, t.ID, logkey.Error, err)
 	}

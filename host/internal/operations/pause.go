@@ -82,7 +82,7 @@ func (o *Operations) ResumeHere(p worker.Pause, before time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := worker.ResumeIn(pauses, p, before); err != nil {
+	if err := pauses.ResumeAs(p, before); err != nil {
 		return err
 	}
 	if o.Worker == nil {

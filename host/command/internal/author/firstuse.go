@@ -10,7 +10,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
@@ -44,7 +43,7 @@ func (u *firstUses) measure(ctx context.Context, in engine.Input, r engine.Resul
 	ctx, cancel := context.WithTimeout(ctx, firstUseTime-u.spent)
 	defer cancel()
 	began := time.Now()
-	found := runtag.Of(u.m.Module).FirstUseOf(ctx, in.Record, r.Duration, u.file)
+	found := u.m.Module.FirstUseOf(ctx, in.Record, r.Duration, u.file)
 	u.spent += time.Since(began)
 	if found != nil && (u.largest == nil || found.CPU > u.largest.CPU) {
 		u.largest = found

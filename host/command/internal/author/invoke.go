@@ -25,7 +25,6 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
@@ -223,7 +222,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 	}
 	in = engine.Input{ID: uuid.NewString(), Job: f.job, Queue: cmp.Or(f.queue, "invoke"), EnqueuedAt: time.Now(),
 		MaxAttempts: c.Policy("", h).MaxAttempts}
-	runtag.Of(&in).Subject = f.subject
+	in.Subject = f.subject
 	if f.attempt < 1 {
 		return in, cli.Fail(cli.ExitUsage, "", fmt.Errorf("attempt: %d is less than 1", f.attempt))
 	}
@@ -235,7 +234,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 		}
 		in.ID = l.ID
 		in.Queue = l.Queue
-		runtag.Of(&in).Subject = cmp.Or(f.subject, l.Subject, l.Job)
+		in.Subject = cmp.Or(f.subject, l.Subject, l.Job)
 		in.EnqueuedAt = l.Enqueued
 		in.Headers = l.Headers
 		in.Payload = l.Payload

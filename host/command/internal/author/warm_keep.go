@@ -100,7 +100,7 @@ func checkWarm(ctx context.Context, r build.Request, wasm []byte) (*warmStats, e
 	defer m.Close()
 	err = m.Start(tape.WithVariations(ctx))
 	switch {
-	case errors.As(err, new(*engine.StartError)) && startfail.CauseOf(err) != startfail.Timeout:
+	case errors.As(err, new(*engine.StartError)) && engine.CauseOf(err) != startfail.Timeout:
 		return &warmStats{Refused: "the module does not start here, so its samples cannot be checked"}, nil
 	case err != nil:
 		return nil, err

@@ -2,8 +2,6 @@
 // error's text. The engine sets a cause only from what the host saw itself, never from what the guest wrote.
 package startfail
 
-import "errors"
-
 // Cause says which limit, if any, kept a module from loading or starting.
 type Cause int
 
@@ -24,24 +22,3 @@ const (
 	// CompileTime means that compiling took longer than compile_time.
 	CompileTime
 )
-
-// Tag gives a cause to the error type that embeds it. Tag has no exported field or method, so embedding it under an
-// unexported alias adds no name to a public error type. The zero Tag has the cause Other.
-type Tag struct{ cause Cause }
-
-// TagOf returns a Tag with the given cause.
-func TagOf(cause Cause) Tag { return Tag{cause} }
-
-func (t Tag) startCause() Cause { return t.cause }
-
-type caused interface{ startCause() Cause }
-
-// CauseOf returns the cause of the first error in err's chain that embeds a Tag. It returns Other if there is no such
-// error, or if err is nil.
-func CauseOf(err error) Cause {
-	var c caused
-	if errors.As(err, &c) {
-		return c.startCause()
-	}
-	return Other
-}

@@ -18,7 +18,7 @@ type Starter func(engine.Config) (*engine.StartInfo, error)
 
 // Reached reports whether a start has failed because it has reached the handler's memory limit or its start_timeout.
 func Reached(failure error) bool {
-	cause := startfail.CauseOf(failure)
+	cause := engine.CauseOf(failure)
 	return cause == startfail.Memory || cause == startfail.Timeout
 }
 

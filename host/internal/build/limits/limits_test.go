@@ -37,7 +37,7 @@ func TestMeasure(t *testing.T) {
 				return measured, tc.again
 			})
 		if got := fmt.Sprint(raised, " ", info == measured); got != tc.want {
-			t.Errorf("Measure() after the cause %d gives %q, want %q", startfail.CauseOf(tc.failure), got, tc.want)
+			t.Errorf("Measure() after the cause %d gives %q, want %q", engine.CauseOf(tc.failure), got, tc.want)
 		}
 	}
 }
@@ -75,8 +75,5 @@ func TestStart(t *testing.T) {
 
 // failed returns an error with a cause.
 func failed(cause startfail.Cause, text string) error {
-	return struct {
-		startfail.Tag
-		error
-	}{startfail.TagOf(cause), errors.New(text)}
+	return &engine.StartError{Text: text, Cause: cause}
 }

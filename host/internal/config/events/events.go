@@ -18,7 +18,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
@@ -60,11 +59,12 @@ type Options struct {
 	// Count counts an event of this kind.
 	Count  func(kind string)
 	Logger *slog.Logger
-
-	hostTag
+	// Customer returns the customer of a message in a queue, or "". It may be nil.
+	Customer func(queue string, d *drivers.Delivery) string
+	// Hold counts the bytes of dead letters that wait to be sent against the host's memory for messages. A negative number gives them
+	// back. It may be nil.
+	Hold func(bytes int64)
 }
-
-type hostTag = runtag.Tag[runtag.Events]
 
 // Events sends events. Its methods may be called concurrently, and never wait for a broker.
 type Events struct {
@@ -77,7 +77,9 @@ type Events struct {
 func New(o Options) *Events {
 	e := &Events{Options: o}
 	e.events, e.letters = newSender(o.Logger, e.publish), newSender(o.Logger, e.publish)
-	e.letters.hold = runtag.Of(&e.hostTag).Hold
+	if o.Hold != nil {
+		e.letters.hold = o.Hold
+	}
 	return e
 }
 
@@ -131,7 +133,7 @@ func (e *Events) OnDead(d *drivers.Delivery, queue, job string, carry drivers.Ca
 // an erasure of the customer must find it. A host without plans adds nothing.
 func (e *Events) customerHeader(c *config.Config, from, to string, d *drivers.Delivery) drivers.Header {
 	headers := drivers.Header{}
-	customerOf, queue := runtag.Of(&e.hostTag).Customer, c.Queues[to]
+	customerOf, queue := e.Customer, c.Queues[to]
 	if len(c.Plans) == 0 || customerOf == nil {
 		return headers
 	}

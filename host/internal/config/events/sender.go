@@ -10,7 +10,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 )
 
 const (
@@ -42,15 +41,15 @@ type sender struct {
 	ctx  context.Context
 	stop context.CancelFunc
 
-	bytes atomic.Int64 // payloads that are neither sent nor dropped
-	hold  runtag.Hold  // counts them too
+	bytes atomic.Int64      // payloads that are neither sent nor dropped
+	hold  func(bytes int64) // counts them too
 
 	mu      sync.Mutex
 	pending chan *notice // nil once closed
 }
 
 func newSender(log *slog.Logger, publish func(context.Context, string, []drivers.Message) []drivers.Sent) *sender {
-	s := &sender{log: log, publish: publish, pending: make(chan *notice, maxPending)}
+	s := &sender{log: log, publish: publish, hold: func(int64) {}, pending: make(chan *notice, maxPending)}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	pending := s.pending
 	s.sending.Go(func() { s.work(pending) })
@@ -69,7 +68,7 @@ func (s *sender) offer(n notice) {
 	select {
 	case s.pending <- &n: // blocks for ever once closed
 		s.bytes.Add(size)
-		s.hold.Count(size)
+		s.hold(size)
 	default:
 		s.drop(1, "the backlog is full, or the host has stopped")
 	}
@@ -123,7 +122,7 @@ func (s *sender) send(queue string, ms []drivers.Message) {
 	defer func(all []drivers.Message) {
 		for _, m := range all {
 			s.bytes.Add(-int64(len(m.Payload)))
-			s.hold.Count(-int64(len(m.Payload)))
+			s.hold(-int64(len(m.Payload)))
 		}
 	}(ms)
 	for wait := firstWait; ; wait = min(2*wait, longestWait) {

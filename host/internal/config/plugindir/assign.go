@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 )
 
@@ -31,12 +30,15 @@ type Assignment struct {
 	// OnLoad is called after each load, with nil if the version serves. The error wraps ErrUnread if Read has failed. OnLoad
 	// must not call the Directory. May be nil.
 	OnLoad func(error)
-
-	ownerTag
+	// Customer is "" unless the handler belongs to a plan.
+	Customer string
+	// DigestIsProved is true if Read returns only a module that has Digest.
+	DigestIsProved bool
+	// OnCheck is called before OnLoad, with a description of a start that has succeeded. May be nil.
+	OnCheck func(check string)
+	// Check returns such a description from another host, or "" if this host must start the version itself. May be nil.
+	Check func(context.Context) string
 }
-
-// ownerTag has the fields that only the host uses; see runtag.Of. The alias keeps the embedded field unexported.
-type ownerTag = runtag.Tag[runtag.Assignment]
 
 // ErrUnread is the reason for another try after Assignment.Read has failed.
 var ErrUnread = errors.New("a running host tries again")
@@ -135,8 +137,8 @@ func (d *Directory) loadAssigned(ctx context.Context, t task) {
 	}
 	d.conclude(j, p, func() (*Change, *Plugin) {
 		cutOff := err != nil && ctx.Err() != nil
-		if onCheck := runtag.Of(a).OnCheck; onCheck != nil && err == nil {
-			onCheck(p.sharedCheck())
+		if a.OnCheck != nil && err == nil {
+			a.OnCheck(p.sharedCheck())
 		}
 		change, unused := d.finish(ctx, t, p, src.digest, err)
 		if a.OnLoad != nil && !cutOff {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -111,11 +110,11 @@ func (p *Plugin) sharedCheck() string {
 
 // checkOfAnother returns the check that another host has made of an assignment, which may be nil.
 func checkOfAnother(ctx context.Context, a *Assignment) (c check, ok bool) {
-	if a == nil || runtag.Of(a).Check == nil {
+	if a == nil || a.Check == nil {
 		return c, false
 	}
 	c.Facts = facts{Digest: a.Digest, Since: time.Now()}
-	_, err := fmt.Sscan(runtag.Of(a).Check(ctx), &c.Key, &c.Facts.Size, &c.Facts.Dialect, &c.Facts.Instances)
+	_, err := fmt.Sscan(a.Check(ctx), &c.Key, &c.Facts.Size, &c.Facts.Dialect, &c.Facts.Instances)
 	return c, err == nil
 }
 

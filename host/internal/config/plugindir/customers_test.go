@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 )
 
@@ -29,7 +28,7 @@ func (g *greedy) assign(c *crowd, n int) {
 			}
 			return module, nil, ctx.Err()
 		}}
-		runtag.Of(a).Customer = "eve"
+		a.Customer = "eve"
 		g.jobs = append(g.jobs, fmt.Sprint("eve-", i))
 		c.Assign(g.jobs[i], a)
 	}

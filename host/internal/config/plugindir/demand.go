@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 )
 
 // This file loads a handler because a message waits for it. To wake an idle handler is to load and start its checked version again.
@@ -176,7 +175,7 @@ func (d *Directory) reread(ctx context.Context, p *Plugin) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if runtag.Of(a).DigestIsProved && a.Digest == p.Digest() {
+		if a.DigestIsProved && a.Digest == p.Digest() {
 			d.digests.note(module, a.Digest)
 		}
 		return module, d.checkSize(p.handler.Job, uint64(len(module))) // another host may have checked the version

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -344,7 +343,7 @@ func (c *crowd) readyAgreesWithStatus() {
 			want[s.Job] = s.Digest
 		}
 	}
-	if got := maps.Collect(runtag.Of[runtag.Directory](c.Directory).Ready); !maps.Equal(got, want) {
+	if got := maps.Collect(c.Directory.Ready); !maps.Equal(got, want) {
 		c.t.Errorf("the ready jobs are %v, want %v", got, want)
 	}
 }
@@ -382,9 +381,9 @@ func TestTheCheckOfAnotherHost(t *testing.T) {
 		a.Digest, a.OnLoad = fmt.Sprintf("%x", sha256.Sum256(module)), func(err error) { loaded <- err }
 		a.Sidecar = func(context.Context) ([]byte, error) { return nil, nil }
 		if hasCheck {
-			runtag.Of(a).Check = func(context.Context) string { return shared.Load().(string) }
+			a.Check = func(context.Context) string { return shared.Load().(string) }
 		} else {
-			runtag.Of(a).OnCheck = func(check string) { shared.Store(check) }
+			a.OnCheck = func(check string) { shared.Store(check) }
 		}
 		c.Assign(job, a)
 		<-loaded

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 )
 
@@ -23,7 +22,7 @@ func (c *crowd) assignForged(job string, module []byte) error {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	runtag.Of(a).Check = func(context.Context) string { return check }
+	a.Check = func(context.Context) string { return check }
 	c.Assign(job, a)
 	return <-loaded
 }

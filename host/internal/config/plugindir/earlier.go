@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -58,7 +57,7 @@ func (d *Directory) EarlierWith(ctx context.Context, p *Plugin, digest string, v
 		}
 		old = &Plugin{handler: h, origin: tape.OriginIn(ctx)}
 		c := EngineConfig(h)
-		runtag.Of(&c).Earlier = true
+		c.Earlier = true
 		if old.version, err = d.start(ctx, module, digest, h, c); err != nil {
 			return nil, err
 		}

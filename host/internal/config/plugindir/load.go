@@ -17,7 +17,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
@@ -147,8 +146,8 @@ func (d *Directory) start(ctx context.Context, module []byte, digest string, h c
 	}
 	granted, closeHTTP := WithHTTP(ec, h, d.o.OnHTTP)
 	granted.Origin = origin
-	if tag := runtag.Of(&granted); d.digests.match(module, digest) { // a program's Assignment.Read or Options.Fetch may return anything
-		tag.Digest, tag.Module = digest, module
+	if d.digests.match(module, digest) { // a program's Assignment.Read or Options.Fetch may return anything
+		granted.Digest, granted.DigestOf = digest, module
 	}
 	var cpu atomic.Int64
 	granted.OnCPU = func(used time.Duration) {

@@ -37,7 +37,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
@@ -60,7 +59,9 @@ type Options struct {
 	Still time.Duration
 	// Poll is the time between two scans if no file event comes. If scans are slow it grows, up to
 	// ten times. Default: 1 s.
-	Poll   time.Duration
+	Poll time.Duration
+	// Polled turns file events off.
+	Polled bool
 	Logger *slog.Logger // default: slog.Default()
 	// OnChange is called after each version that took over, was refused or was removed, one call at
 	// a time. It must not call Reconfigure or Close. May be nil.
@@ -90,14 +91,7 @@ type Options struct {
 	Checks, Build string
 	// Load replaces Engine.Load, for callers that add something around it.
 	Load func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error)
-
-	hostTag
 }
-
-type (
-	hostTag      = runtag.Tag[runtag.Host]
-	directoryTag = runtag.Tag[runtag.Directory]
-)
 
 func (o Options) withDefaults() Options {
 	if o.Still <= 0 {
@@ -132,7 +126,6 @@ func (o Options) Validate() error {
 // Directory is a plug-in directory in use. Its methods may be called concurrently.
 type Directory struct {
 	o Options
-	directoryTag
 
 	table  table
 	opened time.Time
@@ -215,7 +208,7 @@ func (j *job) customer() string {
 	if j.seen.assigned == nil {
 		return ""
 	}
-	return runtag.Of(&j.seen.assigned.ownerTag).Customer
+	return j.seen.assigned.Customer
 }
 
 func (j *job) isIdle() bool   { return j.serving != nil && j.serving.Idle() }
@@ -259,7 +252,6 @@ func newDirectory(o Options) *Directory {
 		loaded:   map[string]*job{},
 	}
 	d.open.versions = map[string]int{}
-	runtag.Of(&d.directoryTag).Ready = d.ready
 	return d
 }
 

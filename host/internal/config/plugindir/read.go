@@ -7,8 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 )
 
 // errMoved: the files changed since the scan, so they are still being written.
@@ -58,7 +56,7 @@ func (d *Directory) readVersion(ctx context.Context, name string, s stamp) (src 
 	} else {
 		err = d.checkSize(name, uint64(len(module)))
 	}
-	if a := s.assigned; a != nil && runtag.Of(a).DigestIsProved && isModule(module) {
+	if a := s.assigned; a != nil && a.DigestIsProved && isModule(module) {
 		src.digest = a.Digest
 	} else {
 		src.digest = digestOf(module)

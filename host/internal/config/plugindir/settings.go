@@ -5,7 +5,6 @@ import (
 	"maps"
 	"path/filepath"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/awssign"
 	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
@@ -43,9 +42,9 @@ func EngineConfig(h config.Handler) engine.Config {
 		Grants:    h.Grants,
 		Durable:   h.Durable != nil,
 	}
-	runtag.Of(&c).PreparePackages = h.PreparePackages
+	c.PreparePackages = h.PreparePackages
 	if h.Plan != "" {
-		runtag.Of(&c).Customer = h.Customer
+		c.Customer = h.Customer
 	}
 	if h.KV != nil {
 		c.KVBytes = h.KV.MaxBytes

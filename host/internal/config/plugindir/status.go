@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -39,20 +38,18 @@ type Status struct {
 	// Plan and Customer are "" unless the handler was deployed within a plan.
 	Plan     string `json:"plan,omitempty"`
 	Customer string `json:"customer,omitempty"`
+	// OwnFault reports that the module itself causes Error, and not the host or its configuration.
+	OwnFault bool `json:"-"`
 
 	err      error
 	fileless bool // see job.onlyRefusal
-
-	statusTag
 }
-
-type statusTag = runtag.Tag[runtag.Status]
 
 // isOwnFault reports whether a module itself is the reason why it cannot be used. A compilation may also lack the machine's memory.
 func isOwnFault(err error) bool {
 	_, cannotStart := errors.AsType[*engine.StartError](err)
 	_, refused := errors.AsType[*engine.RefusedError](err)
-	return cannotStart || (refused && startfail.CauseOf(err) != startfail.CompileMemory)
+	return cannotStart || (refused && engine.CauseOf(err) != startfail.CompileMemory)
 }
 
 // Status returns the state of every job that has a file, sorted by name.
@@ -67,8 +64,8 @@ func (d *Directory) Status() []Status {
 	return all
 }
 
-// ready implements runtag.Directory.Ready. It agrees with statusLocked, and allocates nothing.
-func (d *Directory) ready(yield func(job, digest string) bool) {
+// Ready yields each job whose Status is Ready, with its digest. It holds the directory's lock meanwhile, and allocates nothing.
+func (d *Directory) Ready(yield func(job, digest string) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, j := range d.jobs {
@@ -110,7 +107,7 @@ func (d *Directory) statusLocked(j *job) Status {
 	}
 	if j.err != nil {
 		s.Error, s.RefusedDigest = j.err.Error(), j.digest
-		runtag.Of(&s.statusTag).OwnFault = isOwnFault(j.err)
+		s.OwnFault = isOwnFault(j.err)
 	}
 	switch {
 	case j.serving != nil:
@@ -124,7 +121,7 @@ func (d *Directory) statusLocked(j *job) Status {
 		if j.wakeErr != nil {
 			s.State = Broken
 			s.Error = j.wakeErr.Error()
-			runtag.Of(&s.statusTag).OwnFault = isOwnFault(j.wakeErr)
+			s.OwnFault = isOwnFault(j.wakeErr)
 		}
 	case s.Pending:
 		s.State = Loading

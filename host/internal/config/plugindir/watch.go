@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/fsnotify/fsnotify"
-
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 )
 
 // settle is how long file events are collected before a scan. Copying a file causes thousands.
@@ -18,7 +16,7 @@ const settle = 50 * time.Millisecond
 // Run watches the directory until ctx ends. Then it waits for running loads and returns nil.
 func (d *Directory) Run(ctx context.Context) error {
 	w := &watch{}
-	if !d.o.AssignedOnly && !runtag.Of(&d.o.hostTag).Polled {
+	if !d.o.AssignedOnly && !d.o.Polled {
 		w = newWatch(d.o.Dir)
 	}
 	defer w.close()

@@ -11,10 +11,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 // The files of a job stay below their limit, the newest runs are kept, and a line that was cut by a crash is skipped.
@@ -22,13 +21,13 @@ func TestStoreIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	h := config.Handler{Job: "a", Record: &config.Record{Keep: time.Hour, Max: 80 << 10}}
 	dropped := 0
-	gauge := &probe.Probe{Dropped: func(n int) { dropped += n }}
+	gauge := &fill.Probe{OnDropped: func(n int) { dropped += n }}
+	var taken, held atomic.Int64
 	open := func() *Store {
-		return Open(dir, func(string) config.Handler { return h }, gauge.In(slog.New(slog.DiscardHandler)))
+		return Open(Options{Dir: dir, Handler: func(string) config.Handler { return h }, Logger: slog.New(slog.DiscardHandler), Probe: gauge,
+			Hold: func(bytes int64) { taken.Add(max(0, bytes)); held.Add(bytes) }})
 	}
 	s := open()
-	var taken, held atomic.Int64
-	runtag.Of(s).Hold = func(bytes int64) { taken.Add(max(0, bytes)); held.Add(bytes) }
 	const runs = 200
 	for i := range runs {
 		s.Add(&engine.Record{ID: fmt.Sprint(i), Job: "a", Seed: fmt.Appendf(nil, "%06d", i), Payload: make([]byte, 1<<10)}, h)

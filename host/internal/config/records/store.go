@@ -21,11 +21,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 // Run is a stored run.
@@ -61,12 +60,21 @@ const (
 	parts = 8
 )
 
+// Options configures a Store.
+type Options struct {
+	Dir string // is created with the first run
+	// Handler returns the settings of a job, which say for how long its runs are kept.
+	Handler func(job string) config.Handler
+	Logger  *slog.Logger
+	Probe   *fill.Probe // may be nil
+	// Hold counts the bytes that wait for the disk against the host's memory for messages. A negative number gives them back. It may
+	// be nil.
+	Hold func(bytes int64)
+}
+
 // Store writes runs to the files below a directory. Its methods may be called concurrently.
 type Store struct {
-	dir     string
-	handler func(job string) config.Handler
-	log     *slog.Logger
-	probe   *probe.Probe
+	o       Options
 	queue   chan item
 	waiting atomic.Int64 // bytes in queue
 	dropped atomic.Int64
@@ -74,11 +82,7 @@ type Store struct {
 	closing chan struct{}
 	done    chan struct{}
 	files   map[string]*file // by job; only the writer uses it
-
-	hostTag
 }
-
-type hostTag = runtag.Tag[runtag.Records]
 
 type item struct {
 	record  *engine.Record
@@ -88,11 +92,12 @@ type item struct {
 // Dir returns the directory of the records.
 func Dir(c *config.Config) string { return filepath.Join(c.Data, "records") }
 
-// Open returns a store that writes below dir. The directory is created with the first run. handler returns the
-// settings of a job, which say for how long its runs are kept.
-func Open(dir string, handler func(job string) config.Handler, log *slog.Logger) *Store {
-	s := &Store{dir: dir, handler: handler, log: log, queue: make(chan item, maxWaiting), closing: make(chan struct{}),
-		done: make(chan struct{}), files: map[string]*file{}, probe: probe.Of(log)}
+// Open returns a store that writes below o.Dir.
+func Open(o Options) *Store {
+	if o.Hold == nil {
+		o.Hold = func(int64) {}
+	}
+	s := &Store{o: o, queue: make(chan item, maxWaiting), closing: make(chan struct{}), done: make(chan struct{}), files: map[string]*file{}}
 	go s.write()
 	return s
 }
@@ -104,7 +109,7 @@ func (s *Store) Add(r *engine.Record, h config.Handler) {
 	if s.waiting.Add(size) <= maxWaitingBytes {
 		select {
 		case s.queue <- item{r, h}:
-			runtag.Of(&s.hostTag).Hold.Count(size)
+			s.o.Hold(size)
 			return
 		default:
 		}
@@ -134,7 +139,7 @@ func (s *Store) write() {
 		case <-tick.C:
 			s.pruneAll()
 			if n := s.dropped.Swap(0); n > 0 {
-				s.log.Warn("dropped recorded runs, because the disk is too slow", "runs", n)
+				s.o.Logger.Warn("dropped recorded runs, because the disk is too slow", "runs", n)
 			}
 		case <-s.closing:
 			for len(s.queue) > 0 {
@@ -151,7 +156,7 @@ func (s *Store) write() {
 func (s *Store) add(i item) {
 	size := sizeOf(i.record)
 	defer s.waiting.Add(-size)
-	defer runtag.Of(&s.hostTag).Hold.Count(-size)
+	defer s.o.Hold(-size)
 	run := &Run{Version: version, RunID: runID(i.record), Redacted: i.handler.Redacted(), Record: *i.record}
 	redact.New(run.Redacted, i.handler.Secrets, i.handler.Injected()).Redact(&run.Record)
 	line, err := json.Marshal(run)
@@ -159,7 +164,7 @@ func (s *Store) add(i item) {
 		err = s.append(run.Job, append(line, '\n'), i.handler.Record)
 	}
 	if err != nil {
-		s.log.Warn("could not store a recorded run", logkey.Job, run.Job, logkey.ID, run.ID, logkey.Error, err)
+		s.o.Logger.Warn("could not store a recorded run", logkey.Job, run.Job, logkey.ID, run.ID, logkey.Error, err)
 	}
 }
 
@@ -177,7 +182,7 @@ func (s *Store) append(job string, line []byte, o *config.Record) error {
 		f = nil
 	}
 	if f == nil {
-		dir := filepath.Join(s.dir, job)
+		dir := filepath.Join(s.o.Dir, job)
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
@@ -201,16 +206,16 @@ func (s *Store) append(job string, line []byte, o *config.Record) error {
 
 // pruneAll deletes old files. Jobs that are no longer recorded have the default limits.
 func (s *Store) pruneAll() {
-	jobs, err := os.ReadDir(s.dir)
+	jobs, err := os.ReadDir(s.o.Dir)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			s.log.Warn("could not look for old recorded runs", logkey.Error, err)
+			s.o.Logger.Warn("could not look for old recorded runs", logkey.Error, err)
 		}
 		return
 	}
 	var fullest, bound int64 // of the job that is closest to its bound
 	for _, j := range jobs {
-		o := s.handler(j.Name()).Record
+		o := s.o.Handler(j.Name()).Record
 		if o == nil {
 			o = config.DefaultRecord()
 		}
@@ -221,15 +226,15 @@ func (s *Store) pruneAll() {
 			f.Close()
 			delete(s.files, j.Name())
 		}
-		left, err := s.prune(filepath.Join(s.dir, j.Name()), open, o.Max, time.Now().Add(-o.Keep))
+		left, err := s.prune(filepath.Join(s.o.Dir, j.Name()), open, o.Max, time.Now().Add(-o.Keep))
 		if err != nil {
-			s.log.Warn("could not delete old recorded runs", logkey.Job, j.Name(), logkey.Error, err)
+			s.o.Logger.Warn("could not delete old recorded runs", logkey.Job, j.Name(), logkey.Error, err)
 		}
 		if float64(left)*float64(bound) >= float64(fullest)*float64(o.Max) {
 			fullest, bound = left, o.Max
 		}
 	}
-	s.probe.Set(fullest, bound)
+	s.o.Probe.Set(fullest, bound)
 }
 
 // prune deletes the files that were last written before a time, and then the oldest ones until the rest is at most
@@ -261,7 +266,7 @@ func (s *Store) prune(dir, open string, limit int64, before time.Time) (total in
 		if err := os.Remove(name); err != nil {
 			return total, err
 		}
-		s.probe.Dropped(lost)
+		s.o.Probe.Dropped(lost)
 		total -= info.Size()
 	}
 	return total, nil

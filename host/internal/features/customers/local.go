@@ -14,7 +14,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
@@ -154,7 +153,7 @@ func (c *Customers) eraseDiskOnce(ctx context.Context, pending []*feature.Erasur
 		return nil
 	}
 	book := c.site.Lookup().Ledger
-	noted, err := ledger.ErasedUntil(ctx, book)
+	noted, err := book.ErasedUntil(ctx)
 	pending = slices.DeleteFunc(slices.Clone(pending), func(e *feature.Erasure) bool { return e.At.UnixMilli() <= max(noted, c.local.onDisk) })
 	if err != nil || len(pending) == 0 {
 		return err
@@ -174,7 +173,7 @@ func (c *Customers) eraseDiskOnce(ctx context.Context, pending []*feature.Erasur
 		return err
 	}
 	last := pending[len(pending)-1].At.UnixMilli()
-	if err := ledger.NoteErasedUntil(ctx, book, last); err != nil {
+	if err := book.NoteErasedUntil(ctx, last); err != nil {
 		return err
 	}
 	c.local.onDisk = last

@@ -11,7 +11,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
@@ -217,7 +216,7 @@ func TestPausedCustomerHasAnAllowanceForStarts(t *testing.T) {
 		a := s.Start("a")
 		a.DeployFor("basic", "acme", "one", hosttest.Effects(t))
 		allowance := []limit.Limit{{CPU: 500 * time.Millisecond, Per: time.Hour}}
-		runtag.Of(&allowance[0]).Pool = "starts:acme"
+		allowance[0].Pool = "starts:acme"
 		setSecret := func() featuretest.Answer {
 			return a.Call("POST /v1/handlers/one/secrets", []byte(`{"set":{"A":"a-value"}}`))
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/images"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -21,7 +20,7 @@ func (d *deploys) openImages(plugins *plugindir.Options) {
 		return drivers.BucketSize{Bytes: d.images.Used(), MaxBytes: o.Max}, nil
 	}})
 	plugins.Load = func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error) {
-		runtag.Of(&c).Images = d.images
+		c.Images = d.images
 		return d.engine.Load(ctx, wasm, c)
 	}
 	onChange := plugins.OnChange

@@ -18,7 +18,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logtext"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
@@ -93,7 +92,7 @@ type trial struct {
 	message  Message
 	turns    []chan struct{}   // it needs room in each while it is compiled
 	scrub    *secrets.Scrubber // set when the module is loaded
-	startLog runtag.StartLog
+	startLog engine.StartLog
 
 	mu       sync.Mutex
 	requests []Request
@@ -116,7 +115,7 @@ func (t *trial) run(ctx context.Context, module []byte) (Report, error) {
 	defer closeHTTP()
 	granted.OnCPU = func(used time.Duration) { meter.Outside(&t.handler, used) }
 	t.startLog.Size = maxStartLog
-	runtag.Of(&granted).StartLog = &t.startLog
+	granted.StartLog = &t.startLog
 	m, err := t.load(ctx, module, granted)
 	if err != nil {
 		return Report{}, shipping.Refuse("the host refuses the draft: %v", err)

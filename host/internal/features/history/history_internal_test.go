@@ -94,13 +94,13 @@ func TestNotesWhatTheLedgerHasDeletedTooEarly(t *testing.T) {
 	check(t, l.Close(t.Context()))
 	l, _ = r.start(time.Minute)
 	hosttest.Eventually(t, time.Minute, "the run to expire", func() bool {
-		about, err := ledger.Describe(t.Context(), l)
+		about, err := l.Describe(t.Context())
 		return err == nil && !about.Deleted.IsZero()
 	})
 	r.record(l, "kept", time.Now())
 	check(t, s.send(t.Context(), l))
 	r.has("kept")
-	about, err := ledger.Describe(t.Context(), l)
+	about, err := l.Describe(t.Context())
 	if err != nil || len(about.Gaps) != 1 || about.Gaps[0].Kind != ledger.Unexported || !about.Gaps[0].Until.Equal(lost) {
 		t.Errorf("the gaps are %v, %v", about.Gaps, err)
 	}

@@ -61,7 +61,7 @@ type question struct {
 // questionOf returns false if the rows cannot lack anything.
 func questionOf(f ledger.Filter, rows []ledger.Row) (q question, doubt bool) {
 	q = question{since: f.Since, before: f.Before, searches: f.Deep && f.Text != "", empty: len(rows) == 0, dated: !f.Since.IsZero(),
-		tree: ledger.TreeOf(f) != ""}
+		tree: f.Tree != ""}
 	if q.empty {
 		return q, true
 	}

@@ -88,7 +88,7 @@ func TestCommandNamesTheHostOfItsLedger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, shared, "")
 		a := s.host("a")
-		check(t, ledger.NoteGap(t.Context(), a.ledger, ledger.Gap{Kind: ledger.Unmarked, From: second(-2), Until: second(-1)}))
+		check(t, a.ledger.NoteGap(t.Context(), ledger.Gap{Kind: ledger.Unmarked, From: second(-2), Until: second(-1)}))
 		const older = "an older guesthand has run messages from 1999-12-31T23:59:58Z to 2000-01-01T00:00:00Z, " +
 			"and has not kept their trees: "
 		command := s.command(a.ledger)
@@ -106,7 +106,7 @@ func TestWhenAnAnswerMayLackRuns(t *testing.T) {
 		return ledger.Row{Attempt: attempt, Settlement: settlement, Links: links, Finished: second(time.Duration(attempt))}
 	}
 	first, retried, last := run(1, ledger.Acked, nil), run(1, ledger.Retried, nil), run(2, ledger.Acked, nil)
-	id, tree, sinceFirst := ledger.Filter{ID: "m"}, ledger.OfTree("oak", 10), question{since: second(1)}
+	id, tree, sinceFirst := ledger.Filter{ID: "m"}, ledger.Filter{Tree: "oak", Limit: 10}, question{since: second(1)}
 	for name, c := range map[string]struct {
 		f     ledger.Filter
 		rows  []ledger.Row

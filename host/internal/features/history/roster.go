@@ -142,7 +142,7 @@ func (r *roster) own(ctx context.Context, l *ledger.Ledger) (e entry, err error)
 	if r.site.Host != nil {
 		e.Process = r.site.Host.ID
 	}
-	e.About, err = ledger.Describe(ctx, l)
+	e.About, err = l.Describe(ctx)
 	return e, err
 }
 

@@ -54,7 +54,7 @@ func TestHostRenewsItsEntry(t *testing.T) {
 		a.record(success("second"))
 		noted(2*time.Second, second(32))
 		s.bucket.away.Store(true)
-		check(t, ledger.NoteGap(t.Context(), a.ledger, ledger.Gap{Kind: ledger.Dropped, From: second(1), Until: second(2)}))
+		check(t, a.ledger.NoteGap(t.Context(), ledger.Gap{Kind: ledger.Dropped, From: second(1), Until: second(2)}))
 		noted(2*time.Second, second(32))
 		a.log.Expect(t, "could not note this host's ledger in the roster")
 		s.bucket.away.Store(false)
@@ -63,7 +63,7 @@ func TestHostRenewsItsEntry(t *testing.T) {
 		a.ledger.Record(success("not written yet"))
 		a.stop()
 		a.log.Expect(t, "")
-		about := stagetest.Must(ledger.Describe(t.Context(), a.ledger))(t)
+		about := stagetest.Must(a.ledger.Describe(t.Context()))(t)
 		stagetest.Equal(t, "the last run", about.Last, second(39))
 		stagetest.Equal(t, "the roster", s.entries(),
 			[]entry{{About: about, Host: "a", Process: "process of a", Noted: second(39), Stopped: true}})

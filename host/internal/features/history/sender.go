@@ -82,7 +82,7 @@ func (s *sender) note(began time.Time, err error) {
 
 // send returns when the database has all runs that the ledger's file had at the call.
 func (s *sender) send(ctx context.Context, l *ledger.Ledger) error {
-	about, segments, err := ledger.Segments(ctx, l, s.done.N)
+	about, segments, err := l.Segments(ctx, s.done.N)
 	switch {
 	case err != nil:
 		return err
@@ -120,7 +120,7 @@ func (s *sender) has(segments []ledger.Segment) bool {
 
 func (s *sender) sendSegment(ctx context.Context, l *ledger.Ledger, segment ledger.Segment) error {
 	export := func(after, high ledger.Position) (ledger.Exported, error) {
-		e, err := ledger.Export(ctx, l, after, high)
+		e, err := l.Export(ctx, after, high)
 		if err == nil && e.Skipped { // before the commit, or a crash could hide the loss
 			err = s.noteLoss(ctx, l)
 		}
@@ -141,7 +141,7 @@ func (s *sender) sendSegment(ctx context.Context, l *ledger.Ledger, segment ledg
 
 // noteLoss records that the ledger has deleted runs before the database had them.
 func (s *sender) noteLoss(ctx context.Context, l *ledger.Ledger) error {
-	about, err := ledger.Describe(ctx, l)
+	about, err := l.Describe(ctx)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (s *sender) noteLoss(ctx context.Context, l *ledger.Ledger) error {
 		gap.Until = about.Last
 	}
 	s.log.Warn("the history lacks runs that the ledger has deleted already", "from", gap.From, "until", gap.Until)
-	return ledger.NoteGap(ctx, l, gap)
+	return l.NoteGap(ctx, gap)
 }
 
 // handOver sends the last runs of a stopping host, and reports whether the database has them all.
@@ -163,7 +163,7 @@ func (s *sender) handOver(ctx context.Context, l *ledger.Ledger) bool {
 	defer cancel()
 	var last error
 	for again := true; again; again = clock.Sleep(ctx, sendEvery/2) {
-		about, segments, err := ledger.Segments(ctx, l, s.done.N)
+		about, segments, err := l.Segments(ctx, s.done.N)
 		if err == nil && s.has(segments) && s.handed.Equal(about.Last) {
 			return true
 		}

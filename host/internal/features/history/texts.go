@@ -27,7 +27,7 @@ func (h *History) textless(ctx context.Context, f ledger.Filter, since time.Time
 	var customers []string
 	before := f.Before
 	switch {
-	case ledger.TreeOf(f) != "": // a tree shows no texts
+	case f.Tree != "": // a tree shows no texts
 		return nil
 	case doubt && (f.Logged || (f.Deep && f.Text != "")):
 		customer := f.Customer

@@ -15,7 +15,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
 
 // Detail is one stored schedule. Its definition has a payload and headers only for the roles that may see those.
@@ -112,7 +111,7 @@ func requested(r *api.Request, name string) (e entry, err error) {
 	if err = e.checkContent(); err == nil {
 		e.parsed, err = e.parse(name)
 	}
-	e.Shortest = schedule.ShortestGap(e.parsed.Times, time.Now())
+	e.Shortest = e.parsed.Times.ShortestGap(time.Now())
 	return e, err
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
 
 func TestMeaningOfADefinition(t *testing.T) {
@@ -35,7 +34,7 @@ func TestMeaningOfADefinition(t *testing.T) {
 		s, err := d.parse("s")
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprintf("%s %s %t %s %s", s.Times, s.Missed, s.Skip, s.SkipFor, schedule.ShortestGap(s.Times, time.Unix(1e9, 0)))
+			got = fmt.Sprintf("%s %s %t %s %s", s.Times, s.Missed, s.Skip, s.SkipFor, s.Times.ShortestGap(time.Unix(1e9, 0)))
 		}
 		stagetest.Equal(t, "the meaning of "+fields, got, want)
 	}

@@ -67,7 +67,7 @@ func readEntry(ctx context.Context, b drivers.Bucket, name string) (*entry, erro
 		err = json.Unmarshal(text, e)
 	}
 	if err == nil {
-		e.State = schedule.FromStored(e.State)
+		e.State = e.State.FromStored()
 		e.parsed, err = e.parse(name)
 	}
 	if err != nil {
@@ -77,12 +77,12 @@ func readEntry(ctx context.Context, b drivers.Bucket, name string) (*entry, erro
 }
 
 func (e entry) encode() ([]byte, error) {
-	e.State = schedule.ToStored(e.State)
+	e.State = e.State.ToStored()
 	return json.Marshal(e)
 }
 
 // done returns the last moment whose time needs no message.
-func (e *entry) done() time.Time { return latest(schedule.DoneUntil(e.parsed.Times, e.State), e.Since) }
+func (e *entry) done() time.Time { return latest(e.parsed.Times.DoneUntil(e.State), e.Since) }
 
 // write stores the entry, if the store still has it as it was read.
 func (e *entry) write(ctx context.Context, b cas.Bucket) error {
@@ -176,7 +176,7 @@ func (v *view) Replace(ctx context.Context, _, _, value []byte, _ time.Duration)
 	if err := json.Unmarshal(value, &state); err != nil {
 		return err
 	}
-	state = schedule.FromStored(state)
+	state = state.FromStored()
 	revision, before := v.entry.Revision, v.entry.State
 	claims := state.Claim != nil && !state.Claim.Until.IsZero()
 	var changed bool

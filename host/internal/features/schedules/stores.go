@@ -30,7 +30,7 @@ var stores = []feature.Store{{
 	NewKey:  feature.Unencrypted,
 	Older: feature.Older{Says: "does not send a schedule of the configuration that has a start or an end", Lacks: older.Lacks,
 		InUse: func(_ context.Context, s *feature.Site) bool {
-			return slices.ContainsFunc(slices.Collect(maps.Values(s.Config().Schedules)), func(c schedule.Schedule) bool { return schedule.Bounded(c.Times) })
+			return slices.ContainsFunc(slices.Collect(maps.Values(s.Config().Schedules)), func(c schedule.Schedule) bool { return c.Times.Bounded() })
 		}},
 }, {
 	Name: "stored schedules", Manual: "sending/schedules.md", Bucket: Bucket,

@@ -55,7 +55,7 @@ func between(times schedule.Times, zone *time.Location, start, end string) (sche
 	if until != "" {
 		text += " until " + until
 	}
-	return schedule.Between(times, first, last, text), nil
+	return times.Between(first, last, text), nil
 }
 
 // parseMoment also returns the moment in one spelling, so that another spelling of it does not change the schedule.

@@ -29,9 +29,9 @@ const (
 
 func filterOf(q selection) ledger.Filter {
 	if q.Mark != "" {
-		return ledger.OfTree(q.Mark, maxRuns)
+		return ledger.Filter{Tree: q.Mark, Limit: maxRuns}
 	}
-	return ledger.OrAlias(ledger.Filter{ID: q.ID, Queue: q.Queue, MaxResult: 1})
+	return ledger.Filter{ID: q.ID, Queue: q.Queue, MaxResult: 1, OrAlias: true}
 }
 
 // own returns this host's runs for a question, and a row for each such message that it holds.

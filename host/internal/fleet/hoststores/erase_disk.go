@@ -27,7 +27,7 @@ func eraseLedger(ctx context.Context, s *feature.Site, all []*feature.Erasure) e
 		of[e.Customer] = append(of[e.Customer], e)
 	}
 	jobs := map[string]bool{}
-	n, err := ledger.Erase(ctx, s.Lookup().Ledger, ledger.Erasure{Customers: slices.Collect(maps.Keys(of)), DryRun: all[0].DryRun,
+	n, err := s.Lookup().Ledger.Erase(ctx, ledger.Erasure{Customers: slices.Collect(maps.Keys(of)), DryRun: all[0].DryRun,
 		Meant: func(r *ledger.Row) (meant bool) {
 			for _, e := range of[r.Customer] {
 				if e.HasRun(r, true) {

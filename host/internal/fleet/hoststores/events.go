@@ -36,7 +36,7 @@ func joinPauses(ctx context.Context, m feature.Move) error {
 		if err != nil {
 			return err
 		}
-		moved := slices.DeleteFunc(worker.OwnPauses(file), func(p worker.Pause) bool { return p.Here }) // those were made in the cluster
+		moved := slices.DeleteFunc(file.Own(), func(p worker.Pause) bool { return p.Here }) // those were made in the cluster
 		if err := peers.Board.Add(ctx, boardIn(m.To(membership.Bucket)), peers.State{Pauses: moved}); err != nil {
 			return err
 		}

@@ -67,7 +67,7 @@ func (l Lookup) History(ctx context.Context, f ledger.HistoryFilter, more MorePe
 
 // OwnHistory reads this host's ledger.
 func (l Lookup) OwnHistory(ctx context.Context, f ledger.HistoryFilter) (own OwnHistory, err error) {
-	about, err := ledger.Describe(ctx, l.Ledger)
+	about, err := l.Ledger.Describe(ctx)
 	if err != nil {
 		return own, err
 	}

@@ -46,7 +46,7 @@ func (l Lookup) Answer(ctx context.Context, q ask.Question) (any, error) {
 		f := *q.Runs
 		f.Since = q.Here(f.Since)
 		if q.OrAlias {
-			f = ledger.OrAlias(f)
+			f.OrAlias = f.ID != ""
 		}
 		answer, err = l.Runs(ctx, f)
 	case q.Waiting != nil:

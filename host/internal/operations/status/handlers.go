@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/fleet/vet"
@@ -46,7 +45,7 @@ func ofHandlers(wk *worker.Worker, refused func(job string) time.Time, owners wh
 			text = "its new version cannot be used, so the old one stays: " + s.Error
 		}
 		p := problems.New(problems.Broken, "", s.Job, text, refused(s.Job))
-		if runtag.Of(&s).OwnFault {
+		if s.OwnFault {
 			p.Owner = owners(s.Job).Customer
 		}
 		if w != nil {

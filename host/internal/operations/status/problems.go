@@ -15,7 +15,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config/resources"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
-	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
@@ -193,7 +192,7 @@ func FullDisk(c *config.Config) error {
 func (h *Host) diskProblems() []problems.Problem {
 	const loss = "runs wait in memory, and are dropped when too many wait or the host stops"
 	var text string
-	c, trouble := h.Config(), ledger.TroubleOf(h.Ledger)
+	c, trouble := h.Config(), h.Ledger.Trouble()
 	switch full := FullDisk(c); {
 	case full != nil && trouble.Err != nil:
 		text = fmt.Sprintf("%v. The ledger cannot write: %s", full, loss)

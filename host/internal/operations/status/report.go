@@ -3,13 +3,11 @@ package status
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
@@ -49,17 +47,13 @@ func (h *Host) Status() peers.HostStatus {
 	for i, q := range r.Queues {
 		r.Queues[i].Jobs = h.Worker.QueueMetrics(q.Queue).Totals()
 	}
-	maps.Insert(r.Handlers, h.ready())
+	maps.Insert(r.Handlers, h.shipping.Plugins.Ready)
 	return r
 }
 
 // Entry returns what describes this host to the others. A host writes it every few seconds, so it must stay cheap with many handlers.
 func (h *Host) Entry() peers.Entry {
-	return peers.Entry{HostStatus: peers.Brief(h.brief()), Serving: h.serving.Of(h.ready())}
-}
-
-func (h *Host) ready() iter.Seq2[string, string] {
-	return runtag.Of[runtag.Directory](h.shipping.Plugins).Ready
+	return peers.Entry{HostStatus: peers.Brief(h.brief()), Serving: h.serving.Of(h.shipping.Plugins.Ready)}
 }
 
 // brief is Status without the handlers and the totals of jobs.
@@ -98,7 +92,7 @@ func (h *Host) Unready(away map[string]error) []string {
 		p.Release()
 	}
 	serves := false
-	for range h.ready() {
+	for range h.shipping.Plugins.Ready {
 		serves = true
 		break
 	}

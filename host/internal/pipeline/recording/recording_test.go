@@ -46,7 +46,8 @@ func TestWhichRunsAreStored(t *testing.T) {
 		a.Handler.Record = new(*a.Handler.Record)
 		a.Handler.Record.Share = tc.share
 		a.Handler.Record.Failures = tc.failures
-		store := records.Open(dir, func(string) config.Handler { return *a.Handler }, slog.New(slog.DiscardHandler))
+		store := records.Open(records.Options{Dir: dir, Handler: func(string) config.Handler { return *a.Handler },
+			Logger: slog.New(slog.DiscardHandler)})
 		runs, recorded := 0, false
 		recording.Stage(store).Run(func(a *stage.Attempt, _ *plugindir.Plugin) {
 			runs++

@@ -19,7 +19,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -76,19 +75,19 @@ func TestRunGetsTheMessage(t *testing.T) {
 	in.Logger, in.Bucket, in.Observer = nil, nil, nil
 	want := engine.Input{ID: "7", Job: "job", Queue: "q", Tally: d.Carry.Tally, MaxAttempts: 2, KeepLog: 4 << 10,
 		EnqueuedAt: d.EnqueuedAt, Headers: d.Headers, Payload: d.Payload, State: d.Carry.State}
-	runtag.Of(&want).Subject = "named"
+	want.Subject = "named"
 	stagetest.Equal(t, "the input", in, want)
 	stagetest.Equal(t, "the reply", r.broker.replies, []string{"7 success: A=b\n"})
 
 	r.handle(drivers.Delivery{ID: "8", Job: "named", Subject: "orders.eu", Payload: d.Payload})
 	in = take(t, "the input", inputs)
-	stagetest.Equal(t, "the subject", runtag.Of(&in).Subject, "orders.eu")
+	stagetest.Equal(t, "the subject", in.Subject, "orders.eu")
 }
 
 func TestRunGetsTheQueuesARN(t *testing.T) {
 	arns := make(chan string, 1)
 	r := start(t, setup{info: &drivers.Info{Lease: time.Hour, ARN: "arn:q"},
-		stages: stage.List{{AfterRun: func(a *stage.Attempt) { arns <- runtag.Of(&a.Input).QueueARN }}}})
+		stages: stage.List{{AfterRun: func(a *stage.Attempt) { arns <- a.Input.QueueARN }}}})
 	r.handle(drivers.Delivery{ID: "7", Job: "job", Payload: []byte("headers")})
 	stagetest.Equal(t, "the ARN", take(t, "the ARN", arns), "arn:q")
 }

@@ -86,11 +86,11 @@ func (p *Pauses) Set(one Pause) error {
 
 // Resume ends the pauses of this host that began before a time. If job is "", it ends the pauses of all jobs of the queue.
 func (p *Pauses) Resume(queue, job string, before time.Time) error {
-	return ResumeIn(p, Pause{Queue: queue, Job: job}, before)
+	return p.ResumeAs(Pause{Queue: queue, Job: job}, before)
 }
 
-// ResumeIn is Pauses.Resume for a resume that may be a customer's. It is not a method, for the same reason as OwnPauses.
-func ResumeIn(p *Pauses, resume Pause, before time.Time) error {
+// ResumeAs is Resume for a resume that may be a customer's.
+func (p *Pauses) ResumeAs(resume Pause, before time.Time) error {
 	ends := func(o Pause) bool { return resume.ends(o) && o.Since.Before(before) }
 	if !slices.ContainsFunc(*p.all.Load(), ends) {
 		return nil
@@ -127,11 +127,11 @@ func (p *Pauses) Of(queue string) (some []Pause) {
 	return some
 }
 
-// OwnPauses lists the pauses in the file. It is not a method, because a frozen package has an alias of Pauses.
-func OwnPauses(p *Pauses) []Pause { return slices.Clone(*p.all.Load()) }
+// Own lists the pauses in the file.
+func (p *Pauses) Own() []Pause { return slices.Clone(*p.all.Load()) }
 
-// SizeOfPauses returns the size of the longer list: this host's, or that of all hosts at a broker.
-func SizeOfPauses(p *Pauses, broker string) drivers.BucketSize {
+// Size returns the size of the longer list: this host's, or that of all hosts at a broker.
+func (p *Pauses) Size(broker string) drivers.BucketSize {
 	p.sharing.Lock()
 	defer p.sharing.Unlock()
 	return drivers.BucketSize{Keys: max(len(*p.all.Load()), len(p.byBroker[broker])), MaxKeys: maxPauses}

@@ -59,7 +59,7 @@ func (a *attempt) report(err error, now time.Time) {
 	a.count(row.Outcome, err)
 	if !q.Erased(a.Delivery) {
 		q.worker.Stages.Describe(&a.Attempt, row)
-		ledger.RecordCopy(q.worker.Ledger, row)
+		q.worker.Ledger.RecordCopy(row)
 	}
 	verdict := a.Decision().Verdict
 	a.Finished = err == nil && verdict != 0 && verdict != drivers.Requeue

@@ -9,7 +9,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/cputime"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
@@ -33,9 +32,9 @@ func (a *attempt) fillInput() {
 	in.Headers, in.Payload, in.State = a.Headers, a.Payload, a.Carry.State
 	in.Logger, in.Observer, in.KeepLog = w.Logger, a, keepLog
 	in.Bucket = w.Bucket(a.q.Name, a.Handler)
-	runtag.Of(&a.Input).QueueARN = a.Queue.Info.ARN
+	a.Input.QueueARN = a.Queue.Info.ARN
 	if subject := cmp.Or(a.Subject, a.Delivery.Job); subject != a.Job {
-		runtag.Of(&a.Input).Subject = subject
+		a.Input.Subject = subject
 	}
 }
 

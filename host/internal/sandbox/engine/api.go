@@ -23,9 +23,9 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/check"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 // Options configures an Engine. The zero value is usable.
@@ -46,6 +46,8 @@ type Options struct {
 	Memory uint64
 	// Profile enables Module.Profiler. It makes each call of a host function slower.
 	Profile bool
+	// CacheProbe is told how full CacheDir is. It may be nil.
+	CacheProbe *fill.Probe
 }
 
 // Dialect is the calling convention through which a module gets its message and returns its outcome.
@@ -104,8 +106,10 @@ type Input struct {
 	Replay *Record
 	// Journal, if set, makes the run durable. The module must have a Config.Origin that is the same on all hosts.
 	Journal Journal
-
-	inputTag
+	// QueueARN is the drivers.Info.ARN of the queue.
+	QueueARN string
+	// Subject is the attribute subject, or "" if that is the job.
+	Subject string
 }
 
 // Result describes how a run ended. The caller owns its byte slices.
@@ -150,28 +154,17 @@ type Result struct {
 	Asleep bool
 	// Awaits is the name of the signal that ends that sleep early, or "".
 	Awaits string
-
-	resultTag
+	// Wrote reports that the run may have changed something outside, as with a request, a statement or a stored value.
+	Wrote bool `json:"-"`
 }
-
-// These tags have the fields that only the host uses; see runtag.Of. The aliases keep the embedded fields unexported.
-type (
-	inputTag  = runtag.Tag[runtag.Input]
-	resultTag = runtag.Tag[runtag.Result]
-	ownerTag  = runtag.Tag[runtag.Config]
-)
 
 // RefusedError says why a module cannot be loaded, and what to change.
 type RefusedError struct {
 	Reason string // "no exported function handle: () -> i64 is needed"
 	// Temporary reports that the module may be fine: this machine lacked the memory or the time to compile it.
 	Temporary bool
-
-	causeTag
+	Cause     startfail.Cause `json:"-"`
 }
-
-// causeTag lets startfail.CauseOf find the cause of an error. The alias keeps the embedded field unexported.
-type causeTag = startfail.Tag
 
 func (e *RefusedError) Error() string { return e.Reason }
 

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/draws"
 )
@@ -107,7 +106,7 @@ func (a *attributes) ofStart(name string) (value string, ok bool) {
 		r.start.timeOrSeed = true
 		return strconv.FormatInt(r.recording.walltime()/int64(time.Millisecond), 10), true
 	case "start.prepare":
-		return nameList(slices.Clip(runtag.Of(&r.m.cfg).PreparePackages)), true
+		return nameList(slices.Clip(r.m.cfg.PreparePackages)), true
 	case "start.withheld":
 		if r.start.rehearsal.HasBegun {
 			noteRehearsal(a.c)
@@ -138,11 +137,11 @@ func (a *attributes) text(name []byte) (value string, ok, known bool) {
 	case "job":
 		return c.job(), true, true
 	case "subject":
-		return cmp.Or(runtag.Of(c).Subject, c.job()), true, true
+		return cmp.Or(c.Subject, c.job()), true, true
 	case "queue":
 		return c.Queue, true, true
 	case "queue.arn":
-		arn := runtag.Of(c).QueueARN
+		arn := c.QueueARN
 		return arn, arn != "", true
 	case "headers":
 		return strings.Join(c.Headers.Names(), "\n"), true, true

@@ -9,7 +9,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/draws"
 )
@@ -65,7 +64,7 @@ func TestAttributesOfAStart(t *testing.T) {
 	want(t, "the wall times that the start has read", fmt.Sprint(start.clock, len(start.draws.Times), start.draws.Times[0].Nanos), "true 1 7000000")
 
 	want(t, "start.prepare", read("start.prepare"), "")
-	runtag.Of(&r.run.m.cfg).PreparePackages = []string{"a", "b"}
+	r.run.m.cfg.PreparePackages = []string{"a", "b"}
 	want(t, "start.prepare with two packages", read("start.prepare"), "a\x00b\x00")
 
 	r.run.m.cfg.SecretsAtStart = true

@@ -34,7 +34,7 @@ type calls struct {
 	answered chan *exchange // receives each call whose goroutine has ended
 	lastID   uint32         // the id of the instance's latest call, or 0
 	undone   string         // why a success does not stand, because a write has failed unseen; or ""
-	wrote    bool           // see runtag.Result.Wrote
+	wrote    bool           // see Result.Wrote
 	crowded  bool           // a call was refused because too many were open
 
 	lastAnswer    time.Time            // when the guest last got an answer

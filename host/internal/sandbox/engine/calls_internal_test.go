@@ -12,7 +12,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/dns"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/tcp"
@@ -136,7 +135,7 @@ func TestResultSaysWhetherTheRunWrote(t *testing.T) {
 	for op, wrote := range map[*capability.Op]bool{opQuickRead: false, {Name: "write", Effect: capability.Writes}: true} {
 		r := beginRun(t, Config{}, Input{})
 		got := resultAfter(r, func() { newTimedSession().call(r, op, OutsideCall{}) })
-		want(t, "Wrote after the call "+op.Name, runtag.Of(&got).Wrote, wrote)
+		want(t, "Wrote after the call "+op.Name, got.Wrote, wrote)
 	}
 }
 

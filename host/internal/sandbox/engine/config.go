@@ -6,7 +6,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/compile"
 )
 
@@ -61,27 +60,37 @@ type Config struct {
 	// NoOptimize compiles the module's code as it is, with only the counters for its limits.
 	NoOptimize bool
 
-	ownerTag
+	// Customer is "" unless the handler belongs to a plan.
+	Customer string
+	// PreparePackages is the handler's setting of that name.
+	PreparePackages []string
+	// Digest is the SHA-256 of DigestOf in hex, or "". The engine trusts it if it is given that very slice, and finds compiled code by
+	// it. A program may put its own function between the two, which changes the module.
+	Digest   string
+	DigestOf []byte
+	// Earlier is true for a version that only finishes durable messages.
+	Earlier bool
+	// Images keeps the result of the module's start. It may be nil.
+	Images Images
+	// StartLog, if it is set, gets the log of Module.Start, which then does not go to the host's log.
+	StartLog *StartLog
 }
 
-// customer returns the customer of a handler that belongs to a plan, or "".
-func (c *Config) customer() string { return runtag.Of(&c.ownerTag).Customer }
-
-// plainValues returns c without the fields that point to the host's objects, and so differ between two loads.
+// plainValues returns c without the fields that a start cannot see, or that point to the host's objects. They differ between two loads.
 func (c Config) plainValues() Config {
-	c.HTTP, c.Home, c.OnCPU, c.Origin, c.ownerTag = nil, Home{}, nil, nil, ownerTag{}
+	c.HTTP, c.Home, c.OnCPU, c.Origin, c.Images, c.StartLog = nil, Home{}, nil, nil, nil, nil
+	c.Digest, c.DigestOf, c.Earlier = "", nil, false
 	return c
 }
 
 // takeDigest returns the digest of wasm if the caller knows it, or "". Afterwards c does not keep the module's bytes in memory.
 func (c *Config) takeDigest(wasm []byte) string {
-	tag := runtag.Of(&c.ownerTag)
-	known := tag.Module
-	tag.Module = nil
+	known := c.DigestOf
+	c.DigestOf = nil
 	if len(wasm) == 0 || len(known) != len(wasm) || &known[0] != &wasm[0] {
 		return ""
 	}
-	return tag.Digest
+	return c.Digest
 }
 
 // withDefaults sets the defaults that Config documents, except for Instances, which depends on the module.

@@ -52,7 +52,7 @@ type Engine struct {
 func New(o Options) (*Engine, error) {
 	logger := o.Logger
 	logger = cmp.Or(logger, slog.Default())
-	cache := codecache.Open(o.CacheDir, logger)
+	cache := codecache.Open(o.CacheDir, logger, o.CacheProbe)
 	cache.Other = o.OtherCacheDir
 	e := &Engine{afterwork: capability.NewAfterwork(),
 		sampler:   profile.Sampler{Clock: compile.ProcessorTime},
@@ -239,7 +239,7 @@ func (e *Engine) examine(f file, cfg Config) (ModuleInfo, error) {
 // refused converts a *check.Refusal to the public *RefusedError. It returns any other error, or nil, unchanged.
 func refused(err error) error {
 	if r, ok := errors.AsType[*check.Refusal](err); ok {
-		return &RefusedError{Reason: r.Reason, Temporary: r.Temporary, causeTag: r.Tag}
+		return &RefusedError{Reason: r.Reason, Temporary: r.Temporary, Cause: r.Cause}
 	}
 	return err
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/samples"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
@@ -34,12 +33,23 @@ type firstUse struct {
 	tally profile.Tally
 }
 
-// moduleTag has the functions of a Module that only the host uses; see runtag.Of.
-type moduleTag = runtag.Tag[runtag.Module[Record]]
+// WatchedFirstUse returns what the stacks of the module's first runs have shown, or nil if there is little first use. file is the
+// module's name in the remedy.
+func (m *Module) WatchedFirstUse(file string) *firstuse.Finding { return m.firstUse.watched(file) }
 
-func (f *firstUse) connect(m *Module) {
-	f.m = m
-	m.moduleTag = runtag.New(runtag.Module[Record]{WatchedFirstUse: f.watched, FirstUseOf: f.of})
+// FirstUseOf is like WatchedFirstUse, but replays a successful run that had Input.Sample set. If that fails, it returns
+// WatchedFirstUse.
+func (m *Module) FirstUseOf(ctx context.Context, record *Record, took time.Duration, file string) *firstuse.Finding {
+	f := &m.firstUse
+	if !f.matters() {
+		return nil
+	}
+	found, err := f.replay(ctx, record, took, file)
+	if err != nil {
+		m.engine.logger.Debug("the run cannot be replayed to measure its first use", logkey.Reason, coldReason(m, err))
+		return f.watched(file)
+	}
+	return found
 }
 
 // matters reports whether messages find the memory of the start. In any other memory, moving work to the start gains nothing.
@@ -86,18 +96,6 @@ func (f *firstUse) judge(spent, run time.Duration, largest firstuse.Site, file s
 	largest.Cause = m.scrub.String(largest.Cause)
 	largest.Place = m.scrub.String(largest.Place)
 	return firstuse.Judge(spent, run, largest, file)
-}
-
-func (f *firstUse) of(ctx context.Context, record *Record, took time.Duration, file string) *firstuse.Finding {
-	if !f.matters() {
-		return nil
-	}
-	found, err := f.replay(ctx, record, took, file)
-	if err != nil {
-		f.m.engine.logger.Debug("the run cannot be replayed to measure its first use", logkey.Reason, coldReason(f.m, err))
-		return f.watched(file)
-	}
-	return found
 }
 
 // replay compares a replay in fresh memory with a second one in the memory that the first has left. It changes no image.

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
@@ -51,7 +50,7 @@ func TestHostWatchesFirstUse(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			m := started(t, e, tt.wasm, tt.cfg)
-			watched := runtag.Of(m).WatchedFirstUse
+			watched := m.WatchedFirstUse
 			for payload := range strings.FieldsSeq(tt.payloads) {
 				var wave sync.WaitGroup
 				for range 4 {
@@ -100,7 +99,7 @@ func TestReplayFindsFirstUse(t *testing.T) {
 		var record engine.Record
 		r := m.Run(&engine.Call{Input: engine.Input{Payload: []byte(payload), Record: &record, Sample: true}})
 		record.Incomplete = incomplete
-		if found := runtag.Of(m).FirstUseOf(t.Context(), &record, r.Duration, ""); found != nil {
+		if found := m.FirstUseOf(t.Context(), &record, r.Duration, ""); found != nil {
 			return found.Place
 		}
 		return ""

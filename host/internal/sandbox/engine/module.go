@@ -39,7 +39,6 @@ type Module struct {
 	report reporter // tells the operator about the module
 
 	firstUse firstUse
-	moduleTag
 
 	base atomic.Pointer[base] // nil before Start, and if the module's start is not shared
 
@@ -63,7 +62,7 @@ func newModule(e *Engine, cfg Config, p *program, info ModuleInfo) *Module {
 		logs:    guestlog.NewMeter(cfg.Log),
 		turnsAs: cfg.Job,
 	}
-	if customer := cfg.customer(); customer != "" { // more handlers must not give a customer a larger share
+	if customer := cfg.Customer; customer != "" { // more handlers must not give a customer a larger share
 		m.turnsAs = "customer " + customer
 	}
 	m.pool = pool{gate: e.gate, images: &m.images, release: m.release, released: make(chan struct{})}
@@ -71,7 +70,7 @@ func newModule(e *Engine, cfg Config, p *program, info ModuleInfo) *Module {
 	m.supply = supplier{m: m, starts: make(chan struct{}, maxStarts())}
 	m.memory = reserver{gate: e.gate, pool: &m.pool, kind: m.kind, firstInLine: make(chan struct{}, 1)}
 	m.images.m = m
-	m.firstUse.connect(m)
+	m.firstUse.m = m
 	m.report = newReporter(e.logger, cfg.Job, info)
 	return m
 }
@@ -147,7 +146,7 @@ func (m *Module) start(ctx context.Context) error {
 		}
 		unset := c.run.attributes.unset
 		return &StartError{Text: end.Text, Unset: unset, Blamed: crash.Named(end.Text, unset),
-			causeTag: startfail.TagOf(startCauses[end.Cause])}
+			Cause: startCauses[end.Cause]}
 	}
 	if !m.kind.Background {
 		m.images.takeFirst(&c, inst)
@@ -171,11 +170,21 @@ type StartError struct {
 	Unset []string
 	// Blamed is the variable in Unset that Text names, or "".
 	Blamed string
-
-	causeTag
+	Cause  startfail.Cause `json:"-"`
 }
 
 func (e *StartError) Error() string { return e.Text }
+
+// CauseOf returns the cause of a StartError or RefusedError in err's chain. For other errors and for nil, it returns startfail.Other.
+func CauseOf(err error) startfail.Cause {
+	if e, ok := errors.AsType[*StartError](err); ok {
+		return e.Cause
+	}
+	if e, ok := errors.AsType[*RefusedError](err); ok {
+		return e.Cause
+	}
+	return startfail.Other
+}
 
 // startCauses are the ends of a start that a limit explains. Every other end has the cause startfail.Other.
 var startCauses = map[abi.Cause]startfail.Cause{
@@ -186,5 +195,5 @@ var startCauses = map[abi.Cause]startfail.Cause{
 
 // lateStart returns the error of a start in which a step after the guest's own initialization has used up start_timeout.
 func lateStart(err error) *StartError {
-	return &StartError{Text: err.Error(), causeTag: startfail.TagOf(startfail.Timeout)}
+	return &StartError{Text: err.Error(), Cause: startfail.Timeout}
 }

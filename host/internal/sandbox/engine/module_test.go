@@ -36,13 +36,13 @@ func TestCauseOfAFailedStart(t *testing.T) {
 			continue // only metered code counts its calls
 		}
 		err := load(t, e, tc.wasm, tc.cfg).Start(t.Context())
-		if _, ok := err.(*engine.StartError); !ok || startfail.CauseOf(err) != tc.want {
-			t.Errorf("%s: Start() = %v with cause %d, want a *StartError with cause %d", name, err, startfail.CauseOf(err), tc.want)
+		if _, ok := err.(*engine.StartError); !ok || engine.CauseOf(err) != tc.want {
+			t.Errorf("%s: Start() = %v with cause %d, want a *StartError with cause %d", name, err, engine.CauseOf(err), tc.want)
 		}
 	}
 	_, err := e.Load(t.Context(), wat(t, "effects"), engine.Config{Memory: 64 << 10})
-	if _, ok := err.(*engine.RefusedError); !ok || startfail.CauseOf(err) != startfail.InitialMemory {
-		t.Errorf("Load() of 8 pages = %v with cause %d, want a *RefusedError for the initial memory", err, startfail.CauseOf(err))
+	if _, ok := err.(*engine.RefusedError); !ok || engine.CauseOf(err) != startfail.InitialMemory {
+		t.Errorf("Load() of 8 pages = %v with cause %d, want a *RefusedError for the initial memory", err, engine.CauseOf(err))
 	}
 }
 

@@ -110,7 +110,7 @@ func (p *processor) aside(wait func() time.Duration) {
 
 // openAccount returns the account for the host's work on the calls of a customer's handler, or nil for any other handler.
 func (p *processor) openAccount() *cputime.Account {
-	if p.account == nil && p.m != nil && p.m.cfg.customer() != "" {
+	if p.account == nil && p.m != nil && p.m.cfg.Customer != "" {
 		p.account = &cputime.Account{Limit: p.m.cfg.CPU}
 	}
 	return p.account

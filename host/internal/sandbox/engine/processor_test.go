@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
@@ -88,7 +87,7 @@ func TestCustomersLimitIncludesAStartForAMessage(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	for customer, want := range map[string]string{"": "(start_timeout)", "acme": "(cpu), including the start"} {
 		cfg := engine.Config{CPU: 20 * time.Millisecond, Timeout: time.Minute, StartTimeout: 200 * time.Millisecond}
-		runtag.Of(&cfg).Customer = customer
+		cfg.Customer = customer
 		if err := load(t, e, wat(t, "init_loop"), cfg).Start(t.Context()); err == nil || !strings.Contains(err.Error(), "(start_timeout)") {
 			t.Errorf("customer %q: Start() = %v, want it to name start_timeout", customer, err)
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
@@ -36,7 +35,7 @@ func (rec *recording) beginTape() {
 	m := c.run.m
 	given := tape.Record{ID: c.ID, Job: c.job(), Queue: c.Queue, Digest: m.program.digest, Tally: c.Tally, MaxAttempts: c.MaxAttempts,
 		EnqueuedAt: c.EnqueuedAt, Headers: c.Headers, Payload: c.Payload, State: c.State, Mark: c.Mark,
-		QueueARN: runtag.Of(c).QueueARN, Subject: runtag.Of(c).Subject}
+		QueueARN: c.QueueARN, Subject: c.Subject}
 	switch {
 	case c.Sample:
 	case m.cfg.Origin == nil:

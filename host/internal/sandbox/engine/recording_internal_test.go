@@ -11,7 +11,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
@@ -142,7 +141,7 @@ func TestWhatARecordGets(t *testing.T) {
 func TestReplayGetsTheRecordedARN(t *testing.T) {
 	var record Record
 	in := Input{Record: &record}
-	runtag.Of(&in).QueueARN = "arn:q"
+	in.QueueARN = "arn:q"
 	beginRun(t, Config{Origin: NewOrigin()}, in)
 	r := beginRun(t, Config{Origin: &record.Start}, record.Input())
 	want(t, "the attribute queue.arn of the replay", r.answer(r.host(attributeRead, "queue.arn", answerAt, 10)), "arn:q")
@@ -152,7 +151,7 @@ func TestReplayGetsTheRecordedSubject(t *testing.T) {
 	for subject, attribute := range map[string]string{"orders.eu": "orders.eu", "": "mail"} {
 		var record Record
 		in := Input{Job: "mail", Record: &record}
-		runtag.Of(&in).Subject = subject
+		in.Subject = subject
 		beginRun(t, Config{Origin: NewOrigin()}, in)
 		r := beginRun(t, Config{Origin: &record.Start}, record.Input())
 		want(t, "the attribute subject of the replay", r.answer(r.host(attributeRead, "subject", answerAt, 10)), attribute)

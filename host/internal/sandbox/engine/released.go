@@ -8,7 +8,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/dns"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/kv"
@@ -79,8 +78,7 @@ func (r *Record) Size() int { return (*tape.Record)(r).Size() }
 // Input returns the message of the record, to be replayed.
 func (r *Record) Input() Input {
 	return Input{ID: r.ID, Job: r.Job, Queue: r.Queue, Tally: r.Tally, MaxAttempts: r.MaxAttempts, EnqueuedAt: r.EnqueuedAt,
-		Headers: r.Headers, Payload: r.Payload, State: r.State, Mark: r.Mark, Replay: r,
-		inputTag: runtag.New(runtag.Input{QueueARN: r.QueueARN, Subject: r.Subject})}
+		Headers: r.Headers, Payload: r.Payload, State: r.State, Mark: r.Mark, Replay: r, QueueARN: r.QueueARN, Subject: r.Subject}
 }
 
 // NewOrigin returns an Origin with new random numbers and the current time.
@@ -97,7 +95,7 @@ type Outbox interface {
 // listed under its name.
 func grantsOf(cfg *Config) map[string]any {
 	values := kv.Grant{MaxBytes: cfg.KVBytes}
-	if cfg.customer() != "" {
+	if cfg.Customer != "" {
 		values.MaxPlanned = kv.MaxPlannedInPlan(cfg.Sends)
 	}
 	grants := map[string]any{kv.Kind.Key: values}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/profile"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 )
@@ -129,7 +128,7 @@ func completeResult(c *Call, r *Result) {
 	r.State = run.output.state
 	r.StateWritten = run.output.stateSet
 	r.Sends = run.output.sends
-	r.resultTag = runtag.New(runtag.Result{Wrote: run.calls.wrote})
+	r.Wrote = run.calls.wrote
 	r.ToldToStop = run.output.toldToStop
 	run.recording.finish(r)
 	r.Starved = run.ending.starved(&r.End)

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/guestlog"
 )
 
@@ -45,9 +44,15 @@ func completeLog(c *Call, r *Result, succeeded bool) {
 	run.m.scrubTexts(r)
 }
 
-// watchStart prepares the Call of a start for the host's runtag.StartLog, if there is one. keep fills that after the start.
+// StartLog takes the log of a start, also of one that fails.
+type StartLog struct {
+	Size int    // how many bytes to keep
+	Text string // like Result.KeptLog
+}
+
+// watchStart prepares the Call of a start for Config.StartLog, if there is one. keep fills that after the start.
 func (m *Module) watchStart(c *Call) (keep func(succeeded bool)) {
-	log := runtag.Of(&m.cfg.ownerTag).StartLog
+	log := m.cfg.StartLog
 	if log == nil {
 		return func(bool) {}
 	}

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
@@ -17,8 +16,8 @@ func TestLogOfAStart(t *testing.T) {
 			section(7, exported("memory", 2, 0), exported("handle", 0, 1), exported("_initialize", 0, 2)),
 			section(10, function(nil, []byte{opI64Const, 0}), logs),
 			section(11, append([]byte{0, opI32Const, 0, opEnd}, counted([]byte(line))...)))
-		cfg, log := engine.Config{Secrets: map[string]string{"KEY": "hunter2"}}, runtag.StartLog{Size: 4096}
-		runtag.Of(&cfg).StartLog = &log
+		cfg, log := engine.Config{Secrets: map[string]string{"KEY": "hunter2"}}, engine.StartLog{Size: 4096}
+		cfg.StartLog = &log
 		err := load(t, newEngine(t, engine.Options{}), wasm, cfg).Start(t.Context())
 		if (err != nil) != (end != nil) || strings.Count(log.Text, "INFO the key is [secret.KEY]") != 1 {
 			t.Errorf("%s: Start() = %v with the log %q, want the masked line once", name, err, log.Text)

@@ -14,7 +14,6 @@ import (
 	"sync"
 
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/sandbox/declared"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/gorandom"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/image"
@@ -44,16 +43,24 @@ type storedStart struct {
 	Info         StartInfo
 }
 
+// Images has one image for each job. about stands for everything that the image depends on.
+type Images interface {
+	// Get calls read if the job may have such an image, and reports whether read has succeeded. The reader returns only
+	// bytes that Put has written, in their order, but it may fail before their end.
+	Get(job string, about []byte, read func(io.Reader) error) bool
+	// Put replaces the job's image by the size bytes from write, if there is room for them.
+	Put(job, customer string, about []byte, size int64, write func(io.Writer) error)
+}
+
 // imageStore returns where the module's image is stored, or nil if a stored image would be wrong or useless.
-func (m *Module) imageStore() runtag.Images {
-	tag := runtag.Of(&m.cfg)
+func (m *Module) imageStore() Images {
 	_, warms := m.program.sections[samples.Section]                            // a warm image needs more of the start than a snapshot has
 	startVaries := m.folders != nil || (m.cfg.Origin != nil && !m.cfg.Durable) // by the folders' files, or by each load's new origin
 	// A job has only one image, which an earlier version must not replace. A worker instance has none.
-	if warms || startVaries || tag.Earlier || m.kind.Background {
+	if warms || startVaries || m.cfg.Earlier || m.kind.Background {
 		return nil
 	}
-	return tag.Images
+	return m.cfg.Images
 }
 
 // aboutStart returns a hash of everything that a start can see. It takes the whole Config, so that a new setting counts too. The
@@ -61,8 +68,7 @@ func (m *Module) imageStore() runtag.Images {
 func (m *Module) aboutStart() []byte {
 	h := sha256.New()
 	fmt.Fprintf(h, "%#v\n%#v\n%q\n", m.cfg.plainValues(), m.cfg.Origin, slices.Sorted(maps.Keys(m.grants)))
-	fmt.Fprintf(h, "%q %q %q %q %d\n", m.cfg.customer(), m.program.digest, m.program.code.Identity(), m.kind.Name, os.Getpagesize())
-	fmt.Fprintf(h, "%q\n", runtag.Of(&m.cfg).PreparePackages)
+	fmt.Fprintf(h, "%q %q %q %d\n", m.program.digest, m.program.code.Identity(), m.kind.Name, os.Getpagesize())
 	if b := m.base.Load(); b != nil {
 		h.Write(b.fingerprint())
 	}
@@ -105,7 +111,7 @@ func (m *Module) storeImage() {
 		m.engine.logger.Debug("the image cannot be stored", logkey.Job, m.cfg.Job, logkey.Error, err)
 		return
 	}
-	store.Put(m.cfg.Job, m.cfg.customer(), m.aboutStart(), int64(head.Len())+size, func(w io.Writer) error {
+	store.Put(m.cfg.Job, m.cfg.Customer, m.aboutStart(), int64(head.Len())+size, func(w io.Writer) error {
 		if _, err := head.WriteTo(w); err != nil {
 			return err
 		}

@@ -40,7 +40,7 @@ func (w *watchdog) beginStart(now time.Time) {
 	r := &w.c.run
 	cfg := &r.m.cfg
 	forMessage := r.ownProcessor.m != nil // only Module.Run begins that processor for a customer's handler
-	w.startCounts = forMessage && cfg.CPU > 0 && cfg.customer() != ""
+	w.startCounts = forMessage && cfg.CPU > 0 && cfg.Customer != ""
 	timeout := cfg.StartTimeout
 	if w.startCounts && r.m.hasCPUDeadline() {
 		timeout = min(timeout, cfg.CPU)

@@ -327,8 +327,8 @@ func TestWorkerCannotStart(t *testing.T) {
 			if r := run(s.Module, ""); r.End.Cause != abi.Load || r.Starved || r.End.Text != err.Error() {
 				t.Errorf("%s: Run() = %s %q, starved %t; want the error of Start", tc.guest, r.End.Word(), r.End.Text, r.Starved)
 			}
-			if !strings.HasPrefix(err.Error(), tc.want) || startfail.CauseOf(err) != startfail.Other {
-				t.Errorf("%s: Start() = %q with cause %d, want %q", tc.guest, err, startfail.CauseOf(err), tc.want)
+			if !strings.HasPrefix(err.Error(), tc.want) || engine.CauseOf(err) != startfail.Other {
+				t.Errorf("%s: Start() = %q with cause %d, want %q", tc.guest, err, engine.CauseOf(err), tc.want)
 			}
 		})
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
 )
 
 func TestOnlyAnErasureDeletesAnAbandonedJournal(t *testing.T) {
@@ -14,14 +13,15 @@ func TestOnlyAnErasureDeletesAnAbandonedJournal(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, ctx := newStore(t, newBucket(t), "secret"), t.Context()
 			add(t, open(t, s, message(drivers.Tally{})), call("POST", true), answer(0, 200))
+			end := s.Abandon
 			if erase {
-				ctx = parts.Erasing(ctx)
+				end = s.Erase
 			}
 			m := message(drivers.Tally{})
 			if err := s.Bury(ctx, m, nil); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.Abandon(ctx, "q", drivers.DeadLetter{ID: m.ID, Job: m.Job, Payload: m.Payload}); err != nil {
+			if err := end(ctx, "q", drivers.DeadLetter{ID: m.ID, Job: m.Job, Payload: m.Payload}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * time.Second)

@@ -216,6 +216,10 @@ func (s *Store) leaveGrave(ctx context.Context, m *Message, name string) error {
 
 // Abandon makes a replay of a dead letter start from the beginning. Its journal expires by itself.
 func (s *Store) Abandon(ctx context.Context, queue string, l drivers.DeadLetter) error {
+	return s.abandon(ctx, queue, l, false)
+}
+
+func (s *Store) abandon(ctx context.Context, queue string, l drivers.DeadLetter, erase bool) error {
 	m := &Message{Queue: queue, Max: math.MaxInt64, Delivery: &drivers.Delivery{ID: l.ID, Job: l.Job, Headers: l.Headers, Payload: l.Payload}}
 	names, err := s.graves(ctx, m)
 	if err != nil {
@@ -227,7 +231,10 @@ func (s *Store) Abandon(ctx context.Context, queue string, l drivers.DeadLetter)
 		case errors.Is(err, errOthers):
 		case err == nil, isNewer(err), errors.As(err, new(*BadError)):
 			own = append(own, name)
-			if err := s.eraseIfAsked(ctx, r); err != nil {
+			if !erase {
+				continue
+			}
+			if err := s.erase(ctx, r); err != nil {
 				return err
 			}
 		default:

@@ -76,7 +76,7 @@ func load(t *testing.T, wasm []byte, cfg engine.Config) (string, error) {
 
 func TestLimitsHold(t *testing.T) {
 	_, err := load(t, module(20000), engine.Config{CompileTime: time.Millisecond, NoOptimize: true})
-	if got := startfail.CauseOf(err); got != startfail.CompileTime {
+	if got := engine.CauseOf(err); got != startfail.CompileTime {
 		t.Errorf("Load() of a slow module = %v with cause %d, want a refusal for compile_time", err, got)
 	}
 }

@@ -3,24 +3,11 @@ package fill
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
-
-// Probe adds a store that measures itself, and returns the logger with which that store must be opened. See package probe.
-func (b *Board) Probe(s Store, log *slog.Logger) *slog.Logger {
-	p := &probe.Probe{}
-	s.Measure = func(context.Context) (size drivers.BucketSize, _ error) {
-		size.Bytes, size.MaxBytes = p.Get()
-		return size, nil
-	}
-	p.Dropped = b.Add(s).Dropped
-	return p.In(log)
-}
 
 // Watch returns a bucket that counts on the gauge each write that its quota or a full broker refuses.
 func (g *Gauge) Watch(b cas.ReadBucket) cas.ReadBucket { return watched{b, g} }

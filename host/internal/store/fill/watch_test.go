@@ -3,14 +3,12 @@ package fill_test
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 func TestAWatchedBucketCountsOnlyWhatItsQuotaRefuses(t *testing.T) {
@@ -37,9 +35,9 @@ func TestAWatchedBucketCountsOnlyWhatItsQuotaRefuses(t *testing.T) {
 	shows(t, &board, "refused_total", "small=3")
 }
 
-func TestAStoreReportsThroughItsLogger(t *testing.T) {
+func TestAStoreReportsThroughItsProbe(t *testing.T) {
 	var board fill.Board
-	p := probe.Of(board.Probe(fill.Store{Name: "disk"}, slog.New(slog.DiscardHandler)))
+	p := board.Probe(fill.Store{Name: "disk"})
 	p.Set(25, 100)
 	p.Dropped(2)
 	shows(t, &board, "fill_ratio", "disk=0.25")

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// carry implements runtag.Limiter.Carry. A budget follows the one with its period, or else the most spent one. A smaller budget is
-// only used up: it gets no more debt than the old one had.
-func (l *Limiter) carry(ctx context.Context, job string, from, to []Limit) error {
+// Carry makes the budgets among to at least as spent as those among from. Calling it again changes nothing. A budget follows the one
+// with its period, or else the most spent one. A smaller budget is only used up: it gets no more debt than the old one had.
+func (l *Limiter) Carry(ctx context.Context, job string, from, to []Limit) error {
 	for _, next := range plainBudgets(to) {
 		before := plainBudgets(from)
 		if samePeriod := func(old Limit) bool { return old.Per == next.Per }; slices.ContainsFunc(before, samePeriod) {

@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
@@ -28,7 +27,7 @@ func TestSpentBudgetsAreCarried(t *testing.T) {
 			a, b := f.host("a"), f.host("b")
 			a.Charge("job", tc.from, nil, tc.spent)
 			for range 2 {
-				if err := runtag.Of(a.Limiter).Carry(t.Context(), "job", tc.from, to); err != nil {
+				if err := a.Limiter.Carry(t.Context(), "job", tc.from, to); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -38,7 +37,7 @@ func TestSpentBudgetsAreCarried(t *testing.T) {
 				b.Charge("job", to, nil, time.Millisecond)
 			}
 			expectOpens(t, name, b.Limiter, to, "", began.Add(tc.waits))
-			if a.away.Store(true); runtag.Of(a.Limiter).Carry(t.Context(), "job", tc.from, to) == nil {
+			if a.away.Store(true); a.Limiter.Carry(t.Context(), "job", tc.from, to) == nil {
 				t.Error("without the bucket, Carry() succeeds")
 			}
 		})

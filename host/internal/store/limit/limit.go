@@ -28,7 +28,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/saved"
 )
 
@@ -39,16 +38,14 @@ type Limit struct {
 	Per     time.Duration // of a rate or a budget
 	Key     Key
 	CPU     time.Duration // processor time that may be used in Per; if it is not 0, the limit is a budget
-
-	poolTag
+	// Pool, unless it is "", takes the place of the job in the names of groups, so several jobs can share them. It has no spaces.
+	Pool string `json:"-"`
 }
-
-type poolTag = runtag.Tag[runtag.Limit]
 
 // holder returns what begins the names of the limit's groups. No job's name begins with "@".
 func (l Limit) holder(job string) string {
-	if pool := runtag.Of(&l.poolTag).Pool; pool != "" {
-		return "@" + pool
+	if l.Pool != "" {
+		return "@" + l.Pool
 	}
 	return job
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/store/health"
 )
 
@@ -28,7 +27,6 @@ type Options struct {
 // may be called concurrently. Run must run meanwhile.
 type Limiter struct {
 	o Options
-	hostTag
 
 	questions health.Meter // about groups
 
@@ -45,14 +43,10 @@ type Limiter struct {
 	ill      bool                 // the bucket did not answer, and that was logged
 }
 
-type hostTag = runtag.Tag[runtag.Limiter[Limit]]
-
 // New returns a limiter. It does not use the bucket yet.
 func New(o Options) *Limiter {
-	l := &Limiter{o: o, active: make(chan struct{}, 1), leasing: make(chan struct{}, 1), charged: make(chan struct{}, 1),
+	return &Limiter{o: o, active: make(chan struct{}, 1), leasing: make(chan struct{}, 1), charged: make(chan struct{}, 1),
 		groups: map[string]*group{}, accounts: map[string]*account{}, alive: map[string]time.Time{}}
-	runtag.Of(&l.hostTag).Carry = l.carry
-	return l
 }
 
 // Questions returns the meter of this host's questions to the bucket.

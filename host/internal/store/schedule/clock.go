@@ -55,7 +55,7 @@ func (t Times) behind(other *Clock) time.Duration {
 func (t Times) has(moment time.Time) bool { return t.Next(moment.Add(-time.Nanosecond)).Equal(moment) }
 
 // DoneUntil returns the last moment whose time is done, by this host's data.
-func DoneUntil(t Times, s State) time.Time {
+func (t Times) DoneUntil(s State) time.Time {
 	other := s.Clock
 	if other == nil && t.zone != nil && !s.Sent.IsZero() && !t.has(s.Sent) {
 		other = t.onOlderHost().clockAt(s.Sent)
@@ -74,7 +74,7 @@ func DoneUntil(t Times, s State) time.Time {
 }
 
 // ToStored returns a state in which an older host finds that its own, later version of the last time is done. FromStored undoes that.
-func ToStored(s State) State {
+func (s State) ToStored() State {
 	if c := s.Clock; c != nil && s.Last.Equal(c.At) {
 		s.Last = s.Last.Add(time.Duration(c.Later) * time.Second)
 	}
@@ -82,7 +82,7 @@ func ToStored(s State) State {
 }
 
 // FromStored is the reverse of ToStored.
-func FromStored(s State) State {
+func (s State) FromStored() State {
 	if c := s.Clock; c != nil && s.Last.Equal(c.At.Add(time.Duration(c.Later)*time.Second)) {
 		s.Last = c.At
 	}

@@ -95,7 +95,7 @@ func TestTimesBeforeAnEnd(t *testing.T) {
 		b, sends := newBroker(t), 0
 		o := b.options()
 		o.Send = func(context.Context, string, drivers.Message, string) (string, error) { sends++; return "id", nil }
-		all := []schedule.Schedule{{Name: "s", Times: schedule.Between(schedule.Every(10*time.Second), time.Time{}, end, "."), Missed: missed}}
+		all := []schedule.Schedule{{Name: "s", Times: schedule.Every(10*time.Second).Between(time.Time{}, end, "."), Missed: missed}}
 		for _, now := range append([]time.Time{start}, c.steps...) {
 			schedule.New(o).Step(t.Context(), now, all)
 		}

@@ -226,7 +226,7 @@ func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *
 		}
 	}
 	k.look = c.nextLook(state, now)
-	for _, due := range append(c.dueBefore(state), c.due(DoneUntil(c.Times, state), now)...) {
+	for _, due := range append(c.dueBefore(state), c.due(c.Times.DoneUntil(state), now)...) {
 		due = due.UTC() // JSON would drop the seconds of an offset
 		state.Clock = c.Times.clockAt(due)
 		if err := s.sendOrSkip(ctx, now, c, &state, due); err != nil {
@@ -355,7 +355,7 @@ func Read(ctx context.Context, b drivers.Bucket, name string) (s State, err erro
 		return s, fmt.Errorf("key %s of bucket %s: %w", name, Bucket, err)
 	}
 	s.text = text
-	return FromStored(s), nil
+	return s.FromStored(), nil
 }
 
 // write stores a state with this host's definition. It returns errBusy if another host has changed it meanwhile.
@@ -364,8 +364,8 @@ func (s *Scheduler) write(ctx context.Context, c *Schedule, state *State) error 
 	value := struct {
 		Format int `json:"format,omitempty"`
 		State
-	}{State: ToStored(*state)}
-	if Bounded(c.Times) {
+	}{State: state.ToStored()}
+	if c.Times.Bounded() {
 		value.Format = boundedFormat
 	}
 	text, err := json.Marshal(value)

@@ -44,13 +44,13 @@ func Cron(spec string, zone *time.Location) (Times, error) {
 
 // Between returns the times of t from start until end, each of which may be zero. An interval then counts from the start. text
 // continues t.String. It must be the same on all hosts, although they may have different data of the time zones.
-func Between(t Times, start, end time.Time, text string) Times {
+func (t Times) Between(start, end time.Time, text string) Times {
 	t.start, t.end, t.text = start, end, t.text+text
 	return t
 }
 
 // Bounded reports whether times have a start or an end.
-func Bounded(t Times) bool { return !t.start.IsZero() || !t.end.IsZero() }
+func (t Times) Bounded() bool { return !t.start.IsZero() || !t.end.IsZero() }
 
 // String returns the expression or the interval, and the time zone.
 func (t Times) String() string { return t.text }
@@ -97,7 +97,7 @@ func (t Times) unbounded(after time.Time) time.Time {
 
 // ShortestGap returns the least time between two times, whatever their start and end are. It counts by the clock's face, so that a daily
 // schedule has 24 hours also when the clocks change.
-func ShortestGap(t Times, now time.Time) time.Duration {
+func (t Times) ShortestGap(now time.Time) time.Duration {
 	if t.cron == nil {
 		return t.every
 	}

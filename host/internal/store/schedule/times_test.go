@@ -86,7 +86,7 @@ func TestShortestGap(t *testing.T) {
 			for i, at := 0, times.Next(now); i < 200 && at.Year() <= now.Year()+5; i, at = i+1, times.Next(at) {
 				want = min(want, times.Next(at).Sub(at))
 			}
-			if got := schedule.ShortestGap(mustCron(t, spec, "Europe/Paris"), now); got != want {
+			if got := mustCron(t, spec, "Europe/Paris").ShortestGap(now); got != want {
 				t.Errorf("ShortestGap(%s, %s) = %s, want %s", spec, now, got, want)
 			}
 		}

@@ -21,7 +21,6 @@ import (
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
@@ -135,7 +134,7 @@ func (w *world) start(m *machine) {
 		return config.Parse(filepath.Join(w.dir, m.name, "config.toml"), []byte(own+w.settings()), getenv, []*drivers.Kind{kind})
 	}
 	o := host.Options{Config: stagetest.Must(p.load())(w.t), Logger: slog.New(slog.NewTextHandler(p, nil)), Version: "test"}
-	*runtag.Of(&o) = runtag.Host{Name: p.name, Polled: true}
+	o.Name, o.PollPlugins = p.name, true
 	p.Host = stagetest.Must(host.New(w.t.Context(), o))(w.t)
 
 	listener, client := featuretest.Listen()

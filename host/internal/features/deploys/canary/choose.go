@@ -7,7 +7,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -33,7 +32,7 @@ func (c *Canary) claims(a *stage.Attempt, h history) bool {
 // unknown reports whether the serving version has just given a message up, in a run that has written nothing. It has then
 // probably not known the message, and repeating the run does no harm.
 func unknown(a *stage.Attempt) bool {
-	return a.Decision().Verdict == drivers.Dead && !runtag.Of(&a.Result).Wrote && !a.Committed
+	return a.Decision().Verdict == drivers.Dead && !a.Result.Wrote && !a.Committed
 }
 
 // mayTry reports whether the canary gets an unknown message. An accepted canary may already serve on other hosts, which then

@@ -8,7 +8,6 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -123,7 +122,7 @@ func TestItTriesWhatTheServingVersionCannotKnow(t *testing.T) {
 
 	wrote := func(a *stage.Attempt) {
 		stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent)})
-		runtag.Of(&a.Result).Wrote = true
+		a.Result.Wrote = true
 	}
 	(&journey{trial: tr}).expect("a failure after a write", steps{old: wrote}, "old: dead 1")
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 )
 
@@ -50,7 +49,7 @@ func (f feature) needs(a *stage.Attempt, c *Canary) (all []need) {
 		if l.CPU > 0 {
 			size = l.CPU.Seconds() / l.Per.Seconds()
 		}
-		add(runtag.Of(&l).Pool+l.Name()+"="+l.Key.Of(a.Headers, a.Payload), size/float64(max(1, f.Hosts(a.Queue.Name))), l.CPU > 0)
+		add(l.Pool+l.Name()+"="+l.Key.Of(a.Headers, a.Payload), size/float64(max(1, f.Hosts(a.Queue.Name))), l.CPU > 0)
 	}
 	return all
 }

@@ -47,7 +47,7 @@ type Options struct {
 	Dropped func(n int)
 }
 
-// Store implements runtag.Images. Its methods may be called concurrently.
+// Store implements engine.Images. Its methods may be called concurrently.
 type Store struct {
 	o       Options
 	key     []byte
@@ -97,7 +97,7 @@ func (s *Store) warnOf(err error) {
 	}
 }
 
-// Get implements runtag.Images. It deletes an image that cannot be used, because the image may hold a replaced secret.
+// Get implements engine.Images. It deletes an image that cannot be used, because the image may hold a replaced secret.
 func (s *Store) Get(job string, about []byte, read func(io.Reader) error) bool {
 	s.mu.Lock()
 	e := s.entries[job]
@@ -134,7 +134,7 @@ func (s *Store) read(job string, about []byte, read func(io.Reader) error) error
 	return read(r)
 }
 
-// Put implements runtag.Images.
+// Put implements engine.Images.
 func (s *Store) Put(job, customer string, about []byte, size int64, write func(io.Writer) error) {
 	e := &entry{customer: customer, size: fileSize(size), made: time.Now(), used: time.Now()}
 	if s.o.Keep == 0 {

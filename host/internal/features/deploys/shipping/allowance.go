@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
@@ -40,7 +39,7 @@ func (a *allowance) enter(ctx context.Context, job string, o whose.Owner) (charg
 	}
 	limits := []limit.Limit{{Running: 1}, {CPU: startsInAnHour, Per: time.Hour}} // simultaneous trials would all find it unspent
 	for i := range limits {
-		runtag.Of(&limits[i]).Pool = "starts:" + o.Customer
+		limits[i].Pool = "starts:" + o.Customer
 	}
 	claim := a.limiter().Claim(job, limits, &drivers.Delivery{}, func() {})
 	defer claim.Quit()

@@ -21,7 +21,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
@@ -358,7 +357,7 @@ func (s *Shipper) try(ctx context.Context, job, digest string, owner whose.Owner
 	}}
 	var checked atomic.Value
 	if s.store != nil {
-		runtag.Of(a).OnCheck = func(check string) { checked.Store(check) }
+		a.OnCheck = func(check string) { checked.Store(check) }
 	}
 	s.trials.Assign(job, ownedBy(owner, a))
 	defer s.trials.Assign(job, nil)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -54,7 +53,7 @@ func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resol
 	if r.Serving == 0 { // the name is not the customer's yet, so it must neither have limits of its own, nor spend those of its next owner
 		limits, shared := slices.Clone(resolved.Handler.Limits), len(s.config().Plans[owner.Plan].Customer.Limits)
 		for i := range len(limits) - shared {
-			runtag.Of(&limits[i]).Pool = "drafts:" + owner.Plan + "/" + owner.Customer
+			limits[i].Pool = "drafts:" + owner.Plan + "/" + owner.Customer
 		}
 		resolved.Handler.Limits = limits
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/canary"
@@ -170,13 +169,13 @@ func (f *following) followServing(name string, j *job, changed bool) {
 		if last, ok := f.served[name]; ok && !last.Same(want) && last.Owner == want.Owner {
 			a.Fallback = f.assignment(name, &version{Version: last, terms: now}, false)
 		} else if j.record.Changed.Before(f.opened) { // a deploy that this host has seen waits for the host's own verdict
-			runtag.Of(a).Check = f.checkOf(want, j.record.CheckOf(want.Digest))
+			a.Check = f.checkOf(want, j.record.CheckOf(want.Digest))
 		}
 	}
 	f.plugins.Assign(name, a)
 }
 
-// checkOf returns a function for runtag.Assignment.Check. It copies the module to the disk, as a start would: the host must be able
+// checkOf returns a function for plugindir.Assignment.Check. It copies the module to the disk, as a start would: the host must be able
 // to load it while the store is away, and to repair a store that has lost it.
 func (f *following) checkOf(v record.Version, check string) func(context.Context) string {
 	return func(ctx context.Context) string {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
@@ -78,10 +77,9 @@ func (s *Shipper) carryBudgets(ctx context.Context, job string, from, to whose.O
 	if limiter == nil {
 		return nil
 	}
-	carry := runtag.Of(limiter).Carry
 	own, shared := limitsInPlan(s.config(), job, from)
 	nextOwn, nextShared := limitsInPlan(s.config(), job, to)
-	if err := cmp.Or(carry(ctx, job, own, nextOwn), carry(ctx, job, shared, nextShared)); err != nil {
+	if err := cmp.Or(limiter.Carry(ctx, job, own, nextOwn), limiter.Carry(ctx, job, shared, nextShared)); err != nil {
 		return fmt.Errorf("move the budgets of %s: %w", job, err)
 	}
 	return nil

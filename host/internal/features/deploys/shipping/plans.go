@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/events"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
@@ -237,8 +236,8 @@ func runsWith(r record.Record, sidecar []byte) bool {
 
 // ownedBy tells the plug-in directory whose share of the loads an assignment takes, and returns the assignment.
 func ownedBy(o whose.Owner, a *plugindir.Assignment) *plugindir.Assignment {
-	runtag.Of(a).DigestIsProved = true // see contents.module and uploads.spool
-	runtag.Of(a).Customer = o.Customer
+	a.DigestIsProved = true // see contents.module and uploads.spool
+	a.Customer = o.Customer
 	return a
 }
 
@@ -283,7 +282,7 @@ func ownLimits(job string, o whose.Owner, limits []limit.Limit) []limit.Limit {
 	}
 	limits = slices.Clone(limits)
 	for i := range limits {
-		runtag.Of(&limits[i]).Pool = fmt.Sprintf("%d:%s", o.Since.UnixMilli(), job)
+		limits[i].Pool = fmt.Sprintf("%d:%s", o.Since.UnixMilli(), job)
 	}
 	return limits
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/whose"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -18,7 +17,7 @@ func TestNextOwnerOfANameHasLimitsOfItsOwn(t *testing.T) {
 	c := stagetest.Must(config.Parse("config.toml", []byte(text), env, []*drivers.Kind{{Name: "store", Values: true}}))(t)
 	poolOf := func(job, id, earlier string, since int64) string {
 		o := whose.Owner{ID: id, Plan: "basic", Customer: "acme", Earlier: earlier, Since: time.Unix(since, 0)}
-		return runtag.Of(&stagetest.Must(resolverOf(job, o)(c, nil))(t).Handler.Limits[0]).Pool
+		return stagetest.Must(resolverOf(job, o)(c, nil))(t).Handler.Limits[0].Pool
 	}
 	taken := poolOf("sync", "a", "eve", 1)
 	stagetest.Equal(t, "the pool of an owner that an older host has stored", poolOf("sync", "a", "", 1), "")

@@ -11,7 +11,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
@@ -117,7 +116,7 @@ func (s *Shipper) firstUse(job string) *firstuse.Finding {
 	if p.Idle() {
 		return nil
 	}
-	return runtag.Of(p.Module()).WatchedFirstUse(job + ".wasm")
+	return p.Module().WatchedFirstUse(job + ".wasm")
 }
 
 // Canary returns the running canary of a job without its counts, or nil. It does not use the store.

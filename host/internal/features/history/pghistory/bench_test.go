@@ -36,9 +36,9 @@ func BenchmarkFiveMillion(b *testing.B) {
 		f    ledger.Filter
 		want int
 	}{
-		{"id", ledger.OrAlias(ledger.Filter{ID: fmt.Sprintf("order-%030d", 1234567)}), 1},
+		{"id", ledger.Filter{ID: fmt.Sprintf("order-%030d", 1234567), OrAlias: true}, 1},
 		{"newest", ledger.Filter{Limit: 100}, 100},
-		{"tree", ledger.OfTree("oak", 50_000), 10_000},
+		{"tree", ledger.Filter{Tree: "oak", Limit: 50_000}, 10_000},
 		{"number", ledger.Filter{Text: "74400123", Deep: true, Since: lastDay, Limit: 100}, 1},
 		{"address", ledger.Filter{Text: "Customer4400123@example.org", Deep: true, Since: lastDay, Limit: 100}, 1},
 		{"word", ledger.Filter{Text: "Quokka", Deep: true, Since: lastDay, Limit: 100}, 0},

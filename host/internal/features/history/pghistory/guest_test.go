@@ -72,7 +72,7 @@ func TestLongHistoryOnASmallServer(t *testing.T) {
 	release := server.Occupy(managedtest.Connections) // the store has one reader, and gets no other
 	var asking sync.WaitGroup
 	for i := range 10 {
-		asking.Go(func() { ask(s, ledger.OrAlias(ledger.Filter{ID: strconv.Itoa(40 * i)}), 1) })
+		asking.Go(func() { ask(s, ledger.Filter{ID: strconv.Itoa(40 * i), OrAlias: true}, 1) })
 	}
 	asking.Wait()
 	release()

@@ -63,7 +63,7 @@ func TestChartsLeaveOutTheLedgersThatAnswer(t *testing.T) {
 	t.Parallel()
 	s, l := migrated(t, pgtest.Shared(t).URL), ledgerWith(t, varied(7))
 	check(t, send(t.Context(), s, l))
-	about, err := ledger.Describe(t.Context(), l)
+	about, err := l.Describe(t.Context())
 	check(t, err)
 	for except, want := range map[string]int{"another ledger": 1, about.ID: 0} {
 		got, err := s.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Hour, Since: time.Now().Add(-4 * day)}, []string{except})

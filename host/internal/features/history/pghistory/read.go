@@ -142,7 +142,7 @@ func scanRun(rows pgx.Rows) (r ledger.Row, err error) {
 	if payloadBytes != nil {
 		payload = payloadBytes
 	}
-	return r, ledger.SetDetails(&r, payload, details)
+	return r, r.SetDetails(payload, details)
 }
 
 // conditions are those of a statement. Each value is a parameter.
@@ -194,8 +194,8 @@ func candidates(f ledger.Filter, selection *ledger.Selection) (q conditions) {
 	q.equal("job", f.Job)
 	q.equal("customer", f.Customer)
 	q.equal("outcome", Text(f.Outcome))
-	q.equal("tree", Text(ledger.TreeOf(f)))
-	if ledger.TakesAlias(f) {
+	q.equal("tree", Text(f.Tree))
+	if f.OrAlias {
 		q.where("id = ? OR (alias = ? AND alias <> '')", f.ID, f.ID)
 	} else {
 		q.equal("id", f.ID)

@@ -58,11 +58,11 @@ func ledgerWith(t testing.TB, rows []ledger.Row) *ledger.Ledger {
 }
 
 func send(ctx context.Context, s *pghistory.Store, l *ledger.Ledger) error {
-	about, segments, err := ledger.Segments(ctx, l, 0)
+	about, segments, err := l.Segments(ctx, 0)
 	for _, segment := range segments {
 		for at := segment.Low; at != segment.High && err == nil; {
 			at, err = s.Add(ctx, about.ID, segment, func(after, high ledger.Position) (ledger.Exported, error) {
-				return ledger.Export(ctx, l, after, high)
+				return l.Export(ctx, after, high)
 			})
 		}
 	}
@@ -109,10 +109,10 @@ func TestAnswersAsALedger(t *testing.T) {
 	filters := []ledger.Filter{{}, {Limit: 7}, {ID: "m8"}, {ID: "m9", MaxResult: 1}, {Queue: "mail", Job: "a"}, {JobPrefix: "a", MaxResult: 4096},
 		{Customer: "Müller"}, {Outcome: "retry"}, {Failed: true, Limit: 5}, {Dead: true}, {Logged: true, Limit: 20}, {Logged: true, Level: "WARN"},
 		{Since: rows[300].Finished, Before: rows[310].Finished}, {Since: rows[300].Finished.Add(1), Before: rows[310].Finished.Add(1)},
-		{Text: "SAID 503"}, {Text: "müller", Limit: 3}, ledger.OfTree("oak", 1000), ledger.OrAlias(ledger.Filter{ID: "m20"})}
+		{Text: "SAID 503"}, {Text: "müller", Limit: 3}, ledger.Filter{Tree: "oak", Limit: 1000}, ledger.Filter{ID: "m20", OrAlias: true}}
 	for _, r := range rows {
 		if r.Alias != "" {
-			filters = append(filters, ledger.OrAlias(ledger.Filter{ID: r.Alias}))
+			filters = append(filters, ledger.Filter{ID: r.Alias, OrAlias: true})
 			break
 		}
 	}

@@ -70,7 +70,7 @@ func textBytes(r *ledger.Row) (int64, error) {
 		text, exact := textAndBytes(b)
 		return len(text) + len(exact)
 	}
-	details, err := ledger.Details(&ledger.Row{Message: r.Message})
+	details, err := (&ledger.Row{Message: r.Message}).Details()
 	n := len(r.Log) + max(0, len(r.Error)-keptText) + stored(r.Result) + len(details)
 	if r.Message != nil {
 		n += stored(r.Message.Payload)

@@ -116,7 +116,7 @@ var columns = strings.Fields(`finished nanos delay cpu took attempt failures del
 	cause settlement digest worker awaits error log details result result_bytes payload payload_bytes`)
 
 func valuesOf(values []any, r *ledger.Row) ([]any, error) {
-	details, err := ledger.Details(r)
+	details, err := r.Details()
 	if err != nil {
 		return nil, err
 	}

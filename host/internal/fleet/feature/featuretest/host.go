@@ -19,7 +19,6 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/base/runtag"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -52,7 +51,7 @@ func (s *Site) Start(name string, texts ...string) *Host {
 	}
 	h := &Host{Log: &stagetest.Log{}, site: s, name: name}
 	o := host.Options{Config: c, Logger: h.Log.Logger(), Version: "test"}
-	*runtag.Of(&o) = runtag.Host{Name: name, Polled: true}
+	o.Name, o.PollPlugins = name, true
 	h.Host = stagetest.Must(host.New(t.Context(), o))(t)
 	h.api = admin.NewServer(h.Host, c.Admin, o.Logger)
 	listener := newPipes()

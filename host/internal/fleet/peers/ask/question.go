@@ -13,7 +13,7 @@ type Question struct {
 	Report  bool           `json:"report,omitempty"`
 	Runs    *ledger.Filter `json:"runs,omitempty"`
 	Waiting *ledger.Filter `json:"waiting,omitempty"`
-	// OrAlias makes Runs a filter of ledger.OrAlias.
+	// OrAlias is that of Runs, whose own JSON lacks it.
 	OrAlias bool `json:"or_alias,omitempty"`
 	// Last asks for the last run of each message with these ids, without results that are larger than MaxResult.
 	// If Queue or Job is set, only their runs count.

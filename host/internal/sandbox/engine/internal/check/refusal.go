@@ -12,7 +12,7 @@ import (
 type Refusal struct {
 	Reason    string
 	Temporary bool // the module may load at a later attempt
-	startfail.Tag
+	Cause     startfail.Cause
 }
 
 func (r *Refusal) Error() string { return r.Reason }
@@ -24,7 +24,7 @@ func Refuse(format string, args ...any) error {
 
 // RefuseOverLimit returns a *Refusal for a module that needs more than a limit allows. The cause names the limit.
 func RefuseOverLimit(cause startfail.Cause, format string, args ...any) *Refusal {
-	return &Refusal{Reason: fmt.Sprintf(format, args...), Tag: startfail.TagOf(cause)}
+	return &Refusal{Reason: fmt.Sprintf(format, args...), Cause: cause}
 }
 
 // RefuseForNow refuses a module that may load at a later attempt.

@@ -20,7 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/hint"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/perms"
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 const (
@@ -40,24 +40,25 @@ type Cache struct {
 
 	dir    string // "" if nothing is kept on disk
 	logger *slog.Logger
+	probe  *fill.Probe
 	wazero wazero.CompilationCache
 	pruned time.Time
 }
 
 // Open opens the cache in a directory. If dir is "", or cannot be used, the cache keeps nothing on disk. On a full disk, Open
-// deletes the oldest entries.
-func Open(dir string, logger *slog.Logger) *Cache {
-	c, err := open(dir, logger)
+// deletes the oldest entries. probe may be nil.
+func Open(dir string, logger *slog.Logger, probe *fill.Probe) *Cache {
+	c, err := open(dir, logger, probe)
 	if err != nil {
 		logger.Warn("could not open the code cache, modules are compiled again after each start",
 			"dir", dir, logkey.Error, err)
-		return &Cache{logger: logger, wazero: wazero.NewCompilationCache()}
+		return &Cache{logger: logger, probe: probe, wazero: wazero.NewCompilationCache()}
 	}
 	return c
 }
 
-func open(dir string, logger *slog.Logger) (*Cache, error) {
-	c := &Cache{dir: dir, logger: logger}
+func open(dir string, logger *slog.Logger, probe *fill.Probe) (*Cache, error) {
+	c := &Cache{dir: dir, logger: logger, probe: probe}
 	if dir == "" {
 		c.wazero = wazero.NewCompilationCache()
 		return c, nil
@@ -267,13 +268,12 @@ func (c *Cache) prune() {
 	for _, e := range list {
 		total += e.size
 	}
-	fill := probe.Of(c.logger)
 	for ; total > maxCache; list = list[1:] {
 		total -= list[0].size
 		c.remove(list[0].Path)
-		fill.Dropped(1)
+		c.probe.Dropped(1)
 	}
-	fill.Set(total, maxCache)
+	c.probe.Set(total, maxCache)
 }
 
 func (c *Cache) remove(path string) {

@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
+	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -23,8 +23,8 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 // Code of old versions does not fill the disk of a host that runs for a long time.
 func TestCodeCacheIsBounded(t *testing.T) {
 	dropped := 0
-	gauge := &probe.Probe{Dropped: func(n int) { dropped += n }}
-	c := Open(t.TempDir(), gauge.In(slog.New(slog.DiscardHandler)))
+	gauge := &fill.Probe{OnDropped: func(n int) { dropped += n }}
+	c := Open(t.TempDir(), slog.New(slog.DiscardHandler), gauge)
 	r := wazero.NewRuntimeWithConfig(t.Context(), wazero.NewRuntimeConfig().WithCompilationCache(c.Wazero()))
 	defer func() {
 		if err := errors.Join(r.Close(t.Context()), c.Close()); err != nil {
@@ -69,10 +69,10 @@ func TestCodeCacheIsBounded(t *testing.T) {
 
 func TestMeteredModulesCountTowardsTheBound(t *testing.T) {
 	dir := t.TempDir()
-	c := Open(dir, slog.New(slog.DiscardHandler))
+	c := Open(dir, slog.New(slog.DiscardHandler), nil)
 	c.KeepMetered("old", []byte("module"))
 	old := filepath.Join(dir, meteredDir, "old")
-	if err := errors.Join(os.Truncate(old, 3<<30), c.Close(), Open(dir, c.logger).Close()); err != nil {
+	if err := errors.Join(os.Truncate(old, 3<<30), c.Close(), Open(dir, c.logger, nil).Close()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(old); !errors.Is(err, fs.ErrNotExist) {
@@ -81,7 +81,7 @@ func TestMeteredModulesCountTowardsTheBound(t *testing.T) {
 }
 
 func TestCoreOfAKnownFileIsNotHashedAgain(t *testing.T) {
-	c := Open(t.TempDir(), slog.New(slog.DiscardHandler))
+	c := Open(t.TempDir(), slog.New(slog.DiscardHandler), nil)
 	defer c.Close()
 	core := make([]byte, largeCore)
 	want := sha256.Sum256(core)

@@ -40,7 +40,7 @@ func (l Loader) Load(ctx context.Context, sections map[string][]byte, s compile.
 		if err != nil {
 			l.Release(modules)
 			if r, ok := errors.AsType[*check.Refusal](err); ok {
-				err = &check.Refusal{Reason: fmt.Sprintf("inner module %d: %s", n, r.Reason), Temporary: r.Temporary, Tag: r.Tag}
+				err = &check.Refusal{Reason: fmt.Sprintf("inner module %d: %s", n, r.Reason), Temporary: r.Temporary, Cause: r.Cause}
 			}
 			return nil, err
 		}

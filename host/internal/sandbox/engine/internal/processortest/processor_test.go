@@ -58,7 +58,7 @@ func succeeds(t *testing.T, wasm []byte, noOptimize bool) {
 
 // succeedsUnread takes the way of a module that wazero accepts, but the rewriter cannot read.
 func succeedsUnread(t *testing.T, wasm []byte) {
-	cache := codecache.Open("", slog.Default())
+	cache := codecache.Open("", slog.Default(), nil)
 	codes := must(compile.NewStore(compile.Host{}, cache, slog.Default()))
 	defer codes.Close()
 	codes.Read = func([]byte) (*rewrite.Module, error) { return nil, rewrite.ErrUnknown }
