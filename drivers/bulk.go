@@ -91,8 +91,8 @@ type BucketSize struct {
 // Within limits an Expendable bucket to an eighth of brokerBytes, the broker's capacity. 0 means that the broker has no limit.
 func (o BucketOptions) Within(brokerBytes int64) BucketOptions {
 	const share, keyCost = 8, 512
-	if most := brokerBytes / share; o.Expendable && most > 0 && (o.MaxBytes == 0 || most < o.MaxBytes) {
-		o.MaxBytes, o.MaxKeys = most, int(max(1, most/keyCost))
+	if maximum := brokerBytes / share; o.Expendable && maximum > 0 && (o.MaxBytes == 0 || maximum < o.MaxBytes) {
+		o.MaxBytes, o.MaxKeys = maximum, int(max(1, maximum/keyCost))
 	}
 	return o
 }

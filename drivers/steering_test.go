@@ -160,8 +160,8 @@ func TestCountsStayWithinBounds(t *testing.T) {
 			t.Errorf("%q counts %d, want %d", v, got, want)
 		}
 	}
-	const most = int(^uint(0) >> 1)
-	got := drivers.Tally{Failures: most, Delays: -most, Prior: most}.Bounded()
+	const maximum = int(^uint(0) >> 1)
+	got := drivers.Tally{Failures: maximum, Delays: -maximum, Prior: maximum}.Bounded()
 	if want := (drivers.Tally{Failures: drivers.MaxCount, Prior: drivers.MaxCount}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
@@ -16,7 +16,7 @@ const programToken = "[program]"
 
 // DeployFrom is Deploy for a module that is still arriving.
 func (h *Host) DeployFrom(job string, module io.Reader) error {
-	return h.shipping.DeployLater(shipping.Upload{Job: job, Module: module, Token: programToken}, whose.Scope{})
+	return h.shipping.DeployLater(shipping.Upload{Job: job, Module: module, Token: programToken}, ownership.Scope{})
 }
 
 // Shipping returns the host's versions of handlers, for the API. Its type is internal, and may change.

@@ -41,8 +41,8 @@ func (n newerParts) Get(ctx context.Context, key []byte) ([]byte, error) {
 // ranBefore is a queue whose messages have been interrupted as often as their payload is long.
 type ranBefore struct{ drivers.Queue }
 
-func (q ranBefore) Receive(ctx context.Context, most int) ([]*drivers.Delivery, error) {
-	all, err := q.Queue.Receive(ctx, most)
+func (q ranBefore) Receive(ctx context.Context, maximum int) ([]*drivers.Delivery, error) {
+	all, err := q.Queue.Receive(ctx, maximum)
 	for _, d := range all {
 		d.Carry.Interruptions = max(d.Carry.Interruptions, len(d.Payload))
 	}

@@ -104,7 +104,7 @@ const (
 	fetchesPart  = 32 // what the requests of all queues bring at once, if their messages are larger than expected
 	cachePart    = 4  // what an embedded broker has read of its store
 	ledgerPart   = 16 // rows that wait for the ledger
-	leastFetch   = 256 << 10
+	minFetch   = 256 << 10
 )
 
 // WorkerName names this process in dead letters, ledger and logs.
@@ -127,7 +127,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	h.memory = sysmem.Limit(o.Config.Memory)
 	h.held = admit.NewMemory(int64(sysmem.Part(h.memory, messagesPart)))
 	all := brokers.New(o.Config, drivers.OpenOptions{Worker: h.name, Logger: o.Logger, LockWait: o.LockWait, CacheBytes: sysmem.Part(h.memory, cachePart)},
-		drivers.QueueOptions{FetchBytes: max(leastFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
+		drivers.QueueOptions{FetchBytes: max(minFetch, sysmem.Part(h.memory, fetchesPart)/max(1, len(o.Config.Queues))), TempDir: o.Config.Data})
 	h.Operations = &Operations{&operations.Operations{Config: h.Config, Brokers: all, Ends: &peers.Ends{},
 		Stores: feature.NewBoard(features.Stores()), DeadTurns: dead.NewTurns(h.memory)}}
 	h.status = status.New(h.ops, o.Version)

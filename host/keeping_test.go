@@ -407,8 +407,8 @@ func TestJobsWithoutEndInTheLog(t *testing.T) {
 				lines++
 			}
 		}
-		if most := 30 + int(time.Since(began).Seconds()); lines == 0 || lines > most {
-			t.Errorf("%d lines %q, want at most %d", lines, text, most)
+		if maximum := 30 + int(time.Since(began).Seconds()); lines == 0 || lines > maximum {
+			t.Errorf("%d lines %q, want at most %d", lines, text, maximum)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
@@ -139,7 +139,7 @@ func (h *Host) History(ctx context.Context, f ledger.HistoryFilter) (History, er
 
 // Ref names a message: by its Queue, Job, ID and the Ticket from its send. Without a ticket, it names the latest message with
 // that id. The job and the queue may then be "" too.
-type Ref = kept.Ref
+type Ref = resultstore.Ref
 
 // Await is Service.End for one message among those with the same id. For a merged message, it waits for the message that
 // runs in its place, and returns the last run of that message.

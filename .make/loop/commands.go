@@ -21,11 +21,11 @@ func command(ctx context.Context, name string, args ...string) *exec.Cmd {
 
 // output returns what a command prints. The error has what it has printed to its standard error.
 func output(c *exec.Cmd) ([]byte, error) {
-	var talk bytes.Buffer
-	c.Stderr = &talk
+	var stderr bytes.Buffer
+	c.Stderr = &stderr
 	out, err := c.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w\n%s", strings.Join(c.Args, " "), err, bytes.TrimSpace(talk.Bytes()))
+		return nil, fmt.Errorf("%s: %w\n%s", strings.Join(c.Args, " "), err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return out, nil
 }

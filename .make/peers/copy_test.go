@@ -83,11 +83,11 @@ func (c *copier) copy(language, client string) (r copied) {
 	payload := fmt.Sprintf(`{"do": "copy", "client": %q, "method": "GET", "url": %q, "to": %q, "headers": {}, "body": ""}`,
 		client, c.from, c.to)
 	command := c.command(c.host.binary, "invoke", c.modules[language], "--json", "--payload", payload)
-	var talk bytes.Buffer
-	command.Stderr = &talk
+	var stderr bytes.Buffer
+	command.Stderr = &stderr
 	out, err := command.Output()
 	if err = errors.Join(err, json.Unmarshal(out, &r)); err != nil || r.Result != "200|" {
-		c.t.Fatalf("%s with %s: %v\n%s%s", language, client, err, out, &talk)
+		c.t.Fatalf("%s with %s: %v\n%s%s", language, client, err, out, &stderr)
 	}
 	r.cpu = command.ProcessState.UserTime() + command.ProcessState.SystemTime()
 	return r

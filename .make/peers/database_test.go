@@ -249,7 +249,7 @@ func runHost(t *testing.T, host *measuredHost, dir string, handlers int) *databa
 		}
 	})
 	h := &databaseHost{t: t, pid: c.Process.Pid, log: log.Name()}
-	h.await("all handlers are loaded", func() bool { return strings.Count(h.talk(), `"plugin loaded"`) == handlers })
+	h.await("all handlers are loaded", func() bool { return strings.Count(h.stderr(), `"plugin loaded"`) == handlers })
 	return h
 }
 
@@ -296,7 +296,7 @@ func succeed(t *testing.T, c *exec.Cmd) {
 	}
 }
 
-func (h *databaseHost) talk() string {
+func (h *databaseHost) stderr() string {
 	b, err := os.ReadFile(h.log)
 	if err != nil {
 		h.t.Fatal(err)
@@ -307,7 +307,7 @@ func (h *databaseHost) talk() string {
 func (h *databaseHost) await(what string, done func() bool) {
 	for end := time.Now().Add(longestDrain); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			h.t.Fatalf("not within %s: %s\n%.5000s", longestDrain, what, h.talk())
+			h.t.Fatalf("not within %s: %s\n%.5000s", longestDrain, what, h.stderr())
 		}
 	}
 }

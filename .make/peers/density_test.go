@@ -44,7 +44,7 @@ func TestDensityTable(t *testing.T) {
 	if os.Getenv(outputVariable) == "" || os.Getenv(densityVariable) == "" || runtime.GOOS != "linux" {
 		t.Skip("it needs Linux, " + outputVariable + " and " + densityVariable + ": .make/bench runs this")
 	}
-	scripts, cold, most, inUse := scaled(3000), scaled(200), scaled(10_000), scaled(500)
+	scripts, cold, maximum, inUse := scaled(3000), scaled(200), scaled(10_000), scaled(500)
 	host := newHost(t)
 	var p page
 	p.line("\nMeasured on %s\n", machineLine(host.bench(100, "--broker", "memory", "--rate", "0"), "each figure once"))
@@ -78,11 +78,11 @@ func TestDensityTable(t *testing.T) {
 	p.line("| CPU time for a message to a loaded script, through the API | | %s ms | | |", number(1000*warmMessage))
 	p.line("| CPU time to check and keep a new script, once | | %s ms | | |", number(1000*check))
 
-	site.addScripts(scripts, most)
-	ours.awaitChecks(most)
+	site.addScripts(scripts, maximum)
+	ours.awaitChecks(maximum)
 	ours.stop()
 	ours = site.start()
-	ours.awaitChecks(most)
+	ours.awaitChecks(maximum)
 	restart := ours.cpu()
 	const idleTime = 20 * time.Second
 	time.Sleep(idleTime) // a host tidies up its versions once after its start
@@ -96,7 +96,7 @@ func TestDensityTable(t *testing.T) {
 	ours.stop()
 
 	p.line("")
-	p.table(fmt.Sprintf("%d scripts", most), "guesthand", "target")
+	p.table(fmt.Sprintf("%d scripts", maximum), "guesthand", "target")
 	p.line("| CPU time of a restart, until all are ready | %s s | |", number(restart))
 	p.line("| share of one core when idle | %s %% | |", number(100*idle))
 	p.line("| memory with %d in use | %.0f MiB | 1024 |", inUse, memory)

@@ -125,15 +125,15 @@ listen = "127.0.0.1:0"
 
 // startMeasured starts a program. stop ends it, and appends its CPU time for each of count messages to cpu.
 func startMeasured(t testing.TB, c *exec.Cmd, count int, cpu *[]float64) (stop func()) {
-	var talk bytes.Buffer
-	c.Stdout, c.Stderr = &talk, &talk
+	var stderr bytes.Buffer
+	c.Stdout, c.Stderr = &stderr, &stderr
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
 	return func() {
 		err := errors.Join(c.Process.Signal(syscall.SIGTERM), c.Wait())
 		if err != nil {
-			t.Errorf("%v\n%s", err, talk.String())
+			t.Errorf("%v\n%s", err, stderr.String())
 		}
 		used := c.ProcessState.UserTime() + c.ProcessState.SystemTime()
 		*cpu = append(*cpu, float64(used.Microseconds())/float64(count))

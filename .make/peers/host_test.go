@@ -82,10 +82,10 @@ func (h *measuredHost) bench(count int, args ...string) report {
 	c := exec.Command(h.binary, append([]string{"bench", "--json", "--count", strconv.Itoa(count)}, args...)...)
 	c.Dir = h.dir
 	c.Env = append(os.Environ(), "GUESTHAND_CONFIG=")
-	var out, talk bytes.Buffer
-	c.Stdout, c.Stderr = &out, &talk
+	var out, stderr bytes.Buffer
+	c.Stdout, c.Stderr = &out, &stderr
 	if err := c.Run(); err != nil {
-		h.t.Fatalf("guesthand bench %v: %v\n%s", args, err, talk.String())
+		h.t.Fatalf("guesthand bench %v: %v\n%s", args, err, stderr.String())
 	}
 	var r report
 	if err := json.Unmarshal(out.Bytes(), &r); err != nil {

@@ -66,8 +66,8 @@ var failedJob = regexp.MustCompile(`ERROR|"outcome":`)
 func (w *raceWorker) await(what string, done func() bool) {
 	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
 		hopeless := len(w.ended) > 0 || w.t.Failed() || time.Since(began) > racePatience
-		if talk := w.read(w.log); failedJob.MatchString(talk) {
-			w.t.Fatalf("a job has failed:\n%.5000s", talk)
+		if output := w.read(w.log); failedJob.MatchString(output) {
+			w.t.Fatalf("a job has failed:\n%.5000s", output)
 		}
 		if done() {
 			return

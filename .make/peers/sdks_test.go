@@ -27,9 +27,9 @@ const (
 	sdkPayload      = "two teas"
 	sdkModule       = "plugins/job.wasm"
 
-	// A round ends after mostSDKCalls, or after sdkRound and leastSDKCalls.
+	// A round ends after maxSDKCalls, or after sdkRound and minSDKCalls.
 	sdkRound                    = time.Second
-	leastSDKCalls, mostSDKCalls = 20, 600
+	minSDKCalls, maxSDKCalls = 20, 600
 	sdkWarmUpRounds             = 1
 	nodeWarmUpCalls             = 3000 // until then Node compiles hot code
 )
@@ -176,7 +176,7 @@ func (s *sdkSite) configure(instances string) {
 
 // guesthand fills the queue with more messages than measure uses, and returns the command of the host.
 func (s *sdkSite) guesthand() *exec.Cmd {
-	backlog := strconv.Itoa((sdkWarmUpRounds + raceRounds + 2) * mostSDKCalls)
+	backlog := strconv.Itoa((sdkWarmUpRounds + raceRounds + 2) * maxSDKCalls)
 	succeed(s.t, s.host.command(s.dir, "send", "q", "job", "--payload", sdkPayload, "--count", backlog))
 	return s.host.command(s.dir, "run")
 }
@@ -186,7 +186,7 @@ func (s *sdkSite) measure(name string, worker *exec.Cmd) float64 {
 	calls := &s.service.calls
 	calls.Store(0)
 	w := startRaceWorker(s.t, worker)
-	first := int64(leastSDKCalls)
+	first := int64(minSDKCalls)
 	if worker.Args[0] == "node" {
 		first = nodeWarmUpCalls
 	}
@@ -196,7 +196,7 @@ func (s *sdkSite) measure(name string, worker *exec.Cmd) float64 {
 		began, used, before := time.Now(), w.cpu(), calls.Load()
 		w.await("more calls", func() bool {
 			done := calls.Load() - before
-			return done >= mostSDKCalls || (done >= leastSDKCalls && time.Since(began) >= sdkRound)
+			return done >= maxSDKCalls || (done >= minSDKCalls && time.Since(began) >= sdkRound)
 		})
 		cpu = append(cpu, 1000*(w.cpu()-used)/float64(calls.Load()-before))
 	}

@@ -63,10 +63,10 @@ func waitingHandlers(t *testing.T, host *measuredHost) []waitingHandler {
 // waitingTable measures handlers that wait for another server.
 func waitingTable(t *testing.T, host *measuredHost, p *page) {
 	waitingRows(t, host, p, waitingHandlers(t, host)...)
-	const most = 10_000
-	r := host.bench(max(2*most, scaled(60_000)), "--broker", "memory", "--wait", waits.String(), "--concurrency", strconv.Itoa(most), "--rate", "0")
+	const maximum = 10_000
+	r := host.bench(max(2*maximum, scaled(60_000)), "--broker", "memory", "--wait", waits.String(), "--concurrency", strconv.Itoa(maximum), "--rate", "0")
 	p.line("With the memory broker, %s C handlers wait at the same time. The host then runs %s messages a second, and takes %s MiB.",
-		number(most), number(r.Drain.PerSecond), number(r.Drain.Memory/(1<<20)))
+		number(maximum), number(r.Drain.PerSecond), number(r.Drain.Memory/(1<<20)))
 }
 
 // TestNetHTTPTable prints only the rows of Go with net/http.

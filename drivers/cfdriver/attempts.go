@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// firstDoubts is how many messages without counts in the store convince a driver that attempts start at 1.
-	firstDoubts = 20
-	// doubtWait is how long the store may take to answer about the messages of one pull.
-	doubtWait = time.Second
+	// enoughLookups is how many messages without counts in the store convince a driver that attempts start at 1.
+	enoughLookups = 20
+	// lookupWait is how long the store may take to answer about the messages of one pull.
+	lookupWait = time.Second
 )
 
 // start is what a driver knows about the first value of a message's attempts. It is 1 in Cloudflare's documentation,
 // but the service has been seen to start at 0.
 type start struct {
 	zero   atomic.Bool
-	doubts atomic.Int64 // how often the store was asked
+	lookups atomic.Int64 // how often the store was asked
 }
 
 // pull takes messages from the queue with this id. Their attempts include the current delivery.
@@ -44,10 +44,10 @@ func (q *queue) ranBefore(ctx context.Context, ms []message) bool {
 	if q.n.own || q.d.o.Store == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, doubtWait) // the leases are running
+	ctx, cancel := context.WithTimeout(ctx, lookupWait) // the leases are running
 	defer cancel()
 	return slices.ContainsFunc(ms, func(m message) bool {
-		if m.Attempts != 1 || q.d.start.doubts.Add(1) > firstDoubts {
+		if m.Attempts != 1 || q.d.start.lookups.Add(1) > enoughLookups {
 			return false
 		}
 		_, found, err := q.place.Get(ctx, m.ID)

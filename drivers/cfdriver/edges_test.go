@@ -39,13 +39,13 @@ func binary(n int) []byte {
 func TestLargestPayloads(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, setting{})
-	most := b.q.Info().MaxPayload
+	maximum := b.q.Info().MaxPayload
 	for name, payload := range map[string][]byte{
-		"binary":   binary(most - 200),
+		"binary":   binary(maximum - 200),
 		"text":     bytes.Repeat([]byte("text "), 22_000),
-		"quotes":   bytes.Repeat([]byte(`"`), most-200),
+		"quotes":   bytes.Repeat([]byte(`"`), maximum-200),
 		"markup":   bytes.Repeat([]byte("<&>"), 37_000),
-		"controls": bytes.Repeat([]byte{1}, most-200),
+		"controls": bytes.Repeat([]byte{1}, maximum-200),
 	} {
 		b.send(drivers.Message{ID: name, Job: "job", Payload: payload})
 		b.mustSettle(requeue(b.take(1)[0], heavy(), 0))
@@ -69,7 +69,7 @@ func TestLargestPayloads(t *testing.T) {
 		}
 		b.mustSettle(ack(d))
 	}
-	if err := b.q.Send(t.Context(), []drivers.Message{{Job: "job", Payload: binary(most + 1)}})[0].Err; !errors.Is(err, drivers.ErrTooLarge) {
+	if err := b.q.Send(t.Context(), []drivers.Message{{Job: "job", Payload: binary(maximum + 1)}})[0].Err; !errors.Is(err, drivers.ErrTooLarge) {
 		t.Errorf("over the limit: %v", err)
 	}
 }

@@ -62,8 +62,8 @@ func (q *queue) describe(work, dead *description) {
 	if !q.n.own {
 		caps = ForeignCaps(q.d.o.Store != nil)
 	}
-	if most := q.d.o.MaxDelay; most > 0 {
-		caps.MaxDelay = min(caps.MaxDelay, max(time.Second, most.Truncate(time.Second)))
+	if maximum := q.d.o.MaxDelay; maximum > 0 {
+		caps.MaxDelay = min(caps.MaxDelay, max(time.Second, maximum.Truncate(time.Second)))
 	}
 	if keep := work.retention(); keep > 0 {
 		// Cloudflare would drop a message that waits for longer than the retention.

@@ -69,9 +69,9 @@ func (q *queue) NewMessage(m drivers.Message) (*copying.Outgoing, error) {
 		return nil, err
 	}
 	out := outgoing(body{text: text})
-	if most := maxMessage - reserve; out.Size > most {
+	if maximum := maxMessage - reserve; out.Size > maximum {
 		return nil, fmt.Errorf("%d bytes as Cloudflare counts them, limit %d with room for counts: %w",
-			out.Size, most, drivers.ErrTooLarge)
+			out.Size, maximum, drivers.ErrTooLarge)
 	}
 	if !m.NotBefore.IsZero() {
 		out.Delay = min(q.maxDelay, copying.WholeSeconds(time.Until(m.NotBefore)))

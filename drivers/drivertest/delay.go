@@ -59,13 +59,13 @@ func delayLowerBound(s *suite) {
 // steps. Some brokers have no limit to lower; they serve the same delays in one step.
 func (s *suite) hopper(worker string) drivers.Queue {
 	s.Helper()
-	const most = 300 * time.Millisecond
-	q := s.openQueue(s.openDriver(worker, Tuning{MaxDelay: most}), drivers.QueueOptions{Worker: worker})
+	const maximum = 300 * time.Millisecond
+	q := s.openQueue(s.openDriver(worker, Tuning{MaxDelay: maximum}), drivers.QueueOptions{Worker: worker})
 	switch got := q.Info().Caps.MaxDelay; {
 	case got == 0 && s.caps.MaxDelay == 0:
 		s.Log("the broker takes any delay in one step: nothing hops")
-	case got <= 0 || got > max(most, s.caps.Granularity):
-		s.Fatalf("Caps.MaxDelay is %s after tuning to %s", got, most)
+	case got <= 0 || got > max(maximum, s.caps.Granularity):
+		s.Fatalf("Caps.MaxDelay is %s after tuning to %s", got, maximum)
 	}
 	return q
 }
@@ -117,11 +117,11 @@ func longestDelay(s *suite) {
 // delayedDoNotBlock: many messages with long delays do not hold up ready messages, or messages
 // with shorter delays.
 func delayedDoNotBlock(s *suite) {
-	const most, waiting = 4, 20
+	const maximum, waiting = 4, 20
 	q := s.worker("a")
 	s.send(q, numbered("long", waiting)...)
-	for range waiting / most {
-		for _, d := range s.take(q, most) {
+	for range waiting / maximum {
+		for _, d := range s.take(q, maximum) {
 			s.settle(q, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Delay: time.Hour})
 		}
 	}

@@ -187,8 +187,8 @@ func payloads(s *suite) {
 		every[i] = byte(i)
 	}
 	big := 1 << 20
-	if most := q.Info().MaxPayload; most > 0 {
-		big = min(big, most-4<<10) // headers may count too
+	if maximum := q.Info().MaxPayload; maximum > 0 {
+		big = min(big, maximum-4<<10) // headers may count too
 	}
 	for name, p := range map[string][]byte{
 		"nil": nil, "empty": {}, "bytes": every, "text": []byte("déjà vu\r\n"), "broken": {0xff, 0xfe, 'a'},
@@ -208,12 +208,12 @@ func payloads(s *suite) {
 
 func tooLarge(s *suite) {
 	q := s.worker("a")
-	most := q.Info().MaxPayload
-	if most == 0 || most > 64<<20 {
-		s.Skipf("Info.MaxPayload is %d", most)
+	maximum := q.Info().MaxPayload
+	if maximum == 0 || maximum > 64<<20 {
+		s.Skipf("Info.MaxPayload is %d", maximum)
 	}
 	errs := s.sendResults(q, drivers.Message{ID: "1", Job: "job"},
-		drivers.Message{ID: "big", Job: "job", Payload: make([]byte, most+1)},
+		drivers.Message{ID: "big", Job: "job", Payload: make([]byte, maximum+1)},
 		drivers.Message{ID: "2", Job: "job"})
 	if errs[0] != nil || !errors.Is(errs[1], drivers.ErrTooLarge) || errs[2] != nil {
 		s.Errorf("results %v, want ErrTooLarge for the second", errs)

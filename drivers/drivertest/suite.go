@@ -173,11 +173,11 @@ func (s *suite) notBefore(what string, earliest time.Time) {
 // soonAfter fails if it is called much later than due.
 func (s *suite) soonAfter(what string, due time.Time, wait time.Duration) {
 	s.Helper()
-	most := max(patience/3, wait/2)
+	maximum := max(patience/3, wait/2)
 	if s.bubble {
-		most = s.caps.Granularity
+		maximum = s.caps.Granularity
 	}
-	if late := time.Since(due); late > most {
+	if late := time.Since(due); late > maximum {
 		s.Errorf("%s came %s late", what, late)
 	}
 }

@@ -34,12 +34,12 @@ var boundPools = sync.OnceFunc(func() {
 	}
 })
 
-// mostCollections is after how many collections in a row the server gets a new buffer, because it really uses all the others.
-const mostCollections = 4
+// maxCollections is after how many collections in a row the server gets a new buffer, because it really uses all the others.
+const maxCollections = 4
 
 // blockBudget bounds the bytes of the buffers of some pools.
 type blockBudget struct {
-	most        atomic.Int64 // 0: no bound
+	maximum        atomic.Int64 // 0: no bound
 	used        atomic.Int64 // by the buffers that the garbage collector has not freed
 	collections atomic.Int32 // since a pool last had a buffer
 }
@@ -48,9 +48,9 @@ type blockBudget struct {
 func (b *blockBudget) bound(pool *sync.Pool) {
 	allocate := pool.New
 	pool.New = func() any {
-		if most := b.most.Load(); most > 0 && b.used.Load() >= most {
+		if maximum := b.maximum.Load(); maximum > 0 && b.used.Load() >= maximum {
 			defer b.collections.Store(0)
-			if b.collections.Add(1) <= mostCollections {
+			if b.collections.Add(1) <= maxCollections {
 				runtime.GC()
 				runtime.Gosched() // lets the cleanups fill the pool
 				return pool.Get()

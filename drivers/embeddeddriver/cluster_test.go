@@ -371,19 +371,19 @@ func fillCustom(t *testing.T, d *embeddeddriver.Driver) {
 func checkCustom(t *testing.T, d *embeddeddriver.Driver) {
 	t.Helper()
 	q := queuetest.Open(t, d, drivers.QueueOptions{Name: "orders", Create: true, Names: customNames})
-	const least = 9<<20 - 16<<10 // of the payloads
+	const minimum = 9<<20 - 16<<10 // of the payloads
 	for _, m := range queuetest.Take(t, q, 2) {
 		failed, stalled := 3, 0
 		if m.ID == "stalled" {
 			failed, stalled = 0, 1
 		}
-		if m.Carry.Failures != failed || m.Carry.Stalls != stalled || len(m.Payload) < least {
+		if m.Carry.Failures != failed || m.Carry.Stalls != stalled || len(m.Payload) < minimum {
 			t.Errorf("%s: %d bytes, %+v", m.ID, len(m.Payload), m.Carry.Tally)
 		}
 		queuetest.SettleAll(t, q, drivers.Ack, m)
 	}
 	dead, err := q.(drivers.DeadLetters).ListDead(t.Context(), "", 10)
-	if err != nil || len(dead) != 1 || len(dead[0].Payload) < least {
+	if err != nil || len(dead) != 1 || len(dead[0].Payload) < minimum {
 		t.Errorf("%d dead letters, %v", len(dead), err)
 	}
 }

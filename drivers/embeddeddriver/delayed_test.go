@@ -13,8 +13,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/internal/queuetest"
 )
 
-// delay sends n messages and puts them back, each for its own time from least to spread more.
-func delay(tb testing.TB, q drivers.Queue, n int, least, spread time.Duration) {
+// delay sends n messages and puts them back, each for its own time from minimum to spread more.
+func delay(tb testing.TB, q drivers.Queue, n int, minimum, spread time.Duration) {
 	tb.Helper()
 	queuetest.Fill(tb, q, n)
 	for n > 0 {
@@ -24,7 +24,7 @@ func delay(tb testing.TB, q drivers.Queue, n int, least, spread time.Duration) {
 		}
 		ss := make([]drivers.Settlement, len(ds))
 		for i, d := range ds {
-			ss[i] = drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Delay: least + rand.N(spread)}
+			ss[i] = drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Delay: minimum + rand.N(spread)}
 		}
 		queuetest.Settle(tb, q, ss...)
 		n -= len(ds)

@@ -12,10 +12,10 @@ import (
 // writes that a host needs to work the backlog off. So the driver itself refuses new messages, by what is free now.
 
 const (
-	// New messages leave one keptShare of the disk free, at most keptMost. The server needs a few blocks of 8 MiB to
+	// New messages leave one keptShare of the disk free, at most maxKept. The server needs a few blocks of 8 MiB to
 	// reclaim the space of finished messages.
 	keptShare = 8
-	keptMost  = 64 << 20
+	maxKept  = 64 << 20
 	// measureEvery is how long a measurement of the disk is used.
 	measureEvery = 100 * time.Millisecond
 	// storeCost is about what the store adds to a message.
@@ -36,7 +36,7 @@ type disk struct {
 	since, before int64
 }
 
-func kept(total int64) int64 { return min(total/keptShare, keptMost) }
+func kept(total int64) int64 { return min(total/keptShare, maxKept) }
 
 // measure updates free and total if they are old; k.mu is locked. A disk that tells nothing counts as endless.
 func (k *disk) measure() {

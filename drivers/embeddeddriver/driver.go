@@ -166,7 +166,7 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 	}
 	boundPools()
 	if o.CacheBytes > 0 {
-		blocks.most.Store(int64(o.CacheBytes))
+		blocks.maximum.Store(int64(o.CacheBytes))
 	}
 	d.disk = &disk{dir: dir, space: diskSpace}
 	if !o.clustered() { // the other hosts of a cluster remember the keys

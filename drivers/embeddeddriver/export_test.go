@@ -61,4 +61,4 @@ func (d *Driver) Producers() int {
 }
 
 // ForgetCacheBytes ends the effect of Options.CacheBytes on the process.
-func ForgetCacheBytes() { blocks.most.Store(0) }
+func ForgetCacheBytes() { blocks.maximum.Store(0) }

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// restartMost is the longest break between two restarts. The break doubles from restartFirst while they do not help.
+	// maxRestart is the longest break between two restarts. The break doubles from restartFirst while they do not help.
 	restartFirst = 250 * time.Millisecond
-	restartMost  = time.Minute
+	maxRestart  = time.Minute
 )
 
 // running is the server of a store. A server keeps a stream's first failure to write for ever, even that of a disk
@@ -78,7 +78,7 @@ func (r *running) watch(ctx context.Context, failed <-chan string) {
 		case why := <-failed:
 			r.broken.Store(&why)
 		}
-		if time.Since(began) > restartMost {
+		if time.Since(began) > maxRestart {
 			rest = restartFirst
 		}
 		for r.broken.Load() != nil {
@@ -88,7 +88,7 @@ func (r *running) watch(ctx context.Context, failed <-chan string) {
 			if ctx.Err() != nil {
 				return
 			}
-			rest = min(2*rest, restartMost)
+			rest = min(2*rest, maxRestart)
 			failed = r.restart(ctx)
 		}
 	}

@@ -91,11 +91,11 @@ func (l *deadList) at(entry string) (int, error) {
 }
 
 // boundDead sets how many dead letters the queue keeps (0: Options.DeadMax) and for how long (0: for ever).
-func (s *store) boundDead(most int, keep time.Duration) {
+func (s *store) boundDead(maximum int, keep time.Duration) {
 	s.mu.Lock()
 	s.dead.max, s.dead.keep = s.o.DeadMax, keep
-	if most > 0 {
-		s.dead.max = min(most, s.o.DeadMax)
+	if maximum > 0 {
+		s.dead.max = min(maximum, s.o.DeadMax)
 	}
 	s.dead.expire(time.Now())
 	s.dead.trim()

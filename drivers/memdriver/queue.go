@@ -220,8 +220,8 @@ func (q *queue) Send(ctx context.Context, ms []drivers.Message) []drivers.Sent {
 
 // send stores one message. The caller holds the store's lock.
 func (q *queue) send(m drivers.Message, sent *drivers.Sent, now time.Time) error {
-	if most := q.info.MaxPayload; len(m.Payload) > most {
-		return fmt.Errorf("payload of %d bytes, the driver takes %d: %w", len(m.Payload), most, drivers.ErrTooLarge)
+	if maximum := q.info.MaxPayload; len(m.Payload) > maximum {
+		return fmt.Errorf("payload of %d bytes, the driver takes %d: %w", len(m.Payload), maximum, drivers.ErrTooLarge)
 	}
 	key := ""
 	if m.Key != "" {

@@ -19,7 +19,7 @@ func TestRoundDelay(t *testing.T) {
 				}
 				ends[time.Now().Add(got)] = true
 			}
-			if most := 82 + int(d/time.Second); len(ends) > most {
+			if maximum := 82 + int(d/time.Second); len(ends) > maximum {
 				t.Errorf("1000 delays between %s and %s end at %d times", d, 2*d, len(ends))
 			}
 		}

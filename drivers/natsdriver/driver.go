@@ -293,7 +293,7 @@ func (d *Driver) disconnected(nc *nats.Conn, err error) {
 		return
 	}
 	for _, q := range d.queues.All() {
-		q.doubt()
+		q.noteTrouble()
 	}
 	d.log.Warn("connection to NATS lost, reconnecting", slog.String("server", d.where()), slog.Any("error", err))
 }

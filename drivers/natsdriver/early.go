@@ -126,8 +126,8 @@ func (e *earlyMessages) putBackOne(ctx context.Context, a *arrival, lastOrder ui
 	}
 	t := &it.t
 	delay := time.Until(time.Unix(0, it.notBefore))
-	doubtful := a.late || a.inspected || it.order <= lastOrder || e.acked.has(t)
-	if delay <= minimumDelay || t.deliveries > 1 || doubtful || a.msg.Subject == e.anchor {
+	uncertain := a.late || a.inspected || it.order <= lastOrder || e.acked.has(t)
+	if delay <= minimumDelay || t.deliveries > 1 || uncertain || a.msg.Subject == e.anchor {
 		return false, nil
 	}
 	due := time.Now().Add(roundDelay(delay))

@@ -192,7 +192,7 @@ func (ls *lease) watchLease() error {
 	defer cancel()
 	cons, err := ls.d.consumer(ctx, ls.n.stream, ls.n.consumer)
 	if (err != nil && ctx.Err() == nil) || (err == nil && cons.CachedInfo().Created.UnixNano() != ls.inc.Load().consumer) {
-		ls.doubt() // a host without a free slot has no open request, and hears nothing else of it
+		ls.noteTrouble() // a host without a free slot has no open request, and hears nothing else of it
 	}
 	if err != nil {
 		return err

@@ -120,8 +120,8 @@ func TestKeepSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if lease, most := ackWait(t, js), dead.CachedInfo().Config.MaxMsgs; lease != time.Minute || most != 1000 {
-		t.Errorf("lease %s, %d dead letters at most", lease, most)
+	if lease, maximum := ackWait(t, js), dead.CachedInfo().Config.MaxMsgs; lease != time.Minute || maximum != 1000 {
+		t.Errorf("lease %s, %d dead letters at most", lease, maximum)
 	}
 	if got := q.Info(); got.Lease != time.Minute || len(got.Findings) != 1 || got.Findings[0].Warning {
 		t.Errorf("info %+v", got)

@@ -210,7 +210,7 @@ func (p *pump) status(m *nats.Msg) {
 		p.verify = true
 		if end != pullRefused {
 			p.disturbed = time.Now()
-			p.doubt()
+			p.noteTrouble()
 		}
 		firstRefusal = end == pullRefused && p.failures == 0
 		p.backOff()

@@ -16,14 +16,14 @@ import (
 // A stream that is restored from a backup, or created again, gives new messages the sequences of earlier ones. A restored stream
 // even keeps its creation time. So only the sequence together with the time of storing identifies a message.
 
-// doubt notes that the stream may have been replaced under the deliveries so far. A late answer is no reason for that: the
+// noteTrouble notes that the stream may have been replaced under the deliveries so far. A late answer is no reason for that: the
 // reads that follow would make a slow connection slower still.
-func (sc *scope) doubt() { sc.doubted.Store(new(time.Now())) }
+func (sc *scope) noteTrouble() { sc.lastTrouble.Store(new(time.Now())) }
 
-// doubts reports whether there was trouble since a delivery. Only then is its message read again, which may be large.
-func (se *settler) doubts(t *token) bool {
-	doubted := se.doubted.Load()
-	return (doubted != nil && t.received.Before(*doubted)) || t.stream != se.inc.Load().stream
+// hadTrouble reports whether there was trouble since a delivery. Only then is its message read again, which may be large.
+func (se *settler) hadTrouble(t *token) bool {
+	lastTrouble := se.lastTrouble.Load()
+	return (lastTrouble != nil && t.received.Before(*lastTrouble)) || t.stream != se.inc.Load().stream
 }
 
 // readsAtOnce keeps the answers for large messages below the 64 MiB at which the server closes a connection.
@@ -32,16 +32,16 @@ const readsAtOnce = 16
 // ifCurrent passes on the settlements whose sequence does not belong to another message by now. The server goes by the sequence
 // alone, so the late acknowledgement of an old delivery would end a new message.
 func (se *settler) ifCurrent(ctx context.Context, ss []drivers.Settlement, settle func(context.Context, []drivers.Settlement) []error) []error {
-	var doubtful []int
+	var uncertain []int
 	for i, s := range ss {
 		if !se.settles(s) {
 			continue
 		}
-		if t := s.Delivery.Token.(*token); t.state.Load() == tokenOpen && se.doubts(t) {
-			doubtful = append(doubtful, i)
+		if t := s.Delivery.Token.(*token); t.state.Load() == tokenOpen && se.hadTrouble(t) {
+			uncertain = append(uncertain, i)
 		}
 	}
-	if len(doubtful) == 0 || se.isDone() {
+	if len(uncertain) == 0 || se.isDone() {
 		return settle(ctx, ss)
 	}
 	asking, done := se.d.boundRequest(ctx)
@@ -50,7 +50,7 @@ func (se *settler) ifCurrent(ctx context.Context, ss []drivers.Settlement, settl
 		return settle(ctx, ss)
 	}
 	errs := make([]error, len(ss))
-	for some := range slices.Chunk(doubtful, readsAtOnce) {
+	for some := range slices.Chunk(uncertain, readsAtOnce) {
 		forEach(len(some), func(k int) {
 			t, err := ss[some[k]].Delivery.Token.(*token), failed
 			if err == nil {

@@ -27,7 +27,7 @@ type scope struct {
 	// whenever the consumer is set up again.
 	inc atomic.Pointer[incarnation]
 
-	doubted atomic.Pointer[time.Time] // see doubt
+	lastTrouble atomic.Pointer[time.Time] // see noteTrouble
 
 	closing atomic.Bool   // true from the beginning of Close
 	done    chan struct{} // closed when the queue has stopped receiving

@@ -231,7 +231,7 @@ func refusal(err error) error {
 
 // awaitConnection waits a limited time for a broken connection to be restored. Callers use it before they send, when
 // waiting is safe because no request can have reached the server yet.
-func (d *Driver) awaitConnection(ctx context.Context, most time.Duration) {
+func (d *Driver) awaitConnection(ctx context.Context, maximum time.Duration) {
 	if d.nc.IsConnected() {
 		return
 	}
@@ -240,7 +240,7 @@ func (d *Driver) awaitConnection(ctx context.Context, most time.Duration) {
 	if d.nc.IsConnected() {
 		return
 	}
-	t := time.NewTimer(most)
+	t := time.NewTimer(maximum)
 	defer t.Stop()
 	select {
 	case <-back:

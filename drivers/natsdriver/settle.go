@@ -295,9 +295,9 @@ func (d *Driver) putBack(ctx context.Context, reply string, delay time.Duration)
 
 func (d *Driver) delayBody(delay time.Duration) []byte {
 	delay = max(delay, minimumDelay)
-	most := d.o.MaxDelay
-	if most > 0 {
-		delay = min(delay, most)
+	maximum := d.o.MaxDelay
+	if maximum > 0 {
+		delay = min(delay, maximum)
 	}
 	r := delay % time.Millisecond
 	if r > 0 {

@@ -12,8 +12,8 @@ import (
 // A value's expiry is written by one host and read by others. So both go by the clock of the server that leads the stream.
 
 const (
-	// leastSkew is the smallest difference between the clocks that counts. A smaller one may be the time of a request.
-	leastSkew = time.Second
+	// minSkew is the smallest difference between the clocks that counts. A smaller one may be the time of a request.
+	minSkew = time.Second
 	// skewLasts is how long a measurement is used.
 	skewLasts = time.Minute
 )
@@ -30,9 +30,9 @@ func (k *skew) note(info *jetstream.StreamInfo, sent, received time.Time) {
 	var ahead time.Duration
 	switch at := info.TimeStamp; {
 	case at.IsZero():
-	case at.Sub(received) > leastSkew:
+	case at.Sub(received) > minSkew:
 		ahead = at.Sub(received)
-	case sent.Sub(at) > leastSkew:
+	case sent.Sub(at) > minSkew:
 		ahead = at.Sub(sent)
 	}
 	k.ahead.Store(ahead.Milliseconds())
@@ -45,7 +45,7 @@ func (k *skew) claim(now time.Time) bool {
 		return false
 	}
 	passed := now.Sub(*last)
-	set := (now.Round(0).Sub(last.Round(0)) - passed).Abs() > leastSkew
+	set := (now.Round(0).Sub(last.Round(0)) - passed).Abs() > minSkew
 	return (passed > skewLasts || set) && k.measured.CompareAndSwap(last, new(now))
 }
 
@@ -63,7 +63,7 @@ func (b *bucket) measureSkew(ctx context.Context) {
 	if !b.skew.claim(sent) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, leastSkew)
+	ctx, cancel := context.WithTimeout(ctx, minSkew)
 	defer cancel()
 	s, err := b.d.stream(ctx, b.stream)
 	if err != nil { // the last measurement stays

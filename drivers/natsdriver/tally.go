@@ -109,8 +109,8 @@ func (tl *tally) get(ctx context.Context, key string) (*record, uint64, error) {
 }
 
 // sequences returns the sequences of all messages that have a tally. It returns nil if the number of entries in the
-// bucket exceeds the parameter most.
-func (tl *tally) sequences(ctx context.Context, most uint64) (map[uint64]bool, error) {
+// bucket exceeds the parameter maximum.
+func (tl *tally) sequences(ctx context.Context, maximum uint64) (map[uint64]bool, error) {
 	s, err := tl.d.stream(ctx, tl.stream)
 	if err != nil {
 		return nil, fmt.Errorf("stream %s: %w", tl.stream, err)
@@ -118,7 +118,7 @@ func (tl *tally) sequences(ctx context.Context, most uint64) (map[uint64]bool, e
 	seqs := make(map[uint64]bool)
 	n := s.CachedInfo().State.Msgs
 	switch {
-	case n > most:
+	case n > maximum:
 		return nil, nil
 	case n < 2: // the bucket has only the birth mark
 		return seqs, nil

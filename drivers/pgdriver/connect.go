@@ -21,8 +21,8 @@ import (
 
 const dialTimeout = 5 * time.Second
 
-// leastDescriptions is how many descriptions of statements a connection can keep, even if the URL asks for none.
-const leastDescriptions = 64
+// minDescriptions is how many descriptions of statements a connection can keep, even if the URL asks for none.
+const minDescriptions = 64
 
 // badLogin is the class of the error codes for a login that the server refuses.
 const badLogin = "28"
@@ -102,7 +102,7 @@ func (d *Driver) connect(ctx context.Context) error {
 	}
 	// This mode prepares no statement under a name. Only direct connections use the mode of the URL.
 	d.directMode, c.ConnConfig.DefaultQueryExecMode = c.ConnConfig.DefaultQueryExecMode, pgx.QueryExecModeCacheDescribe
-	c.ConnConfig.DescriptionCacheCapacity = max(c.ConnConfig.DescriptionCacheCapacity, leastDescriptions)
+	c.ConnConfig.DescriptionCacheCapacity = max(c.ConnConfig.DescriptionCacheCapacity, minDescriptions)
 	d.localSettings = d.o.settingsSQL(true)
 	c.BeforeConnect, c.AfterConnect = d.configure, d.session
 	d.handlers = connect.NewShare(max(1, int(c.MaxConns)-1), d.o.AnswerTimeout)

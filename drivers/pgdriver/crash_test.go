@@ -116,7 +116,7 @@ func TestNotifyIsDebounced(t *testing.T) {
 	for i := range 200 {
 		send(t, q, drivers.Message{ID: fmt.Sprint(i)})
 	}
-	most := int(time.Since(begun)/(100*time.Millisecond)) + 2
+	maximum := int(time.Since(begun)/(100*time.Millisecond)) + 2
 	closeAll(t, q)
 	sql(t, client(t, s.URL), "SELECT pg_notify('guesthand', 'end')")
 	for n := 0; ; n++ {
@@ -125,8 +125,8 @@ func TestNotifyIsDebounced(t *testing.T) {
 			t.Fatal(err)
 		}
 		if word.Payload == "end" {
-			if n == 0 || n > most {
-				t.Errorf("%d notifications of 200 messages, want 1 to %d", n, most)
+			if n == 0 || n > maximum {
+				t.Errorf("%d notifications of 200 messages, want 1 to %d", n, maximum)
 			}
 			return
 		}

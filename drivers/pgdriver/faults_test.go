@@ -541,12 +541,12 @@ func TestFullBucket(t *testing.T) {
 	for _, tc := range []struct {
 		name              string
 		expired, maxBytes int
-		answer, mostRead  int
+		answer, maxRead  int
 	}{
-		{name: "nothing has expired", answer: -1, mostRead: 10},
-		{name: "all have expired", expired: 5000, answer: 1, mostRead: 600},
-		{name: "the write needs the room of many", expired: 1000, maxBytes: 4 * 4200, answer: 1, mostRead: 2100},
-		{name: "too few have expired", expired: 500, maxBytes: 4 * 4200, answer: -1, mostRead: 1100},
+		{name: "nothing has expired", answer: -1, maxRead: 10},
+		{name: "all have expired", expired: 5000, answer: 1, maxRead: 600},
+		{name: "the write needs the room of many", expired: 1000, maxBytes: 4 * 4200, answer: 1, maxRead: 2100},
+		{name: "too few have expired", expired: 500, maxBytes: 4 * 4200, answer: -1, maxRead: 1100},
 	} {
 		sql(t, c, "BEGIN")
 		sql(t, c, "SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off") // as in the driver's connections
@@ -556,8 +556,8 @@ INSERT INTO guesthand.buckets VALUES ('b', 5000, 4 * 5000)`, tc.expired))
 		const reads = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'bucket_values'"
 		before := value[int](t, c, reads)
 		answer := value[int](t, c, fmt.Sprintf("SELECT guesthand.bucket_put('b', 'key', '', 0, 5000, %d, false)", tc.maxBytes))
-		if read := value[int](t, c, reads) - before; answer != tc.answer || read > tc.mostRead {
-			t.Errorf("%s: the write answers %d after reading %d values, want %d after at most %d", tc.name, answer, read, tc.answer, tc.mostRead)
+		if read := value[int](t, c, reads) - before; answer != tc.answer || read > tc.maxRead {
+			t.Errorf("%s: the write answers %d after reading %d values, want %d after at most %d", tc.name, answer, read, tc.answer, tc.maxRead)
 		}
 		if !value[bool](t, c, "SELECT keys = (SELECT count(*) FROM guesthand.bucket_values) FROM guesthand.buckets") {
 			t.Errorf("%s: the bucket's count of keys is wrong", tc.name)

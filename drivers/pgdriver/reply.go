@@ -10,7 +10,7 @@ import (
 
 const (
 	replyKeep = 10 * time.Minute // how long an unread answer is kept
-	replyMost = 100              // how many answers are kept for one address
+	maxReply = 100              // how many answers are kept for one address
 	// maxAddress is the longest address, in bytes. It must fit into a notification.
 	maxAddress = 1000
 )
@@ -39,7 +39,7 @@ func (q *queue) Reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply)
 		_, err := q.d.exec(ctx, q.d.sql.reply, d.ReplyTo, clean(d.ID), clean(r.Outcome), payload,
 			replyKeep.Microseconds(), q.d.replyChannel())
 		if err == nil {
-			_, err = q.d.exec(ctx, q.d.sql.trimReplies, d.ReplyTo, replyMost)
+			_, err = q.d.exec(ctx, q.d.sql.trimReplies, d.ReplyTo, maxReply)
 		}
 		return err
 	}))

@@ -36,9 +36,9 @@ func maxStepFor(limit time.Duration) int {
 // hop chooses the next hold for the rest of a delay. It takes the shortest hold that covers the rest, if the
 // message is then late by at most a second or a twentieth of the whole delay. Otherwise it takes the longest hold
 // that fits into the rest.
-func hop(remaining, whole time.Duration, most int) int {
+func hop(remaining, whole time.Duration, maximum int) int {
 	late := max(time.Second, whole/overshoot)
-	for step := 0; step <= most; step++ {
+	for step := 0; step <= maximum; step++ {
 		if holdTime(step)+spare >= remaining {
 			if step == 0 || holdTime(step)-remaining <= late {
 				return step
@@ -46,5 +46,5 @@ func hop(remaining, whole time.Duration, most int) int {
 			return step - 1
 		}
 	}
-	return most
+	return maximum
 }

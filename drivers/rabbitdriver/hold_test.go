@@ -13,18 +13,18 @@ import (
 func TestHops(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		whole := time.Duration(rapid.Int64Range(1, int64(365*24*time.Hour)).Draw(t, "delay"))
-		most := rapid.IntRange(0, maxStep).Draw(t, "longest")
+		maximum := rapid.IntRange(0, maxStep).Draw(t, "longest")
 		waited, hops := time.Duration(0), 0
 		for waited < whole && hops < 40 {
-			waited += holdTime(hop(whole-waited, whole, most)) + spare
+			waited += holdTime(hop(whole-waited, whole, maximum)) + spare
 			hops++
 		}
-		longest := int(whole / holdTime(most))
+		longest := int(whole / holdTime(maximum))
 		if late := waited - whole; waited < whole && hops < 40 || late > max(time.Second, whole/overshoot)+spare {
 			t.Fatalf("%s waits %s in %d hops", whole, waited, hops)
 		}
 		if hops > longest+6 {
-			t.Fatalf("%s takes %d hops of at most %s", whole, hops, holdTime(most))
+			t.Fatalf("%s takes %d hops of at most %s", whole, hops, holdTime(maximum))
 		}
 	})
 }

@@ -31,7 +31,7 @@ type letter struct {
 	// twins are the tags of further messages with the same entry. A crash while letters are put back leaves them.
 	twins   []uint64
 	size    int              // of the body
-	shelved sampling.Shelved // nil if d and m have the body
+	spooled sampling.Spooled // nil if d and m have the body
 }
 
 // Contents implements sampling.Letter.
@@ -39,10 +39,10 @@ func (l *letter) Contents() drivers.DeadLetter { return l.d }
 
 // Whole implements sampling.Letter.
 func (l *letter) Whole() (*letter, error) {
-	if l.shelved == nil {
+	if l.spooled == nil {
 		return l, nil
 	}
-	body, err := l.shelved()
+	body, err := l.spooled()
 	whole := &letter{d: l.d, m: l.m, twins: l.twins, size: l.size}
 	whole.d.Payload = body
 	whole.m.Body = body
@@ -56,10 +56,10 @@ type reading struct {
 	dl     *deadLetters
 	s      *session
 	ch     *amqp.Channel // nil if the queue was empty
-	shelf  *sampling.Shelf
+	spool  *sampling.Spool
 	began  time.Time
 	ready  int // how many messages waited in the queue
-	most   int // how many of them Next takes; 0 after it has
+	maximum   int // how many of them Next takes; 0 after it has
 	counts int // the part of dl.lettersOut that is this reading's
 
 	consumers map[uint64]string // by delivery tag, of all messages that the consumers got
@@ -67,12 +67,12 @@ type reading struct {
 }
 
 // readDead begins a reading of as many letters as the bounds allow.
-func (dl *deadLetters) readDead(ctx context.Context, shelf *sampling.Shelf) (sampling.Reading[*letter], error) {
+func (dl *deadLetters) readDead(ctx context.Context, spool *sampling.Spool) (sampling.Reading[*letter], error) {
 	dl.readings.Store(1)
-	return dl.newReading(ctx, sampleMax, shelf)
+	return dl.newReading(ctx, sampleMax, spool)
 }
 
-func (dl *deadLetters) newReading(ctx context.Context, most int, shelf *sampling.Shelf) (*reading, error) {
+func (dl *deadLetters) newReading(ctx context.Context, maximum int, spool *sampling.Spool) (*reading, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendWait)
 	defer cancel()
 	s, err := dl.d.consuming.get(ctx)
@@ -83,7 +83,7 @@ func (dl *deadLetters) newReading(ctx context.Context, most int, shelf *sampling
 	if err != nil {
 		return nil, err
 	}
-	r := &reading{dl: dl, s: s, shelf: shelf, began: time.Now(), ready: n, most: min(n, most), consumers: map[uint64]string{}}
+	r := &reading{dl: dl, s: s, spool: spool, began: time.Now(), ready: n, maximum: min(n, maximum), consumers: map[uint64]string{}}
 	if n > 0 {
 		r.ch, err = s.channel(ctx)
 	}
@@ -94,8 +94,8 @@ func (dl *deadLetters) newReading(ctx context.Context, most int, shelf *sampling
 func (r *reading) Next(ctx context.Context) ([]*letter, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendWait)
 	defer cancel()
-	ms, err := r.take(ctx, r.most)
-	r.most = 0
+	ms, err := r.take(ctx, r.maximum)
+	r.maximum = 0
 	var ls []*letter
 	ours := map[string]*letter{}
 	for _, l := range ms {
@@ -179,10 +179,10 @@ func (r *reading) consume(ctx context.Context, n int) (some []*letter, err error
 	return some, ctx.Err()
 }
 
-// arrived decodes a message, and moves its body to the shelf if the memory is full.
+// arrived decodes a message, and moves its body to the spool if the memory is full.
 func (r *reading) arrived(m amqp.Delivery) *letter {
-	l := &letter{d: r.dl.letter(&m), m: m, size: len(m.Body), shelved: r.shelf.Put(m.Body)}
-	if l.shelved != nil {
+	l := &letter{d: r.dl.letter(&m), m: m, size: len(m.Body), spooled: r.spool.Put(m.Body)}
+	if l.spooled != nil {
 		l.d.Payload = nil
 		l.m.Body = nil
 	}

@@ -82,8 +82,8 @@ func (l *celeryLists) pollAfter() time.Duration {
 
 // takeTasks turns tasks from Celery's lists into messages, until this many are ready. If the host's own messages
 // are ready, the tasks get half of the places.
-func (l *celeryLists) takeTasks(ctx context.Context, most int) error {
-	take := l.call(celeryTakeScript, most, reserveBytes)
+func (l *celeryLists) takeTasks(ctx context.Context, maximum int) error {
+	take := l.call(celeryTakeScript, maximum, reserveBytes)
 	for _, key := range l.keys {
 		take.args = append(take.args, key)
 	}

@@ -14,12 +14,12 @@ import (
 // To finish the messages of a full server, hosts and handlers must write values and follow-up messages. These writes
 // may go beyond maxmemory, by a reserve.
 
-// leastReserve has room for four journals of the largest default size.
-const leastReserve = 16 << 20
+// minReserve has room for four journals of the largest default size.
+const minReserve = 16 << 20
 
 // reserve returns by how many bytes each bucket may grow while the server is full, and how far follow-up messages may
 // exceed its limit.
-func (s server) reserve() int64 { return max(leastReserve, s.maxMemory/10) }
+func (s server) reserve() int64 { return max(minReserve, s.maxMemory/10) }
 
 // isFull reports whether the server refused a command because its memory is full. The command has changed nothing.
 func isFull(err error) bool { return err != nil && redis.HasErrorPrefix(err, "OOM") }

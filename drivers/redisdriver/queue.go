@@ -213,7 +213,7 @@ func (q *queue) close(ctx context.Context) error {
 func (q *queue) giveBackAll(ctx context.Context) error {
 	var err error
 	if r := q.requests.unanswered; r != nil {
-		again := &request{number: r.number, most: r.most, again: true}
+		again := &request{number: r.number, maximum: r.maximum, again: true}
 		q.ask(ctx, again)
 		err = again.err
 		q.hold(again.ds)

@@ -36,7 +36,7 @@ const notGivenBack = "could not give back messages, they come again after their 
 // messages.
 type request struct {
 	number int64
-	most   int
+	maximum   int
 	again  bool
 	quiet  *outlook // that of the request before, if this one is only a poll of a queue that had no messages
 
@@ -109,7 +109,7 @@ func (s *requests) shutDown() {
 }
 
 // begin sends a request, or joins the current one. It returns nil if the queue is closing.
-func (q *queue) begin(most int, quiet *outlook) *request {
+func (q *queue) begin(maximum int, quiet *outlook) *request {
 	s := &q.requests
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,9 +120,9 @@ func (q *queue) begin(most int, quiet *outlook) *request {
 		s.open.alone = false
 		return s.open
 	}
-	r := &request{most: min(most, maxReserve), done: make(chan struct{})}
+	r := &request{maximum: min(maximum, maxReserve), done: make(chan struct{})}
 	if u := s.unanswered; u != nil {
-		r.number, r.most, r.again = u.number, u.most, true
+		r.number, r.maximum, r.again = u.number, u.maximum, true
 	} else {
 		s.number++
 		r.number, r.quiet = s.number, quiet
@@ -267,11 +267,11 @@ func (q *queue) ask(ctx context.Context, r *request) {
 	if r.again {
 		again = "1"
 	} else if q.celery != nil {
-		if r.err = q.celery.takeTasks(ctx, r.most); r.err != nil {
+		if r.err = q.celery.takeTasks(ctx, r.maximum); r.err != nil {
 			return
 		}
 	}
-	c := q.call(reserveScript, q.owner, r.number, r.most, q.o.Lease.Milliseconds(), queues.FetchBytes(q.o, reserveBytes), again)
+	c := q.call(reserveScript, q.owner, r.number, r.maximum, q.o.Lease.Milliseconds(), queues.FetchBytes(q.o, reserveBytes), again)
 	begun := time.Now()
 	q.d.run(ctx, c)
 	answer, err := c.cmd.Slice()

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// replyKeep is how long an answer is kept, and replyMost how many are kept under one key.
+	// replyKeep is how long an answer is kept, and maxReply how many are kept under one key.
 	replyKeep = 10 * time.Minute
-	replyMost = 100
+	maxReply = 100
 )
 
 // replyJSON is an answer as it is stored.
@@ -54,7 +54,7 @@ func (q *queue) Reply(ctx context.Context, d *drivers.Delivery, r drivers.Reply)
 		return err
 	}
 	push := redis.NewIntCmd(ctx, "lpush", key, b)
-	trim := redis.NewStatusCmd(ctx, "ltrim", key, 0, replyMost-1)
+	trim := redis.NewStatusCmd(ctx, "ltrim", key, 0, maxReply-1)
 	expire := redis.NewBoolCmd(ctx, "pexpire", key, replyKeep.Milliseconds())
 	q.d.do(ctx, push, trim, expire)
 	for _, c := range []redis.Cmder{push, trim, expire} {

@@ -294,13 +294,13 @@ func TestNames(t *testing.T) {
 // A payload of the largest size that the server accepts survives every step.
 func TestLargestPayload(t *testing.T) {
 	t.Parallel()
-	const most = 1 << 20 // the smallest possible limit
+	const maximum = 1 << 20 // the smallest possible limit
 	s := redistest.Start(t, "proto-max-bulk-len 1mb")
 	q := worker(t, s, redisdriver.Options{}, drivers.QueueOptions{})
-	if got := q.Info().MaxPayload; got != most {
+	if got := q.Info().MaxPayload; got != maximum {
 		t.Fatalf("MaxPayload %d", got)
 	}
-	payload := bytes.Repeat([]byte("x"), most)
+	payload := bytes.Repeat([]byte("x"), maximum)
 	if err := q.Send(t.Context(), []drivers.Message{{Job: "job", Payload: append(payload, 'x')}})[0].Err; !errors.Is(err, drivers.ErrTooLarge) {
 		t.Errorf("one byte more: %v", err)
 	}

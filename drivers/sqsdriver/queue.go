@@ -91,8 +91,8 @@ func (q *queue) describe(work, dead description) {
 		caps = FIFOCaps(q.d.o.Store != nil)
 		caps.MaxDelay = min(caps.MaxDelay, q.longest-q.longest%time.Second)
 	}
-	if most := q.d.o.MaxDelay; most > 0 {
-		caps.MaxDelay = min(caps.MaxDelay, max(time.Second, most.Truncate(time.Second)))
+	if maximum := q.d.o.MaxDelay; maximum > 0 {
+		caps.MaxDelay = min(caps.MaxDelay, max(time.Second, maximum.Truncate(time.Second)))
 	}
 	q.maxDelay = caps.MaxDelay
 	q.info = drivers.Info{

@@ -104,9 +104,9 @@ func (q *queue) firstCopy(e *envelope, m drivers.Message) (*copying.Outgoing, er
 	if err != nil {
 		return nil, err
 	}
-	if most := q.maxSize - reserve; out.Size > most {
+	if maximum := q.maxSize - reserve; out.Size > maximum {
 		return nil, fmt.Errorf("%d bytes as SQS counts them, limit %d with room for counts: %w",
-			out.Size, most, drivers.ErrTooLarge)
+			out.Size, maximum, drivers.ErrTooLarge)
 	}
 	if q.n.fifo {
 		suppressRepeats(out, dedupeID(m))

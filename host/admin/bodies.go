@@ -33,10 +33,10 @@ const (
 )
 
 // bodies limits the memory for request bodies. If they fill their room, large ones arrive one after the other, as fast as the host
-// finishes them. Bodies that stop waiting can reach most bytes together. Then the server drops the body that has stood still
+// finishes them. Bodies that stop waiting can reach maximum bytes together. Then the server drops the body that has stood still
 // for the longest time.
 type bodies struct {
-	room, most int
+	room, maximum int
 
 	mu   sync.Mutex
 	size int
@@ -52,10 +52,10 @@ func (s *Server) fitBodies() {
 	}
 	limit := sysmem.Limit(memory)
 	room := min(maxRoom, sysmem.Part(limit, bodiesPart))
-	s.bodies = bodies{room: room, most: room + api.MaxBody}
-	s.hooks = bodies{room: hookBodies, most: hookBodies}
+	s.bodies = bodies{room: room, maximum: room + api.MaxBody}
+	s.hooks = bodies{room: hookBodies, maximum: hookBodies}
 	s.hookPlaces = max(maxConnections, min(maxHookPlaces, sysmem.Part(limit, memoryPerPlace), openFiles()/filesPerPlace))
-	s.local = bodies{room: room, most: math.MaxInt} // the commands do not send a request again
+	s.local = bodies{room: room, maximum: math.MaxInt} // the commands do not send a request again
 	s.pageBytes = min(fullPage, sysmem.Part(limit, pagePart))
 	s.letterTurns = dead.NewTurns(limit)
 }
@@ -139,7 +139,7 @@ func (b *bodies) grow(one *body, n int, whole bool) error {
 		b.read += int64(n)
 		one.moved = b.read
 	}
-	for b.size > b.most && !one.givenUp {
+	for b.size > b.maximum && !one.givenUp {
 		b.giveUp(one)
 	}
 	if one.givenUp {

@@ -42,7 +42,7 @@ func post(t *testing.T, server *httptest.Server, length, sent int) (answer func(
 // If the memory is full, the incomplete body that stands still is dropped. When a request has ended, its memory is free
 // again.
 func TestBodies(t *testing.T) {
-	all := &bodies{most: 1000}
+	all := &bodies{maximum: 1000}
 	arrived := make(chan int, 100)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer all.limit(w, r)()
@@ -82,7 +82,7 @@ func TestBodies(t *testing.T) {
 func TestBodiesWaitForRoom(t *testing.T) {
 	const size, broker = 10 * smallBody, bodyPatience + time.Second/2
 	synctest.Test(t, func(t *testing.T) {
-		all := &bodies{room: size / 2, most: 5 * size}
+		all := &bodies{room: size / 2, maximum: 5 * size}
 		var peak atomic.Int64
 		handler := all.around(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if _, err := io.Copy(io.Discard, r.Body); err != nil {
@@ -121,7 +121,7 @@ func TestBodiesWaitForRoom(t *testing.T) {
 }
 
 func TestLargeBodyThatStandsStillGivesWay(t *testing.T) {
-	all := &bodies{room: 5 * smallBody, most: 5 * smallBody}
+	all := &bodies{room: 5 * smallBody, maximum: 5 * smallBody}
 	small, moving, still := &body{}, &body{}, &body{}
 	all.open = []*body{small, moving, still}
 	for _, one := range all.open {

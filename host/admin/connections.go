@@ -26,7 +26,7 @@ type limitListener struct {
 	closed  chan struct{}
 
 	mu   sync.Mutex
-	most int
+	maximum int
 	open map[*limitedConn]bool
 	// freed is when a stranger's idle connection was last closed for another client.
 	freed time.Time
@@ -66,7 +66,7 @@ type limitedConn struct {
 
 // LimitConnections limits the number of open connections of a listener. It must be below TLS.
 func LimitConnections(l net.Listener) net.Listener {
-	return &limitListener{Listener: l, most: maxConnections, ended: make(chan struct{}, 1), closed: make(chan struct{}),
+	return &limitListener{Listener: l, maximum: maxConnections, ended: make(chan struct{}, 1), closed: make(chan struct{}),
 		open: map[*limitedConn]bool{}}
 }
 
@@ -95,7 +95,7 @@ func (c *limitListener) Accept() (net.Conn, error) {
 func (c *limitListener) add(m *limitedConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.open)-c.parked >= c.most && !c.closeIdle() {
+	if len(c.open)-c.parked >= c.maximum && !c.closeIdle() {
 		return false
 	}
 	m.touch()
@@ -123,11 +123,11 @@ func (c *limitListener) closeIdle() bool {
 			strangers = append(strangers, one)
 		}
 	}
-	if len(idle) == 0 && len(strangers) > c.most/2 && now.Sub(c.freed) < idleTime {
+	if len(idle) == 0 && len(strangers) > c.maximum/2 && now.Sub(c.freed) < idleTime {
 		idle = slices.DeleteFunc(strangers, func(one candidate) bool { return one.since >= now.Add(-crowdedTime).UnixNano() })
 	}
 	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Compare(a.since, b.since) })
-	for _, one := range idle[:min(len(idle), c.most/maxConnections)] {
+	for _, one := range idle[:min(len(idle), c.maximum/maxConnections)] {
 		if !one.known.Load() {
 			c.freed = now
 		}
@@ -155,13 +155,13 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 
 // withRoomFor is withConn for a listener that has another limit than maxConnections. The server gets its listeners only below TLS and
 // other wrappers, so it finds the limit through a connection.
-func withRoomFor(most int) func(context.Context, net.Conn) context.Context {
+func withRoomFor(maximum int) func(context.Context, net.Conn) context.Context {
 	return func(ctx context.Context, conn net.Conn) context.Context {
 		ctx = withConn(ctx, conn)
 		if m, ok := ctx.Value(connKey{}).(*limitedConn); ok {
 			m.all.mu.Lock()
 			defer m.all.mu.Unlock()
-			m.all.most = most
+			m.all.maximum = maximum
 		}
 		return ctx
 	}

@@ -21,8 +21,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
-// most is how many connections an address has at once.
-const most = 256
+// maximum is how many connections an address has at once.
+const maximum = 256
 
 // serveLimited answers for h on an address with the limit on connections.
 func serveLimited(tb testing.TB, h admin.Host, token string) (address string) {
@@ -104,17 +104,17 @@ func TestProducersWaitForTheirTurn(t *testing.T) {
 	address := serveLimited(t, h, "")
 	var producing sync.WaitGroup
 	repeated := 0
-	producing.Go(func() { repeated = produce(t, address, most+100, 3) })
-	hosttest.Eventually(t, time.Minute, "all connections to be in use", func() bool { return h.sending.Load() == most })
+	producing.Go(func() { repeated = produce(t, address, maximum+100, 3) })
+	hosttest.Eventually(t, time.Minute, "all connections to be in use", func() bool { return h.sending.Load() == maximum })
 	time.Sleep(1500 * time.Millisecond) // longer than an idle connection is kept
-	if n := h.sending.Load(); n != most {
+	if n := h.sending.Load(); n != maximum {
 		t.Errorf("%d requests at once", n)
 	}
 	close(h.confirm)
 	producing.Wait()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if extra := len(h.sent) - 3*(most+100); extra < 0 || extra > repeated {
+	if extra := len(h.sent) - 3*(maximum+100); extra < 0 || extra > repeated {
 		t.Errorf("%d messages, of which %d were sent again", len(h.sent), repeated)
 	}
 }
@@ -127,7 +127,7 @@ func TestSilentClientsMakeRoom(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := serveLimited(t, &fake{}, "")
-			for range most {
+			for range maximum {
 				c, err := net.Dial("tcp", address)
 				if err != nil {
 					t.Fatal(err)
@@ -158,7 +158,7 @@ func TestSlowStrangersMakeRoom(t *testing.T) {
 			address := serveLimited(t, &fake{}, "secret")
 			var sending sync.WaitGroup
 			defer sending.Wait()
-			for range most {
+			for range maximum {
 				c, err := net.Dial("tcp", address)
 				if err != nil {
 					t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/store/causes"
@@ -35,11 +35,11 @@ func (c caller) seesCause(cause causes.Cause) bool {
 type configuredHost interface{ Config() *config.Config }
 
 // ownerOf returns the owner of a job, which is zero if the job belongs to no plan.
-func (s *Server) ownerOf(job string) whose.Owner {
+func (s *Server) ownerOf(job string) ownership.Owner {
 	if h, ok := s.host.(deploys.Host); ok {
 		return h.Shipping().Owners.Of(job)
 	}
-	return whose.Owner{}
+	return ownership.Owner{}
 }
 
 var _ deploys.Host = (*host.Host)(nil)

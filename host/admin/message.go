@@ -18,7 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -64,7 +64,7 @@ type Fate struct {
 
 // question is a GET /v1/messages/ID.
 type question struct {
-	kept.Ref
+	resultstore.Ref
 	waits bool
 	wait  time.Duration
 	// browses is true if a person may be looking, and not a client that needs the result of its own message.
@@ -73,7 +73,7 @@ type question struct {
 
 func questionOf(r *http.Request) (q question, err error) {
 	query := r.URL.Query()
-	q.Ref = kept.Ref{Queue: query.Get("queue"), Job: query.Get("job"), ID: pathName(r, "id"), Ticket: query.Get("ticket")}
+	q.Ref = resultstore.Ref{Queue: query.Get("queue"), Job: query.Get("job"), ID: pathName(r, "id"), Ticket: query.Get("ticket")}
 	if q.Ticket != "" && (q.Queue == "" || q.Job == "") {
 		return q, errors.New("with a ticket, also name the message's queue and job: ?queue=default&job=orders&ticket=TICKET")
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -29,9 +29,9 @@ var _ keepingHost = (*host.Host)(nil)
 
 // ownRefs returns the messages that r can name for the caller. So the messages of other jobs with the id do not exist for it.
 // A Ref cannot have a prefix, so the caller must check the job of a message that it finds by a Ref without a job.
-func (c caller) ownRefs(r kept.Ref) (refs []kept.Ref) {
+func (c caller) ownRefs(r resultstore.Ref) (refs []resultstore.Ref) {
 	if !c.Limited() {
-		return []kept.Ref{r}
+		return []resultstore.Ref{r}
 	}
 	for _, place := range c.Places {
 		queue, job, _ := strings.Cut(place, "/")
@@ -48,9 +48,9 @@ func (c caller) ownRefs(r kept.Ref) (refs []kept.Ref) {
 }
 
 // keptFate answers a question about a message whose result is kept. With a wait, it follows a merged message.
-func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *kept.Label) (f Fate, err error) {
+func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *resultstore.Label) (f Fate, err error) {
 	f = Fate{ID: q.ID, Ticket: m.Ticket, State: "unknown", Runs: []ledger.Row{}, Dead: []drivers.DeadLetter{}}
-	var end *kept.End
+	var end *resultstore.End
 	if !q.waits {
 		end, err = l.Ended(ctx, m)
 	} else {
@@ -93,7 +93,7 @@ func (s *Server) keptFate(ctx context.Context, l peers.Lookup, q question, m *ke
 	return f, s.describeUnfinished(ctx, l, q, m, &f)
 }
 
-func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m *kept.Label, end *kept.End, f *Fate) error {
+func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m *resultstore.Label, end *resultstore.End, f *Fate) error {
 	if end.Erased {
 		if f.State, f.Reason = "unknown", peers.ReasonErased; !end.Late || q.waits { // released clients go on waiting for an unknown message
 			f.State, f.Runs = stateOf(end.Row), []ledger.Row{end.Row}
@@ -132,7 +132,7 @@ func (s *Server) describeEnd(ctx context.Context, l peers.Lookup, q question, m 
 	return nil
 }
 
-func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
+func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q question, m *resultstore.Label, f *Fate) error {
 	now, err := l.Unfinished(ctx, m)
 	if err != nil {
 		return err
@@ -170,7 +170,7 @@ func (s *Server) describeUnfinished(ctx context.Context, l peers.Lookup, q quest
 }
 
 // isGone reports whether a message that was certainly sent is at no broker and no host.
-func isGone(ctx context.Context, l peers.Lookup, m *kept.Label, runs []ledger.Row) bool {
+func isGone(ctx context.Context, l peers.Lookup, m *resultstore.Label, runs []ledger.Row) bool {
 	since := m.Sent
 	if len(runs) > 0 && l.IsRunOf(m, runs[0]) {
 		since = runs[0].Finished
@@ -179,7 +179,7 @@ func isGone(ctx context.Context, l peers.Lookup, m *kept.Label, runs []ledger.Ro
 }
 
 // describeGone first looks again for the end of the message, which may have come just now.
-func (s *Server) describeGone(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
+func (s *Server) describeGone(ctx context.Context, l peers.Lookup, q question, m *resultstore.Label, f *Fate) error {
 	end, err := l.Ended(ctx, m)
 	if err != nil || (end != nil && end.Into != nil && q.waits) { // the next wait follows the merge
 		return err
@@ -193,7 +193,7 @@ func (s *Server) describeGone(ctx context.Context, l peers.Lookup, q question, m
 }
 
 // addRuns sets the runs that the ledgers have. A person who browses also sees those of other messages with the id.
-func (s *Server) addRuns(ctx context.Context, l peers.Lookup, q question, m *kept.Label, f *Fate) error {
+func (s *Server) addRuns(ctx context.Context, l peers.Lookup, q question, m *resultstore.Label, f *Fate) error {
 	runs, err := s.view.AllRuns(ctx, ledger.Filter{ID: m.ID, Queue: m.Queue, Limit: api.MaxPage})
 	if err != nil && !errors.Is(err, host.ErrNoLedger) {
 		return err
@@ -206,7 +206,7 @@ func (s *Server) addRuns(ctx context.Context, l peers.Lookup, q question, m *kep
 	return nil
 }
 
-func (s *Server) addLetters(ctx context.Context, m *kept.Label, f *Fate) error {
+func (s *Server) addLetters(ctx context.Context, m *resultstore.Label, f *Fate) error {
 	letters, err := s.letters(ctx, m.Queue, m.ID)
 	f.Dead = callerIn(ctx).visibleLetters(m.Queue, keep(letters, func(l drivers.DeadLetter) bool {
 		ticket, _ := l.Headers.Get(abi.HeaderTicket)

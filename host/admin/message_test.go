@@ -18,9 +18,9 @@ import (
 func TestWaitersAreBounded(t *testing.T) {
 	f := &fake{rows: []ledger.Row{{ID: "m", Queue: "q", Settlement: ledger.Acked, Finished: time.Now()}}}
 	address, _, stop := serve(t, f, "", admin.Patient)
-	const most = 4096
-	statuses := make(chan int, most)
-	for range most {
+	const maximum = 4096
+	statuses := make(chan int, maximum)
+	for range maximum {
 		go func() {
 			res, err := http.Get("http://" + address + "/v1/messages/m?wait=1m")
 			if err != nil {
@@ -31,7 +31,7 @@ func TestWaitersAreBounded(t *testing.T) {
 			statuses <- res.StatusCode
 		}()
 	}
-	hosttest.Eventually(t, time.Minute, "all to wait", func() bool { return f.waiting.Load() == most })
+	hosttest.Eventually(t, time.Minute, "all to wait", func() bool { return f.waiting.Load() == maximum })
 	if status, answer := request(t, "GET", "http://"+address+"/v1/messages/m?wait=1m", "", nil); status != 503 {
 		t.Errorf("one more: status %d, %s", status, answer)
 	}
@@ -48,7 +48,7 @@ func TestWaitersAreBounded(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Errorf("stop: %v", err)
 	}
-	for range most {
+	for range maximum {
 		if status := <-statuses; status != 200 {
 			t.Errorf("the waiting request got status %d", status)
 		}

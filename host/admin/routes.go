@@ -36,7 +36,7 @@ func (s *Server) routes() (all []route) {
 func (s *Server) serve(rt api.Route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		request := &api.Request{Request: r, Caller: callerOf(r).Caller, Host: s.host, Writer: w,
-			Upload: func(most int64) (io.Reader, func(), error) { return s.admitUpload(w, r, most) }}
+			Upload: func(maximum int64) (io.Reader, func(), error) { return s.admitUpload(w, r, maximum) }}
 		answer, err := rt.Handle(request)
 		auditDetails(w, request.Audit...)
 		if body, ok := errors.AsType[*api.BodyError](err); ok {

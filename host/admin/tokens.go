@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
@@ -59,7 +59,7 @@ func (s *Server) SetTokens(c config.Admin) {
 			named.Places = []string{"/"}
 		}
 		if named.Limited() {
-			named.Scope = whose.Scope{Token: name, Plans: slices.Clone(t.Plans), Customer: t.Customer}
+			named.Scope = ownership.Scope{Token: name, Plans: slices.Clone(t.Plans), Customer: t.Customer}
 		}
 		all = append(all, credential{sha256.Sum256([]byte(t.Token)), named})
 	}

@@ -16,7 +16,7 @@ const (
 )
 
 // admitUpload implements api.Request.Upload.
-func (s *Server) admitUpload(w http.ResponseWriter, r *http.Request, most int64) (body io.Reader, arrived func(), err error) {
+func (s *Server) admitUpload(w http.ResponseWriter, r *http.Request, maximum int64) (body io.Reader, arrived func(), err error) {
 	arrived = sync.OnceFunc(func() { s.uploads.Add(-1) })
 	if s.uploads.Add(1) > maxUploads {
 		arrived()
@@ -25,5 +25,5 @@ func (s *Server) admitUpload(w http.ResponseWriter, r *http.Request, most int64)
 	}
 	// This fails only if the connection is closed or has no deadlines.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(uploadBudget))
-	return http.MaxBytesReader(w, uncounted(r.Body), most), arrived, nil
+	return http.MaxBytesReader(w, uncounted(r.Body), maximum), arrived, nil
 }

@@ -112,8 +112,8 @@ func TestSidecarCeilings(t *testing.T) {
 		if len(r.Warnings) != 1 || r.Warnings[0].String() != want {
 			t.Errorf("%s: got %v, want %s", tt.text, r.Warnings, want)
 		}
-		if most := resolve(t, c, sidecar(t, tt.same, false)); len(most.Warnings) > 0 || !reflect.DeepEqual(r.Handler, most.Handler) {
-			t.Errorf("%s: got %+v, want %+v without a warning", tt.text, r.Handler, most)
+		if maximum := resolve(t, c, sidecar(t, tt.same, false)); len(maximum.Warnings) > 0 || !reflect.DeepEqual(r.Handler, maximum.Handler) {
+			t.Errorf("%s: got %+v, want %+v without a warning", tt.text, r.Handler, maximum)
 		}
 		if tt.higher != "" {
 			raised := resolve(t, parse(t, minimal+"[limits]\n"+tt.higher+"\n"), s)

@@ -17,7 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/pipeline/celeryresults"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/builtin"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
@@ -68,7 +68,7 @@ type Worker struct {
 func New(o Options) *Worker {
 	cohorts := &cohortstage.Cohorts{StoreOf: o.Cohorts}
 	stages := builtin.New(builtin.Stores{Resources: o.Resources, Celery: celeryresults.New(o.Results), Journals: o.Journals,
-		Merges: o.Merges, Records: o.Records}).With(cohorts.Stage(), kept.Stage(nil))
+		Merges: o.Merges, Records: o.Records}).With(cohorts.Stage(), resultstore.Stage(nil))
 	return &Worker{o, worker.New(worker.Options{Name: o.Name, Config: o.Config, Plugins: o.Plugins, Stages: stages, Pauses: o.Pauses,
 		Events: o.Events, Metrics: o.Metrics, Ledger: o.Ledger, Tracer: o.Tracer, Logger: o.Logger, Bucket: o.Bucket, Limits: o.Limits,
 		OnEnd: o.OnEnd})}

@@ -53,11 +53,11 @@ func TestGaveUp(t *testing.T) {
 }
 
 func TestBackoff(t *testing.T) {
-	for failures, most := range map[int]time.Duration{
+	for failures, maximum := range map[int]time.Duration{
 		0: 50 * time.Millisecond, 1: 100 * time.Millisecond, 4: 800 * time.Millisecond, 5: 1500 * time.Millisecond,
 		1000: 1500 * time.Millisecond,
 	} {
-		if got := connect.Backoff(failures); got < most/2 || got >= most {
+		if got := connect.Backoff(failures); got < maximum/2 || got >= maximum {
 			t.Errorf("after %d failures: %s", failures, got)
 		}
 	}

@@ -14,23 +14,23 @@ import (
 
 func TestRecentIsBounded(t *testing.T) {
 	r := copying.NewRecent[int](time.Hour)
-	const most = 10_000
-	for i := range 3 * most {
+	const maximum = 10_000
+	for i := range 3 * maximum {
 		r.Put(fmt.Sprint(i), i)
 	}
 	kept := 0
-	for i := range 3 * most {
+	for i := range 3 * maximum {
 		if v, ok := r.Get(fmt.Sprint(i)); ok {
 			if kept++; v != i {
 				t.Fatalf("%d is %d", i, v)
 			}
 		}
 	}
-	if _, ok := r.Get(fmt.Sprint(3*most - 1)); !ok || kept > most || kept < most/2 {
+	if _, ok := r.Get(fmt.Sprint(3*maximum - 1)); !ok || kept > maximum || kept < maximum/2 {
 		t.Errorf("%d are kept, the newest %t", kept, ok)
 	}
-	r.Drop(fmt.Sprint(3*most - 1))
-	if _, ok := r.Get(fmt.Sprint(3*most - 1)); ok {
+	r.Drop(fmt.Sprint(3*maximum - 1))
+	if _, ok := r.Get(fmt.Sprint(3*maximum - 1)); ok {
 		t.Error("dropped, and still there")
 	}
 }

@@ -17,8 +17,8 @@ type Letter struct {
 	Dead drivers.DeadLetter
 
 	size int // of the payload
-	// If shelved is not nil, the letter has neither its Content nor its payload. A Broker gets such a letter only to delete it.
-	shelved sampling.Shelved
+	// If spooled is not nil, the letter has neither its Content nor its payload. A Broker gets such a letter only to delete it.
+	spooled sampling.Spooled
 	join    func([]byte) Content
 }
 
@@ -50,16 +50,16 @@ func NewLetter(m *Message, entry, queue string, d *Death) *Letter {
 // Contents implements sampling.Letter.
 func (l *Letter) Contents() drivers.DeadLetter { return l.Dead }
 
-// shelve moves the letter's body to the shelf if the memory is full.
-func (l *Letter) shelve(shelf *sampling.Shelf) {
+// spoolBody moves the letter's body to the spool if the memory is full.
+func (l *Letter) spoolBody(spool *sampling.Spool) {
 	l.size = len(l.Dead.Payload)
 	content, ok := l.Content.(Splitter)
 	if !ok {
 		return
 	}
 	body, join := content.Split()
-	l.shelved = shelf.Put(body)
-	if l.shelved != nil {
+	l.spooled = spool.Put(body)
+	if l.spooled != nil {
 		l.join = join
 		l.Content = nil
 		l.Dead.Payload = nil
@@ -68,10 +68,10 @@ func (l *Letter) shelve(shelf *sampling.Shelf) {
 
 // Whole implements sampling.Letter.
 func (l *Letter) Whole() (*Letter, error) {
-	if l.shelved == nil {
+	if l.spooled == nil {
 		return l, nil
 	}
-	body, err := l.shelved()
+	body, err := l.spooled()
 	if err != nil {
 		return nil, err
 	}

@@ -57,8 +57,8 @@ func NewDeath(d *drivers.Death, o drivers.QueueOptions) Death {
 	return r
 }
 
-func (d *Death) cutReason(most int) {
-	d.Reason = drivers.Abridge(d.Reason, most)
+func (d *Death) cutReason(maximum int) {
+	d.Reason = drivers.Abridge(d.Reason, maximum)
 }
 
 // Shed makes a dead letter that is too large smaller by one step, the least useful text first. It returns false if

@@ -91,14 +91,14 @@ func New(o Options, b Broker) *Queue {
 }
 
 // Receive implements drivers.Queue.
-func (q *Queue) Receive(ctx context.Context, most int) ([]*drivers.Delivery, error) {
+func (q *Queue) Receive(ctx context.Context, maximum int) ([]*drivers.Delivery, error) {
 	switch {
-	case most < 1:
-		return nil, fmt.Errorf("receive %s: asked for %d messages", q.o.Name, most)
+	case maximum < 1:
+		return nil, fmt.Errorf("receive %s: asked for %d messages", q.o.Name, maximum)
 	case q.o.SendOnly:
 		return nil, fmt.Errorf("receive %s: the queue was opened for sending only", q.o.Name)
 	}
-	return q.pump.Receive(ctx, most)
+	return q.pump.Receive(ctx, maximum)
 }
 
 // Renew implements drivers.Queue.

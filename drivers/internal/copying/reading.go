@@ -40,7 +40,7 @@ type DeadCount struct {
 // reading receives dead letters. It implements sampling.Reading.
 type reading struct {
 	q     *Queue
-	shelf *sampling.Shelf
+	spool *sampling.Spool
 	count DeadCount
 	began time.Time
 	lease time.Duration
@@ -51,13 +51,13 @@ type reading struct {
 	warned      bool
 }
 
-func (q *Queue) readDead(ctx context.Context, shelf *sampling.Shelf) (sampling.Reading[*Letter], error) {
+func (q *Queue) readDead(ctx context.Context, spool *sampling.Spool) (sampling.Reading[*Letter], error) {
 	count, err := q.b.CountDead(ctx)
 	if err != nil {
 		return nil, err
 	}
 	lease := WholeSeconds(readingLease + leasePerLetter*time.Duration(min(count.About, readingMax)))
-	return &reading{q: q, shelf: shelf, count: count, began: time.Now(), lease: lease, seen: map[string]*Letter{}}, nil
+	return &reading{q: q, spool: spool, count: count, began: time.Now(), lease: lease, seen: map[string]*Letter{}}, nil
 }
 
 // Next implements sampling.Reading.
@@ -86,12 +86,12 @@ func (r *reading) Next(ctx context.Context) ([]*Letter, error) {
 
 // take asks the broker once, and returns the letters that are new. Of the others it notes the new lease.
 func (r *reading) take(ctx context.Context) (fresh []*Letter, err error) {
-	most := readingMax - r.held
-	if missing := r.count.About - len(r.seen); missing < most {
-		most = max(1, missing)
+	maximum := readingMax - r.held
+	if missing := r.count.About - len(r.seen); missing < maximum {
+		maximum = max(1, missing)
 	}
-	most = min(most, max(readingStep, queues.FetchBytes(r.q.o.QueueOptions, math.MaxInt)/max(1, r.q.o.MaxSize)))
-	ls, err := r.q.b.TakeDead(ctx, most, r.lease)
+	maximum = min(maximum, max(readingStep, queues.FetchBytes(r.q.o.QueueOptions, math.MaxInt)/max(1, r.q.o.MaxSize)))
+	ls, err := r.q.b.TakeDead(ctx, maximum, r.lease)
 	for _, l := range ls {
 		if known := r.seen[l.ID]; known != nil {
 			known.Lease, known.Count = l.Lease, l.Count
@@ -99,7 +99,7 @@ func (r *reading) take(ctx context.Context) (fresh []*Letter, err error) {
 		}
 		r.seen[l.ID], fresh = l, append(fresh, l)
 		r.held++
-		l.shelve(r.shelf)
+		l.spoolBody(r.spool)
 		r.bytes += l.size
 	}
 	return fresh, err

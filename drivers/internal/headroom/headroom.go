@@ -8,10 +8,10 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 )
 
-// Writes leave one keptShare of the capacity free, but at most keptMost bytes.
+// Writes leave one keptShare of the capacity free, but at most maxKept bytes.
 const (
 	keptShare = 16
-	keptMost  = 64 << 20
+	maxKept  = 64 << 20
 )
 
 // Guard admits the writes of one bucket. Its zero value is ready, and Write may be called concurrently.
@@ -28,7 +28,7 @@ func (g *Guard) Write(size int, measure func() (free, capacity int64, err error)
 	if err != nil {
 		return fmt.Errorf("measure the broker's free room: %w", err)
 	}
-	kept := min(capacity/keptShare, keptMost)
+	kept := min(capacity/keptShare, maxKept)
 	if capacity > 0 && free-needed < kept {
 		return fmt.Errorf("%w: the broker has %.1f MiB free, and %.1f MiB must stay free for messages",
 			drivers.ErrQuota, float64(max(0, free))/(1<<20), float64(kept)/(1<<20))

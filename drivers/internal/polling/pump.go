@@ -91,7 +91,7 @@ func (e finalError) Unwrap() error { return e.error }
 func Final(err error) error { return finalError{err} }
 
 // Receive waits for at least one delivery, and returns at most the given number. Concurrent calls wait for each other.
-func (p *Pump[M]) Receive(ctx context.Context, most int) ([]*drivers.Delivery, error) {
+func (p *Pump[M]) Receive(ctx context.Context, maximum int) ([]*drivers.Delivery, error) {
 	p.receiving.Lock()
 	defer p.receiving.Unlock()
 	p.enter()
@@ -103,9 +103,9 @@ func (p *Pump[M]) Receive(ctx context.Context, most int) ([]*drivers.Delivery, e
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		got := p.take(most)
+		got := p.take(maximum)
 		if len(got) == 0 {
-			p.sleep(ctx, p.start(most))
+			p.sleep(ctx, p.start(maximum))
 			continue
 		}
 		if ds := p.o.Deliver(ctx, got); len(ds) > 0 && !errors.Is(p.ended(), drivers.ErrClosed) {
@@ -199,7 +199,7 @@ func (p *Pump[M]) PutBack(a Arrival[M], err error) {
 
 // start sends as many requests as may be open, for the given number of messages. It returns when to call it again; the
 // zero time: when woken.
-func (p *Pump[M]) start(most int) time.Time {
+func (p *Pump[M]) start(maximum int) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
@@ -219,8 +219,8 @@ func (p *Pump[M]) start(most int) time.Time {
 		}
 		return p.quietUntil
 	}
-	for !p.closed && p.asked < most && p.open < p.width {
-		n := min(p.o.Batch, most-p.asked)
+	for !p.closed && p.asked < maximum && p.open < p.width {
+		n := min(p.o.Batch, maximum-p.asked)
 		p.asked += n
 		p.open++
 		p.requests.Go(func() {

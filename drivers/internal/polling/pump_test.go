@@ -68,9 +68,9 @@ func (b *broker) pump() *polling.Pump[int] {
 	})
 }
 
-func receive(t *testing.T, p *polling.Pump[int], most int) (got []int) {
+func receive(t *testing.T, p *polling.Pump[int], maximum int) (got []int) {
 	t.Helper()
-	ds, err := p.Receive(t.Context(), most)
+	ds, err := p.Receive(t.Context(), maximum)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,11 +169,11 @@ func TestWidth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &broker{}
 		p := b.pump()
-		open, most := 0, 0
+		open, maximum := 0, 0
 		b.slow = func() {
 			b.mu.Lock()
 			open++
-			most = max(most, open)
+			maximum = max(maximum, open)
 			b.mu.Unlock()
 			time.Sleep(100 * time.Millisecond)
 			b.mu.Lock()
@@ -187,16 +187,16 @@ func TestWidth(t *testing.T) {
 			receive(t, p, 8)
 		}
 		synctest.Wait()
-		if most != 1 {
-			t.Errorf("%d requests at a time for a few messages", most)
+		if maximum != 1 {
+			t.Errorf("%d requests at a time for a few messages", maximum)
 		}
 		b.add(make([]int, 100)...)
 		for got := 0; got < 100; {
 			got += len(receive(t, p, 8))
 		}
 		synctest.Wait()
-		if most != 2 {
-			t.Errorf("%d requests at a time for many messages", most)
+		if maximum != 2 {
+			t.Errorf("%d requests at a time for many messages", maximum)
 		}
 		p.Close()
 		if _, err := p.Drain(t.Context(), func() {}); err != nil {

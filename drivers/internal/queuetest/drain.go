@@ -23,7 +23,7 @@ func Fill(t testing.TB, q drivers.Queue, n int) {
 
 // Drain receives n messages, at most that many at once, and acknowledges them in settlers goroutines. It returns how
 // often it received.
-func Drain(b *testing.B, q drivers.Queue, n, most, settlers int) (receives int) {
+func Drain(b *testing.B, q drivers.Queue, n, maximum, settlers int) (receives int) {
 	b.Helper()
 	batches := make(chan []*drivers.Delivery)
 	var wg sync.WaitGroup
@@ -35,7 +35,7 @@ func Drain(b *testing.B, q drivers.Queue, n, most, settlers int) (receives int) 
 		})
 	}
 	for n > 0 {
-		ds, err := q.Receive(b.Context(), min(n, most))
+		ds, err := q.Receive(b.Context(), min(n, maximum))
 		if err != nil {
 			b.Error(err)
 			break
@@ -51,7 +51,7 @@ func Drain(b *testing.B, q drivers.Queue, n, most, settlers int) (receives int) 
 
 // DrainBeside fills the queue with b.N messages and drains it as Drain does. Before that, plain does the same with
 // the broker's own library. It reports the driver's rate as a fraction of plain's.
-func DrainBeside(b *testing.B, q drivers.Queue, most, settlers int, plain func()) {
+func DrainBeside(b *testing.B, q drivers.Queue, maximum, settlers int, plain func()) {
 	b.Helper()
 	rate := func(drain func()) float64 {
 		Fill(b, q, b.N)
@@ -60,7 +60,7 @@ func DrainBeside(b *testing.B, q drivers.Queue, most, settlers int, plain func()
 		return float64(b.N) / b.Elapsed().Seconds()
 	}
 	theirs := rate(plain)
-	ours := rate(func() { Drain(b, q, b.N, most, settlers) })
+	ours := rate(func() { Drain(b, q, b.N, maximum, settlers) })
 	b.StopTimer()
 	b.ReportMetric(ours, "msg/s")
 	b.ReportMetric(theirs, "plain-msg/s")

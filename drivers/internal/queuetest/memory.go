@@ -12,18 +12,18 @@ import (
 // soak is the environment variable with the number of messages of a long run.
 const soak = "GUESTHAND_SOAK"
 
-// SoakTotal returns how many messages a test of memory sends: GUESTHAND_SOAK's value, and at least least.
-func SoakTotal(t testing.TB, least int) int {
+// SoakTotal returns how many messages a test of memory sends: GUESTHAND_SOAK's value, and at least minimum.
+func SoakTotal(t testing.TB, minimum int) int {
 	t.Helper()
 	v := os.Getenv(soak)
 	if v == "" {
-		return least
+		return minimum
 	}
 	n, err := strconv.Atoi(v)
 	if err != nil {
 		t.Fatalf("%s=%q: want how many messages", soak, v)
 	}
-	return max(least, n)
+	return max(minimum, n)
 }
 
 // MemoryFlat sends and finishes messages. It fails if the memory use grows after the first fifth of them. others

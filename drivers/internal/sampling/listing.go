@@ -13,7 +13,7 @@ const listingAge = 30 * time.Second
 // listing is what a whole reading has found. The zero value has no letters.
 type listing[L Letter[L]] struct {
 	letters []L // by entry
-	shelf   *Shelf
+	spool   *Spool
 	dropped map[string]bool // entries that were removed since
 	made    time.Time
 }
@@ -69,6 +69,6 @@ func (l *listing[L]) drop(entry string) {
 }
 
 func (l *listing[L]) clear() {
-	l.shelf.close()
+	l.spool.close()
 	*l = listing[L]{}
 }

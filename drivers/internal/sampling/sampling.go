@@ -22,9 +22,9 @@ const linger = time.Second
 
 // Letter is a dead letter in the driver's own form.
 type Letter[L any] interface {
-	// Contents has no payload while the letter's body is on a Shelf.
+	// Contents has no payload while the letter's body is in a Spool.
 	Contents() drivers.DeadLetter
-	// Whole returns the letter with its body. That is a copy if the body is on a Shelf.
+	// Whole returns the letter with its body. That is a copy if the body is in a Spool.
 	Whole() (L, error)
 }
 
@@ -51,7 +51,7 @@ type Bounded interface {
 type Letters[L Letter[L]] struct {
 	o      drivers.QueueOptions
 	log    *slog.Logger
-	open   func(context.Context, *Shelf) (Reading[L], error)
+	open   func(context.Context, *Spool) (Reading[L], error)
 	closed atomic.Bool
 
 	turn chan struct{} // a lock that respects contexts; it guards the fields below
@@ -59,7 +59,7 @@ type Letters[L Letter[L]] struct {
 
 	reading Reading[L]     // nil: no letters are out
 	out     map[string][]L // the reading's letters by entry
-	shelf   *Shelf         // the reading's
+	spool   *Spool         // the reading's
 	listing listing[L]
 
 	ended   time.Time // when the last call ended
@@ -67,8 +67,8 @@ type Letters[L Letter[L]] struct {
 	removed bool      // a letter was removed since the last pause or list
 }
 
-// New returns the letters that open reads. A reading offers the body of each letter to its Shelf as soon as the letter arrives.
-func New[L Letter[L]](o drivers.QueueOptions, log *slog.Logger, open func(context.Context, *Shelf) (Reading[L], error)) *Letters[L] {
+// New returns the letters that open reads. A reading offers the body of each letter to its Spool as soon as the letter arrives.
+func New[L Letter[L]](o drivers.QueueOptions, log *slog.Logger, open func(context.Context, *Spool) (Reading[L], error)) *Letters[L] {
 	return &Letters[L]{o: o, log: log, open: open, turn: make(chan struct{}, 1)}
 }
 
@@ -216,13 +216,13 @@ func (s *Letters[L]) Abandon() { s.closed.Store(true) }
 // readUntil takes letters until it has the entry or there are no more. The entry "" reads all.
 func (s *Letters[L]) readUntil(ctx context.Context, entry string) error {
 	if s.reading == nil {
-		shelf := newShelf(s.o, s.log)
-		r, err := s.open(ctx, shelf)
+		spool := newSpool(s.o, s.log)
+		r, err := s.open(ctx, spool)
 		if err != nil {
 			return err
 		}
 		s.reading, s.out = r, map[string][]L{}
-		s.shelf = shelf
+		s.spool = spool
 	}
 	for entry == "" || len(s.out[entry]) == 0 {
 		ls, err := s.reading.Next(ctx)
@@ -245,9 +245,9 @@ func (s *Letters[L]) readAll(ctx context.Context) error {
 		s.putBack(ctx)
 		return err
 	}
-	shelf := s.shelf
-	s.shelf = nil // so that putBack leaves it open
-	s.listing = listing[L]{letters: s.putBack(ctx), shelf: shelf, made: time.Now()}
+	spool := s.spool
+	s.spool = nil // so that putBack leaves it open
+	s.listing = listing[L]{letters: s.putBack(ctx), spool: spool, made: time.Now()}
 	return nil
 }
 
@@ -261,8 +261,8 @@ func (s *Letters[L]) putBack(ctx context.Context) (ls []L) {
 	}
 	slices.SortStableFunc(ls, func(a, b L) int { return cmp.Compare(a.Contents().Entry, b.Contents().Entry) })
 	s.reading.PutBack(context.WithoutCancel(ctx), ls)
-	s.shelf.close()
-	s.reading, s.out, s.shelf = nil, nil, nil
+	s.spool.close()
+	s.reading, s.out, s.spool = nil, nil, nil
 	return ls
 }
 

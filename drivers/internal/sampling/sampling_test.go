@@ -64,7 +64,7 @@ func open(n int) (*broker, *sampling.Letters[letter]) {
 		b.ready = append(b.ready, letter(entry(i)))
 	}
 	return b, sampling.New(drivers.QueueOptions{}, slog.Default(),
-		func(context.Context, *sampling.Shelf) (sampling.Reading[letter], error) { return b, nil })
+		func(context.Context, *sampling.Spool) (sampling.Reading[letter], error) { return b, nil })
 }
 
 func drop(t *testing.T, s *sampling.Letters[letter], entries ...int) {

@@ -275,8 +275,8 @@ func (q *queue) changeVisibility(handle string, seconds *int, now time.Time) *Er
 		return &Error{"MessageNotInflight", "The specified message isn't in flight.", 400}
 	}
 	visible := now.Add(time.Duration(*seconds) * time.Second)
-	if most := q.s.maxVisibility(); visible.Sub(m.since) > most {
-		return invalid(fmt.Sprintf("Total VisibilityTimeout for the message is beyond the limit [%d seconds]", int(most.Seconds())))
+	if maximum := q.s.maxVisibility(); visible.Sub(m.since) > maximum {
+		return invalid(fmt.Sprintf("Total VisibilityTimeout for the message is beyond the limit [%d seconds]", int(maximum.Seconds())))
 	}
 	m.visible = visible
 	return nil

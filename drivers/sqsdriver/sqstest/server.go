@@ -46,7 +46,7 @@ type Server struct {
 	ended  chan struct{} // of this life
 	wake   chan struct{} // closed and replaced at each change
 	second time.Duration
-	most   time.Duration
+	maximum   time.Duration
 }
 
 // Start runs a server until the test ends.
@@ -54,7 +54,7 @@ func Start(t testing.TB) *Server {
 	t.Helper()
 	s := &Server{
 		addr: servertest.FreeAddress(t), queues: map[string]*queue{}, calls: map[string]int{},
-		wake: make(chan struct{}), second: time.Second, most: maxVisibility * time.Second,
+		wake: make(chan struct{}), second: time.Second, maximum: maxVisibility * time.Second,
 	}
 	s.start(t)
 	t.Cleanup(s.Stop)
@@ -109,10 +109,10 @@ func (s *Server) WaitSecond(d time.Duration) {
 func (s *Server) MaxVisibility(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.most = d
+	s.maximum = d
 }
 
-func (s *Server) maxVisibility() time.Duration { return s.most }
+func (s *Server) maxVisibility() time.Duration { return s.maximum }
 
 // Fault sets a function that returns the fault of each request, given the action and its number, from 1.
 func (s *Server) Fault(f func(action string, n int) *Fault) {

@@ -10,14 +10,14 @@ import (
 // lowered. It skips the keys in own, because config.toml replaces them.
 func (c *Config) capped(s *Sidecar, own Keys) (h Handler, warnings []Issue) {
 	// over reports whether the value of a key must be lowered, and adds the warning.
-	over := func(above bool, asked, most string, key ...string) bool {
+	over := func(above bool, asked, maximum string, key ...string) bool {
 		if !above || !s.handler.given[key[0]] || own[key[0]] {
 			return false
 		}
 		w := s.at(key...)
 		w.Text = fmt.Sprintf("%s is over this host's maximum, so %s is used; "+
 			"raise limits.max_%s in config.toml, or set %s there under [handlers.%s]",
-			asked, most, strings.TrimPrefix(key[len(key)-1], "max_"), key[0], s.Job)
+			asked, maximum, strings.TrimPrefix(key[len(key)-1], "max_"), key[0], s.Job)
 		warnings = append(warnings, w)
 		return true
 	}

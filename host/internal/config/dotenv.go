@@ -22,8 +22,8 @@ type variable struct {
 	value string
 	// literal is the value with its escapes, and with a comment that follows a tab. Keys use it: see keyOfHosts.
 	literal string
-	// doubt says why the value may not be the one that its author meant; "" if there is no reason.
-	doubt string
+	// warning says why the value may not be the one that its author meant; "" if there is no reason.
+	warning string
 }
 
 // environment looks up variables in the process's environment, and then in the DotEnv files of some directories. It
@@ -58,7 +58,7 @@ func Getenv(name string, dirs ...string) (string, error) {
 	return v.value, e.err
 }
 
-// readDotEnv returns the NAME=VALUE lines of a file, if it exists. Errors and doubts do not show the values.
+// readDotEnv returns the NAME=VALUE lines of a file, if it exists. Errors and warnings do not show the values.
 func readDotEnv(file string) (map[string]variable, error) {
 	data, err := readSmall(file, maxFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -68,7 +68,7 @@ func readDotEnv(file string) (map[string]variable, error) {
 		return nil, err
 	}
 	data, err = saved.Lines(data)
-	if err != nil && !errors.Is(err, saved.ErrNotUTF8) { // doubtOf looks at the values that are used
+	if err != nil && !errors.Is(err, saved.ErrNotUTF8) { // warningAbout looks at the values that are used
 		return nil, fmt.Errorf("%s %w", file, err)
 	}
 	all := map[string]variable{}
@@ -78,10 +78,10 @@ func readDotEnv(file string) (map[string]variable, error) {
 			return nil, fmt.Errorf("%s:%d: %w", file, line, err)
 		}
 		if first, twice := all[name]; twice && first.value != v.value {
-			v.doubt = "is set for the second time, and this value counts; remove one of them"
+			v.warning = "is set for the second time, and this value counts; remove one of them"
 		}
-		if v.doubt != "" {
-			v.doubt = fmt.Sprintf("%s:%d: %s %s", file, line, name, v.doubt)
+		if v.warning != "" {
+			v.warning = fmt.Sprintf("%s:%d: %s %s", file, line, name, v.warning)
 		}
 		if name != "" {
 			all[name] = v
@@ -122,7 +122,7 @@ func nextVariable(text string) (name string, v variable, rest string, err error)
 	if !strings.HasPrefix(start, `"`) && !strings.HasPrefix(start, "'") {
 		literal, _, _ := strings.Cut(value, " #")
 		v = variable{value: strings.TrimSpace(lineComment.ReplaceAllString(value, "")), literal: strings.TrimSpace(literal)}
-		v.doubt = doubtOf(v.value, 0)
+		v.warning = warningAbout(v.value, 0)
 		return name, v, rest, nil
 	}
 	text = text[len(line)-len(start):]
@@ -144,11 +144,11 @@ func inQuotes(text string, quote byte) variable {
 	if quote == '"' && (strings.HasPrefix(text, "-----BEGIN") || strings.Contains(text, `\"`)) {
 		return variable{value: escapes.Replace(text), literal: text}
 	}
-	return variable{value: text, literal: text, doubt: doubtOf(text, quote)}
+	return variable{value: text, literal: text, warning: warningAbout(text, quote)}
 }
 
-// doubtOf says why other readers of such files would find another value. quote is 0 for a value without quotes.
-func doubtOf(value string, quote byte) string {
+// warningAbout says why other readers of such files would find another value. quote is 0 for a value without quotes.
+func warningAbout(value string, quote byte) string {
 	const remedy = "; if that is right, put the value in single quotes"
 	first, _ := utf8.DecodeRuneInString(value)
 	switch {

@@ -63,8 +63,8 @@ func isEnvName(s string) bool {
 // variable returns a variable of the environment, and warns if its value is in doubt.
 func (n Node) variable(name string) (variable, bool) {
 	v, ok := n.env.lookup(name)
-	if v.doubt != "" {
-		n.Warn("%s", v.doubt)
+	if v.warning != "" {
+		n.Warn("%s", v.warning)
 	}
 	return v, ok
 }
@@ -80,7 +80,7 @@ func (n Node) resolveSecret(ref string) (v variable, err error) {
 			return v, fmt.Errorf("the environment variable %s is not set; export it, or put it into .env beside the configuration", name)
 		}
 		if strings.TrimFunc(v.value, invisible) != v.value && strings.Count(v.value, "\n") < 2 { // a PEM key ends with a break
-			v.doubt = name + " begins or ends with a space, a line break or an invisible character, which is part of the secret"
+			v.warning = name + " begins or ends with a space, a line break or an invisible character, which is part of the secret"
 		}
 	case kind == "file" && name != "":
 		n.named = append(n.named, within(n.dir, name))
@@ -88,8 +88,8 @@ func (n Node) resolveSecret(ref string) (v variable, err error) {
 		if err != nil {
 			return v, err
 		}
-		if v = secretOf(data); v.doubt != "" {
-			v.doubt = name + " " + v.doubt
+		if v = secretOf(data); v.warning != "" {
+			v.warning = name + " " + v.warning
 		}
 	default:
 		return v, errLiteralSecret
@@ -114,13 +114,13 @@ func secretOf(data []byte) variable {
 	}
 	if err != nil {
 		if saved.Form(data) != "" || mostlyASCII(data) {
-			v.doubt = fmt.Sprintf("%v. Until then, its bytes are the secret as they are", err)
+			v.warning = fmt.Sprintf("%v. Until then, its bytes are the secret as they are", err)
 		}
 		return v
 	}
 	v.value = strings.TrimFunc(string(text), invisible)
 	if v.value != strings.Trim(string(text), "\n") {
-		v.doubt = "has spaces or invisible characters around the secret, which are left out; remove them, " +
+		v.warning = "has spaces or invisible characters around the secret, which are left out; remove them, " +
 			"or use env:NAME if they belong to it"
 	}
 	return v
@@ -138,7 +138,7 @@ func mostlyASCII(data []byte) bool {
 }
 
 // readSmall reads a regular file of at most this many bytes.
-func readSmall(path string, most int64) ([]byte, error) {
+func readSmall(path string, maximum int64) ([]byte, error) {
 	info, err := os.Stat(path) // opening a pipe could block
 	if err != nil {
 		return nil, err // names the path
@@ -151,9 +151,9 @@ func readSmall(path string, most int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err == nil && int64(len(data)) > most {
-		err = fmt.Errorf("%s is over %s", path, FormatSize(uint64(most)))
+	data, err := io.ReadAll(io.LimitReader(f, maximum+1))
+	if err == nil && int64(len(data)) > maximum {
+		err = fmt.Errorf("%s is over %s", path, FormatSize(uint64(maximum)))
 	}
 	return data, err
 }

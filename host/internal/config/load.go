@@ -135,7 +135,7 @@ func (c *Config) check(root Node) {
 	// The issues of these two checks always stay mistakes, because a handler that runs here would get the database or folder.
 	c.checkResources(root)
 	c.checkFolders(root)
-	defer root.doubtIssues(len(root.issues))
+	defer root.lowerToWarnings(len(root.issues))
 
 	if !root.misshapen("brokers") {
 		c.checkBrokers(root)
@@ -166,14 +166,14 @@ func (c *Config) check(root Node) {
 			`add token = "env:NAME", or listen on 127.0.0.1`, c.Admin.Listen)
 	}
 	const low = "%s is below the default of every handler, %s; raise it, or lower limits.%s"
-	if least := c.Limits.Default.Memory; c.Limits.Memory < least {
-		root.Key("limits", "max_memory").Fail(low, FormatSize(c.Limits.Memory), FormatSize(least), "memory")
+	if minimum := c.Limits.Default.Memory; c.Limits.Memory < minimum {
+		root.Key("limits", "max_memory").Fail(low, FormatSize(c.Limits.Memory), FormatSize(minimum), "memory")
 	}
-	if least := c.Limits.Default.Timeout; c.Limits.Timeout < least {
-		root.Key("limits", "max_timeout").Fail(low, FormatDuration(c.Limits.Timeout), FormatDuration(least), "timeout")
+	if minimum := c.Limits.Default.Timeout; c.Limits.Timeout < minimum {
+		root.Key("limits", "max_timeout").Fail(low, FormatDuration(c.Limits.Timeout), FormatDuration(minimum), "timeout")
 	}
-	if least := c.Limits.Default.CPU; c.Limits.CPU > 0 && c.Limits.CPU < least {
-		root.Key("limits", "max_cpu").Fail(low, FormatDuration(c.Limits.CPU), FormatDuration(least), "cpu")
+	if minimum := c.Limits.Default.CPU; c.Limits.CPU > 0 && c.Limits.CPU < minimum {
+		root.Key("limits", "max_cpu").Fail(low, FormatDuration(c.Limits.CPU), FormatDuration(minimum), "cpu")
 	}
 }
 

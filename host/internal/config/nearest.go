@@ -9,14 +9,14 @@ import (
 // Nearest returns the name that was probably meant by written, or "" if none is similar.
 func Nearest(written string, names []string) string {
 	// At most every third letter may be wrong, at most three in all, and never all of them.
-	best, least := "", min(len(written)/3+1, len(written)-1, 3)
+	best, minimum := "", min(len(written)/3+1, len(written)-1, 3)
 	for _, name := range slices.Sorted(slices.Values(names)) {
 		// Skip names of another length, because comparing a string of thousands of letters takes long.
-		if d := len(written) - len(name); d > least || -d > least {
+		if d := len(written) - len(name); d > minimum || -d > minimum {
 			continue
 		}
-		if d := distance(strings.ToLower(written), strings.ToLower(name)); d < least || d == least && best == "" {
-			best, least = name, d
+		if d := distance(strings.ToLower(written), strings.ToLower(name)); d < minimum || d == minimum && best == "" {
+			best, minimum = name, d
 		}
 	}
 	return best

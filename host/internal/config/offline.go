@@ -92,8 +92,8 @@ func (n Node) incomplete() bool {
 // decisiveKey matches the keys whose absence makes correct keys of other tables look wrong.
 var decisiveKey = lazy.Regexp(`^(brokers\..+\.driver|store\.broker|queues\..+\.serves|schedules\..+\.job|limits\.max_\w+)$`)
 
-// doubtIssues turns the issues from the index first onwards into warnings, if a key that they may depend on is left out.
-func (r *reader) doubtIssues(first int) {
+// lowerToWarnings turns the issues from the index first onwards into warnings, if a key that they may depend on is left out.
+func (r *reader) lowerToWarnings(first int) {
 	at := slices.IndexFunc(r.unchecked, func(i Issue) bool { return decisiveKey.MatchString(i.Key) })
 	if at < 0 {
 		return

@@ -43,7 +43,7 @@ func checkBounds(n Node) {
 	if n.Name() == "limits" {
 		refuseKeys(n)
 	}
-	most, bounded := listBounds[n.Name()]
+	maximum, bounded := listBounds[n.Name()]
 	if !bounded {
 		return
 	}
@@ -57,11 +57,11 @@ func checkBounds(n Node) {
 	case map[string]any:
 		entries = slices.Sorted(maps.Keys(v))
 	}
-	if len(entries) > most.entries {
-		n.Fail("has %d entries, and a handler of a plan can have %d", len(entries), most.entries)
+	if len(entries) > maximum.entries {
+		n.Fail("has %d entries, and a handler of a plan can have %d", len(entries), maximum.entries)
 	}
-	if long := slices.IndexFunc(entries, func(s string) bool { return len(s) > most.bytes }); long >= 0 {
-		n.Fail("has the name %.40q... of %d bytes, and a handler of a plan can have %d", entries[long], len(entries[long]), most.bytes)
+	if long := slices.IndexFunc(entries, func(s string) bool { return len(s) > maximum.bytes }); long >= 0 {
+		n.Fail("has the name %.40q... of %d bytes, and a handler of a plan can have %d", entries[long], len(entries[long]), maximum.bytes)
 	}
 }
 

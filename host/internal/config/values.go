@@ -166,8 +166,8 @@ func secret(p *string) Setter {
 		if !ok {
 			return
 		}
-		if *p = v.value; v.doubt != "" {
-			n.Warn("%s", v.doubt)
+		if *p = v.value; v.warning != "" {
+			n.Warn("%s", v.warning)
 		}
 	}
 }
@@ -262,25 +262,25 @@ func Boolean(p *bool) Setter {
 	}
 }
 
-func Integer(p *int, least, most int) Setter {
+func Integer(p *int, minimum, maximum int) Setter {
 	return func(n Node) {
-		n.accepts(shape{Type: "integer", Minimum: new(float64(least)), Maximum: new(float64(most))})
+		n.accepts(shape{Type: "integer", Minimum: new(float64(minimum)), Maximum: new(float64(maximum))})
 		i, ok := n.Value.(int64)
 		switch {
 		case !ok:
-			n.Fail("%s is %s; write an integer from %d to %d, without quotes", n.quote(), typeOf(n.Value), least, most)
-		case i < int64(least) || i > int64(most):
-			n.Fail("%d is out of range; write an integer from %d to %d", i, least, most)
+			n.Fail("%s is %s; write an integer from %d to %d, without quotes", n.quote(), typeOf(n.Value), minimum, maximum)
+		case i < int64(minimum) || i > int64(maximum):
+			n.Fail("%d is out of range; write an integer from %d to %d", i, minimum, maximum)
 		default:
 			*p = int(i)
 		}
 	}
 }
 
-// Number reads a float from least to most. The remedy says which numbers are right.
-func Number(p *float64, least, most float64, remedy string) Setter {
+// Number reads a float from minimum to maximum. The remedy says which numbers are right.
+func Number(p *float64, minimum, maximum float64, remedy string) Setter {
 	return func(n Node) {
-		n.accepts(shape{Type: "number", Minimum: &least, Maximum: &most})
+		n.accepts(shape{Type: "number", Minimum: &minimum, Maximum: &maximum})
 		f, ok := n.Value.(float64)
 		if i, whole := n.Value.(int64); whole {
 			f, ok = float64(i), true
@@ -288,7 +288,7 @@ func Number(p *float64, least, most float64, remedy string) Setter {
 		switch {
 		case !ok:
 			n.Fail("%s is %s; write a number %s, without quotes", n.quote(), typeOf(n.Value), remedy)
-		case !(f >= least && f <= most): // also true for NaN
+		case !(f >= minimum && f <= maximum): // also true for NaN
 			n.Fail("%v is out of range; write a number %s", f, remedy)
 		default:
 			*p = f
@@ -299,15 +299,15 @@ func Number(p *float64, least, most float64, remedy string) Setter {
 // Duration reads a duration above zero.
 func Duration(p *time.Duration) Setter { return DurationFrom(p, 1) }
 
-func DurationFrom(p *time.Duration, least time.Duration) Setter {
+func DurationFrom(p *time.Duration, minimum time.Duration) Setter {
 	return func(n Node) {
 		d, ok := n.duration()
 		switch {
 		case !ok:
 		case d <= 0:
 			n.Fail("%s is not above zero; write 500ms, 10s, 5m, 2h or 1d", n.quote())
-		case d < least:
-			n.Fail("%s is too short; write at least %s", n.quote(), FormatDuration(least))
+		case d < minimum:
+			n.Fail("%s is too short; write at least %s", n.quote(), FormatDuration(minimum))
 		default:
 			*p = d
 		}
@@ -349,14 +349,14 @@ func (n Node) duration() (time.Duration, bool) {
 }
 
 // Size reads a number of bytes.
-func Size[T int | int64 | uint64](p *T, least, most uint64) Setter {
+func Size[T int | int64 | uint64](p *T, minimum, maximum uint64) Setter {
 	return func(n Node) {
-		n.accepts(stringShape, shape{Type: "integer", Minimum: new(float64(min(least, 1)))})
+		n.accepts(stringShape, shape{Type: "integer", Minimum: new(float64(min(minimum, 1)))})
 		b, ok := n.size()
 		switch {
 		case !ok:
-		case b < least || b > most:
-			n.Fail("%s is out of range; write a size from %s to %s", n.quote(), FormatSize(least), FormatSize(most))
+		case b < minimum || b > maximum:
+			n.Fail("%s is out of range; write a size from %s to %s", n.quote(), FormatSize(minimum), FormatSize(maximum))
 		default:
 			*p = T(b)
 		}

@@ -103,8 +103,8 @@ func (w *withinPlan) only(n Node, known Fields) {
 	}
 }
 
-func (w *withinPlan) exceed(n Node, asked, most string) {
-	w.excess = append(w.excess, n.issue("%s is more than plan %s allows, which is %s", asked, w.plan.Plan, most))
+func (w *withinPlan) exceed(n Node, asked, maximum string) {
+	w.excess = append(w.excess, n.issue("%s is more than plan %s allows, which is %s", asked, w.plan.Plan, maximum))
 }
 
 // lacks reports a key that the plan does not grant.
@@ -117,7 +117,7 @@ func (w *withinPlan) number(key string, set Setter) Setter {
 	return func(n Node) {
 		set(n)
 		field, ceiling := w.handler.field(key), w.plan.field(key)
-		if asked, most := magnitude(field), magnitude(ceiling); most == 0 || (asked != 0 && asked <= most) {
+		if asked, maximum := magnitude(field), magnitude(ceiling); maximum == 0 || (asked != 0 && asked <= maximum) {
 			return
 		}
 		text := fmt.Sprint(ceiling)
@@ -139,10 +139,10 @@ func magnitude(v reflect.Value) uint64 {
 }
 
 func (w *withinPlan) rate(n Node) {
-	asked, most := w.plan.Rate, w.plan.Rate
+	asked, maximum := w.plan.Rate, w.plan.Rate
 	Optional(&asked, Parsed(&asked, "10/s", ParseRate))(n)
-	if most.N > 0 && (asked.N == 0 || perSecond(asked.N, asked.Per) > perSecond(most.N, most.Per)) {
-		w.exceed(n, n.quote(), most.String())
+	if maximum.N > 0 && (asked.N == 0 || perSecond(asked.N, asked.Per) > perSecond(maximum.N, maximum.Per)) {
+		w.exceed(n, n.quote(), maximum.String())
 		return
 	}
 	w.handler.Rate = asked
@@ -161,7 +161,7 @@ func (w *withinPlan) limits(n Node) {
 	}
 	all := slices.Clone(w.plan.Limits)
 	for _, l := range own {
-		tighter := slices.IndexFunc(w.plan.Limits, func(most limit.Limit) bool { return l.Key == "" && isLooser(l, most) })
+		tighter := slices.IndexFunc(w.plan.Limits, func(maximum limit.Limit) bool { return l.Key == "" && isLooser(l, maximum) })
 		same := slices.IndexFunc(all, func(other limit.Limit) bool { return other.Name() == l.Name() })
 		switch {
 		case tighter >= 0:
@@ -179,14 +179,14 @@ func (w *withinPlan) limits(n Node) {
 }
 
 // isLooser reports whether two limits are of one kind, and l allows more. A budget for a shorter period may be spent faster.
-func isLooser(l, most limit.Limit) bool {
+func isLooser(l, maximum limit.Limit) bool {
 	switch {
-	case l.Running > 0 && most.Running > 0:
-		return l.Running > most.Running
-	case l.Starts > 0 && most.Starts > 0:
-		return perSecond(l.Starts, l.Per) > perSecond(most.Starts, most.Per)
-	case l.CPU > 0 && most.CPU > 0:
-		return l.CPU > most.CPU && perSecond(l.CPU, l.Per) > perSecond(most.CPU, most.Per)
+	case l.Running > 0 && maximum.Running > 0:
+		return l.Running > maximum.Running
+	case l.Starts > 0 && maximum.Starts > 0:
+		return perSecond(l.Starts, l.Per) > perSecond(maximum.Starts, maximum.Per)
+	case l.CPU > 0 && maximum.CPU > 0:
+		return l.CPU > maximum.CPU && perSecond(l.CPU, l.Per) > perSecond(maximum.CPU, maximum.Per)
 	}
 	return false
 }
@@ -209,28 +209,28 @@ func (w *withinPlan) retry(n Node) {
 	}
 	p := *w.plan.Retry
 	w.only(n, Fields{"max_attempts": Integer(&p.MaxAttempts, 1, maxCount)})
-	if most := w.plan.Retry.MaxAttempts; most > 0 && p.MaxAttempts > most {
-		w.exceed(n.Key("max_attempts"), fmt.Sprint(p.MaxAttempts), fmt.Sprint(most))
+	if maximum := w.plan.Retry.MaxAttempts; maximum > 0 && p.MaxAttempts > maximum {
+		w.exceed(n.Key("max_attempts"), fmt.Sprint(p.MaxAttempts), fmt.Sprint(maximum))
 		return
 	}
 	w.handler.Retry = &p
 }
 
 func (w *withinPlan) keyValue(n Node) {
-	most := w.plan.KV
-	if most == nil {
+	maximum := w.plan.KV
+	if maximum == nil {
 		w.lacks(n)
 		return
 	}
-	k := *most
+	k := *maximum
 	w.only(n, Fields{"max_keys": Integer(&k.MaxKeys, 1, maxCount), "max_bytes": Size(&k.MaxBytes, 1, 1<<40)})
-	if k.MaxKeys > most.MaxKeys {
-		w.exceed(n.Key("max_keys"), fmt.Sprint(k.MaxKeys), fmt.Sprint(most.MaxKeys))
+	if k.MaxKeys > maximum.MaxKeys {
+		w.exceed(n.Key("max_keys"), fmt.Sprint(k.MaxKeys), fmt.Sprint(maximum.MaxKeys))
 	}
-	if k.MaxBytes > most.MaxBytes {
-		w.exceed(n.Key("max_bytes"), FormatSize(uint64(k.MaxBytes)), FormatSize(uint64(most.MaxBytes)))
+	if k.MaxBytes > maximum.MaxBytes {
+		w.exceed(n.Key("max_bytes"), FormatSize(uint64(k.MaxBytes)), FormatSize(uint64(maximum.MaxBytes)))
 	}
-	w.handler.KV = &KV{MaxKeys: min(k.MaxKeys, most.MaxKeys), MaxBytes: min(k.MaxBytes, most.MaxBytes)}
+	w.handler.KV = &KV{MaxKeys: min(k.MaxKeys, maximum.MaxKeys), MaxBytes: min(k.MaxBytes, maximum.MaxBytes)}
 }
 
 // send takes the plan's entries, and single jobs of its whole queues. Package followup checks whose job that is.
@@ -278,9 +278,9 @@ func (w *withinPlan) http(n Node) {
 // for each connection.
 func (h *HTTP) excludes(t egress.Target) string {
 	_, wild := t.Wildcard()
-	covers := func(most egress.Target) bool {
-		_, wide := most.Wildcard()
-		return most == t || (most.Allows(t) && (wide || !wild))
+	covers := func(maximum egress.Target) bool {
+		_, wide := maximum.Wildcard()
+		return maximum == t || (maximum.Allows(t) && (wide || !wild))
 	}
 	if !slices.ContainsFunc(h.Allow, covers) {
 		return fmt.Sprintf("the plan has %v", h.Allow)

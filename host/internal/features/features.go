@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/brokerwatch"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
-	"github.com/guesthand/guesthand/host/internal/features/deadroom"
+	"github.com/guesthand/guesthand/host/internal/features/deadquota"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/drafts"
 	"github.com/guesthand/guesthand/host/internal/features/history"
@@ -31,7 +31,7 @@ func Stores() []feature.Store { return slices.Concat(hoststores.All, All.Stores(
 // worker instances use the others while they stop, so it comes after them. Only drafts, which uses its engine, is closed before it.
 var All = feature.List{
 	history.Feature,
-	deadroom.Feature,
+	deadquota.Feature,
 	brokerwatch.Feature,
 	pending.Feature,
 	results.Feature,

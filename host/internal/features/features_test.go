@@ -42,12 +42,12 @@ func init() { features.All = append(features.All, tallyFeature) }
 // tallyFeature uses each part of the contract. It counts finished messages, stores the id of the last one, and complains of too many.
 var tallyFeature = feature.Feature{
 	Settings: config.Settings{Key: "tally", Descriptions: `tally = "Counts messages."` + "\n" + `"tally.most" = "Too many."`,
-		Defaults: func(c *config.Config) { config.Keep(c, "tally", &tallySettings{most: 100}) },
+		Defaults: func(c *config.Config) { config.Keep(c, "tally", &tallySettings{maximum: 100}) },
 		Read: func(n config.Node, c *config.Config) {
-			n.Table(config.Fields{"most": config.Integer(&config.Own[tallySettings](c, "tally").most, 0, 1000)})
+			n.Table(config.Fields{"most": config.Integer(&config.Own[tallySettings](c, "tally").maximum, 0, 1000)})
 		},
 		Check: func(n config.Node, c *config.Config) {
-			if config.Own[tallySettings](c, "tally").most == 13 {
+			if config.Own[tallySettings](c, "tally").maximum == 13 {
 				n.Key("most").Fail("is unlucky")
 			}
 		}},
@@ -59,7 +59,7 @@ var tallyFeature = feature.Feature{
 
 var errNoneYet = errors.New("no message has ended")
 
-type tallySettings struct{ most int }
+type tallySettings struct{ maximum int }
 
 type tally struct {
 	bucket feature.Bucket
@@ -69,13 +69,13 @@ type tally struct {
 
 func openTally(_ context.Context, s *feature.Site) (feature.Part, error) {
 	t := &tally{bucket: s.Bucket("b", drivers.BucketOptions{Name: "guesthand.tally"}), steps: make(chan string, 3)}
-	most := config.Own[tallySettings](s.Config(), "tally").most
+	maximum := config.Own[tallySettings](s.Config(), "tally").maximum
 	count := stage.Stage{Settled: func(a *stage.Attempt) {
 		if err := t.bucket.Put(context.Background(), []byte(a.Queue.Name), []byte(a.ID), 0); err == nil {
 			t.ended.Add(1)
 		}
 	}}
-	if most == 0 { // a second stage that chooses the version
+	if maximum == 0 { // a second stage that chooses the version
 		count.Work = func(context.Context, *stage.Attempt, stage.Steps) *stage.Answer { return nil }
 	}
 	return feature.Part{Value: t, Stages: []stage.Stage{count},
@@ -84,7 +84,7 @@ func openTally(_ context.Context, s *feature.Site) (feature.Part, error) {
 		Close:  func(context.Context) error { t.steps <- "closed"; return nil },
 		Reload: func(context.Context) []error { return []error{errors.New("the tally is reloaded")} },
 		Problems: func(map[string]error) []problems.Problem {
-			if t.ended.Load() < int64(most) {
+			if t.ended.Load() < int64(maximum) {
 				return nil
 			}
 			return []problems.Problem{problems.New("tally", "q", "", "too many messages", time.Time{})}
@@ -128,7 +128,7 @@ func TestTheSettingsOfAFeature(t *testing.T) {
 		}
 	}
 	usual, changed := stagetest.Must(parse("", ""))(t), stagetest.Must(parse("", "tally.most = 1"))(t)
-	stagetest.Equal(t, "the default", config.Own[tallySettings](usual, "tally").most, 100)
+	stagetest.Equal(t, "the default", config.Own[tallySettings](usual, "tally").maximum, 100)
 	_, restart := public.Diff(usual, changed)
 	stagetest.Equal(t, "the keys that need a restart", restart, []string{"tally"})
 }

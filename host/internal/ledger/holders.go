@@ -28,11 +28,11 @@ type usage struct{ rows, bytes int }
 // counts the row. The caller holds mu.
 func (l *Ledger) crowdsOut(r *Row, success bool) bool {
 	b := &l.waiting
-	has, most := usage{len(b.others), l.held()}, usage{maxOthers, l.room(success)}
+	has, maximum := usage{len(b.others), l.held()}, usage{maxOthers, l.room(success)}
 	if success {
-		has.rows, most.rows = len(b.successes), maxSuccesses
+		has.rows, maximum.rows = len(b.successes), maxSuccesses
 	}
-	if has.rows < most.rows/4*3 && (has.bytes < most.bytes/4*3 || l.mayWait()) {
+	if has.rows < maximum.rows/4*3 && (has.bytes < maximum.bytes/4*3 || l.mayWait()) {
 		return false
 	}
 	of := l.holders.of.Load()
@@ -41,7 +41,7 @@ func (l *Ledger) crowdsOut(r *Row, success bool) bool {
 	}
 	key := reserveKey{(*of)(r.Job), success}
 	own := b.reserve[key]
-	if own.rows >= most.rows/reserveShare || own.bytes >= most.bytes/reserveShare {
+	if own.rows >= maximum.rows/reserveShare || own.bytes >= maximum.bytes/reserveShare {
 		return true
 	}
 	if b.reserve == nil {

@@ -174,15 +174,15 @@ func TestLargeResultsAreLeftOut(t *testing.T) {
 			r.Result = make([]byte, 100+i%2)
 			l.Record(r)
 		}
-		for most, want := range map[int]int{0: n, 100: n / 2, 99: 0} {
+		for maximum, want := range map[int]int{0: n, 100: n / 2, 99: 0} {
 			with := 0
-			for _, r := range runs(t, l, ledger.Filter{MaxResult: most}) {
-				if with += min(1, len(r.Result)); most > 0 && len(r.Result) > most {
-					t.Errorf("a result of %d bytes, at most %d", len(r.Result), most)
+			for _, r := range runs(t, l, ledger.Filter{MaxResult: maximum}) {
+				if with += min(1, len(r.Result)); maximum > 0 && len(r.Result) > maximum {
+					t.Errorf("a result of %d bytes, at most %d", len(r.Result), maximum)
 				}
 			}
 			if with != want {
-				t.Errorf("%d rows, results up to %d: %d come, want %d", n, most, with, want)
+				t.Errorf("%d rows, results up to %d: %d come, want %d", n, maximum, with, want)
 			}
 		}
 		closed(t, l)

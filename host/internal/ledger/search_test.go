@@ -253,7 +253,7 @@ func TestCopiesOfAnOlderHostHideNoResult(t *testing.T) {
 }
 
 func TestDetailsStayWithinTheSize(t *testing.T) {
-	const most = 2 << 20
+	const maximum = 2 << 20
 	random := rand.NewChaCha8([32]byte{})
 	for name, batch := range layouts {
 		t.Run(name, func(t *testing.T) {
@@ -264,10 +264,10 @@ func TestDetailsStayWithinTheSize(t *testing.T) {
 				rows[i].Message = withPayload(string(rows[i].Message.Payload) + string(noise))
 			}
 			path := filepath.Join(t.TempDir(), "ledger.db")
-			l := openAt(t, path, most)
+			l := openAt(t, path, maximum)
 			recordAll(t, l, rows, batch)
 			hosttest.Eventually(t, time.Minute, "the ledger to shrink", func() bool {
-				return number(t, path, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size") <= most
+				return number(t, path, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size") <= maximum
 			})
 			// The writer may take the first few rows before their batch is complete. They become plain rows, which outlast blocks.
 			deleted := slices.IndexFunc(rows[:batch], func(r ledger.Row) bool { return len(runs(t, l, ledger.Filter{ID: r.ID})) == 0 })

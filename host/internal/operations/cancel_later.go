@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -66,7 +66,7 @@ func (o *Operations) cancelLater(ctx context.Context, q drivers.Queue, queue str
 		}
 	}
 	// A token that is limited to jobs must not use up the marks of all others with ids that do not exist.
-	terms.Doubtful = ended != nil || len(m.Jobs) > 0
+	terms.Unlikely = ended != nil || len(m.Jobs) > 0
 	state, err := o.mark(ctx, queue, m, terms)
 	if ended == nil {
 		return state, err
@@ -146,7 +146,7 @@ func (o *Operations) ticketHasEnded(ctx context.Context, queue string, t worker.
 		return nil
 	}
 	for _, job := range t.Jobs {
-		end, err := store.End(ctx, kept.Ref{Queue: queue, Job: job, ID: t.ID, Ticket: t.Ticket})
+		end, err := store.End(ctx, resultstore.Ref{Queue: queue, Job: job, ID: t.ID, Ticket: t.Ticket})
 		if err != nil {
 			return fmt.Errorf("message %s of queue %s: %w", t.ID, queue, err)
 		}

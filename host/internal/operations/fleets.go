@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -22,7 +22,7 @@ func (o *Operations) JoinFleets(f membership.Options, changed func(broker string
 	o.Boards = map[string]*sharedlist.List[peers.State]{}
 	o.Lists = sharedlist.Set{Bucket: o.hostsBucket, Data: c.Data, Log: o.Logger()}
 	if changed != nil {
-		o.Lists.Pulse = o.newPulses()
+		o.Lists.RestoreCounter = o.newRestoreCounters()
 	}
 	for name := range c.Queues {
 		broker := c.BucketBroker(name)
@@ -49,15 +49,15 @@ func (o *Operations) hostsBucket(broker string, existing bool) cas.ReadBucket {
 	return o.Brokers.Bucket(broker, drivers.BucketOptions{Name: membership.Bucket, Existing: existing})
 }
 
-// newPulses returns sharedlist.Set.Pulse. The host's own broker is restored only while the host is stopped, so it has none.
-func (o *Operations) newPulses() func(broker string) *pulse.Pulse {
-	all := map[string]*pulse.Pulse{}
+// newRestoreCounters returns sharedlist.Set.RestoreCounter. The host's own broker is restored only while the host is stopped, so it has none.
+func (o *Operations) newRestoreCounters() func(broker string) *restores.Counter {
+	all := map[string]*restores.Counter{}
 	for name, b := range o.Config().Brokers {
 		if !b.NeedsStore() && !b.Alone() {
-			all[name] = pulse.New(o.hostsBucket(name, false), o.Logger().With(logkey.Broker, name))
+			all[name] = restores.New(o.hostsBucket(name, false), o.Logger().With(logkey.Broker, name))
 		}
 	}
-	return func(broker string) *pulse.Pulse { return all[broker] }
+	return func(broker string) *restores.Counter { return all[broker] }
 }
 
 // noteState takes each state that a command reads. A command has no earlier copy that could be newer.

@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
@@ -56,7 +56,7 @@ type Operations struct {
 	cohorts   *cohorts.Cohorts
 	quota     *quota.Quota
 	customers *customers.Customers // nil for a command
-	owners    whose.Owners
+	owners    ownership.Owners
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
 	sharedStates sync.Map
 	censuses     peers.Censuses
@@ -80,7 +80,7 @@ func (o *Operations) OpenFeatures(ctx context.Context, running *feature.Host) er
 	if running != nil {
 		known = func() *shipping.Owners { return &feature.Of[shipping.Shipper](o.Features()).Owners }
 	}
-	o.owners = func(job string) whose.Owner { return known().Of(job) }
+	o.owners = func(job string) ownership.Owner { return known().Of(job) }
 	o.features = feature.Site{Name: b.Options.Worker, Config: o.Config, Log: o.Logger(), Peers: o.Peers, Known: b.Known, Queue: b.Queue,
 		Declared: features.Stores(), Lists: &o.Lists,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.Bucket(broker, o) },

@@ -121,7 +121,7 @@ type sample struct {
 // encodingNote says how an editor, or git on Windows, may have changed the sample's bytes. It returns "" if nothing looks
 // suspicious.
 func (s sample) encodingNote() string {
-	note := cli.PayloadDoubt(s.name, s.payload)
+	note := cli.PayloadWarning(s.name, s.payload)
 	if note == "" && utf8.Valid(s.payload) && bytes.Contains(s.payload, []byte("\r")) {
 		return s.name + " ends its lines with CRLF or CR, and the handler gets its bytes as they are"
 	}

@@ -39,9 +39,9 @@ var benchHandler []byte
 // benchJob is the job of benchHandler.
 const benchJob = "sum"
 
-// benchMost is the most messages in a benchmark. Each needs a sample of 32 bytes, and its number must fit into
+// maxBench is the most messages in a benchmark. Each needs a sample of 32 bytes, and its number must fit into
 // benchDigits.
-const benchMost = 10_000_000
+const maxBench = 10_000_000
 
 type flags struct {
 	broker, queue, plugin, instances string
@@ -135,8 +135,8 @@ func planBench(ctx context.Context, g *cli.Globals, f flags, given func(flag str
 	case f.instances != "" && !slices.Contains(builtin.Names(), f.instances):
 		names := builtin.Names()
 		return usage("instances: %q is not %s or %s", f.instances, strings.Join(names[:len(names)-1], ", "), names[len(names)-1])
-	case f.count < 1 || f.count > benchMost:
-		return usage("count: %d is not from 1 to %d", f.count, benchMost)
+	case f.count < 1 || f.count > maxBench:
+		return usage("count: %d is not from 1 to %d", f.count, maxBench)
 	case f.rate < 0:
 		return usage("rate: %d is negative", f.rate)
 	case given("concurrency") && (f.concurrency < 1 || f.concurrency > 10_000):
@@ -147,8 +147,8 @@ func planBench(ctx context.Context, g *cli.Globals, f flags, given func(flag str
 	if b.span, err = config.ParseDuration(f.span); err != nil || b.span <= 0 || b.span > time.Hour {
 		return usage("for: %q is not a duration of up to 1h; write 500ms, 10s or 5m", f.span)
 	}
-	if b.rate*int(b.span/time.Millisecond)/1000 > benchMost {
-		return usage("rate and for: more than %d messages", benchMost)
+	if b.rate*int(b.span/time.Millisecond)/1000 > maxBench {
+		return usage("rate and for: more than %d messages", maxBench)
 	}
 	if f.wait != "" {
 		if b.waits, err = config.ParseDuration(f.wait); err != nil || b.waits <= 0 || b.waits > 10*time.Second {

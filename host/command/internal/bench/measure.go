@@ -236,8 +236,8 @@ func (b *plan) wait(ctx context.Context, m *meter, done <-chan struct{}) error {
 const benchSenders = 64
 
 // latency sends messages at a steady rate, without waiting for earlier ones, and returns their latencies.
-func (b *plan) latency(ctx context.Context, h *host.Host, m *meter, most float64) (*benchLatency, error) {
-	perSecond := min(float64(b.rate), max(1, most/2))
+func (b *plan) latency(ctx context.Context, h *host.Host, m *meter, maximum float64) (*benchLatency, error) {
+	perSecond := min(float64(b.rate), max(1, maximum/2))
 	n := min(max(1, int(perSecond*b.span.Seconds())), len(m.samples)-b.count)
 	done := m.expect(n)
 	began := time.Now()

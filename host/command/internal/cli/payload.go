@@ -30,7 +30,7 @@ func ForHandlers() (int, string) { return 1 << 30, "a handler" }
 
 // ReadPayload returns the payload for --payload, which is a text, @FILE, or @- for standard input. It returns early if
 // ctx ends, so that Ctrl-C works while it waits for a pipe.
-func ReadPayload(ctx context.Context, arg string, most Bound) ([]byte, error) {
+func ReadPayload(ctx context.Context, arg string, maximum Bound) ([]byte, error) {
 	file, isFile := strings.CutPrefix(arg, "@")
 	if !isFile {
 		return []byte(arg), nil
@@ -39,7 +39,7 @@ func ReadPayload(ctx context.Context, arg string, most Bound) ([]byte, error) {
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		b, err = readFile(file, most)
+		b, err = readFile(file, maximum)
 		done <- err
 	}()
 	var err error
@@ -59,8 +59,8 @@ func ReadPayload(ctx context.Context, arg string, most Bound) ([]byte, error) {
 		return nil, Fail(ExitUsage, "a payload that begins with @ is the name of a file; @- is standard input",
 			fmt.Errorf("payload: %w", err))
 	}
-	if doubt := PayloadDoubt(file, b); doubt != "" {
-		fmt.Fprintln(os.Stderr, "guesthand: warning:", doubt)
+	if warning := PayloadWarning(file, b); warning != "" {
+		fmt.Fprintln(os.Stderr, "guesthand: warning:", warning)
 	}
 	return b, nil
 }
@@ -85,19 +85,19 @@ func readFile(name string, bound Bound) (b []byte, err error) {
 			return b, err
 		}
 	}
-	most, who := bound()
-	if max(size, int64(len(b))) <= int64(most) {
-		b, err = io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(b), f), int64(most)+1))
-		if err != nil || len(b) <= most {
+	maximum, who := bound()
+	if max(size, int64(len(b))) <= int64(maximum) {
+		b, err = io.ReadAll(io.LimitReader(io.MultiReader(bytes.NewReader(b), f), int64(maximum)+1))
+		if err != nil || len(b) <= maximum {
 			return b, err
 		}
 	}
-	return nil, fmt.Errorf("%w: %s takes at most %d bytes", errTooLarge, who, most)
+	return nil, fmt.Errorf("%w: %s takes at most %d bytes", errTooLarge, who, maximum)
 }
 
-// PayloadDoubt says why a handler may not read a file as its author sees it, or "". Payloads are never converted: they
+// PayloadWarning says why a handler may not read a file as its author sees it, or "". Payloads are never converted: they
 // may be binary, or signed.
-func PayloadDoubt(file string, payload []byte) string {
+func PayloadWarning(file string, payload []byte) string {
 	form := saved.Form(payload)
 	isText := slices.Contains([]string{".json", ".jsonl", ".txt", ".csv"}, strings.ToLower(filepath.Ext(file)))
 	if form == "" && isText && !utf8.Valid(payload) {

@@ -164,11 +164,11 @@ func printRuns(ctx context.Context, g *cli.Globals, out io.Writer, s host.Servic
 // followTick is the interval at which --follow asks for new runs.
 const followTick = 500 * time.Millisecond
 
-// FollowPage is the number of runs in one answer. If more than followMost runs are new, --follow prints only the
+// FollowPage is the number of runs in one answer. If more than maxFollow runs are new, --follow prints only the
 // newest.
 const (
 	FollowPage = 1000
-	followMost = 100_000
+	maxFollow = 100_000
 )
 
 // shownRun identifies a run that was printed.
@@ -240,7 +240,7 @@ func since(ctx context.Context, runs func(context.Context, ledger.Filter) ([]led
 				had[at], all = true, append(all, r)
 			}
 		}
-		if len(page) < f.Limit || len(all) == before || len(all) > followMost {
+		if len(page) < f.Limit || len(all) == before || len(all) > maxFollow {
 			return all, nil
 		}
 		f.Before = page[len(page)-1].Finished.Add(1) // again with the runs that ended at the same moment

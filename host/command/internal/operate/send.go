@@ -188,8 +188,8 @@ func payloadBound(ctx context.Context, s host.Service, queue string) cli.Bound {
 		return cli.ForAPI
 	}
 	return func() (int, string) {
-		if most, err := o.MaxPayload(ctx, queue); err == nil && most > 0 { // the send reports an error
-			return most, "the broker"
+		if maximum, err := o.MaxPayload(ctx, queue); err == nil && maximum > 0 { // the send reports an error
+			return maximum, "the broker"
 		}
 		return cli.ForHandlers()
 	}

@@ -139,11 +139,11 @@ func digestIn(all shipping.Versions, number int) string {
 
 // noteSleepers prints the sleepers of the first jobs that have delayed messages in a list.
 func noteSleepers(ctx context.Context, s host.Service, list []worker.Waiting) {
-	const mostJobs = 10
+	const maxJobs = 10
 	client, ok := s.(*admin.Client)
 	var jobs []string
 	for _, w := range list {
-		if !ok || w.Delays == 0 || len(jobs) == mostJobs || slices.Contains(jobs, w.Job) {
+		if !ok || w.Delays == 0 || len(jobs) == maxJobs || slices.Contains(jobs, w.Job) {
 			continue
 		}
 		jobs = append(jobs, w.Job)

@@ -93,8 +93,8 @@ func backstop(live, fixed, growth uint64) int64 {
 // ceiling returns the runtime's memory limit that leaves room for what the process has outside the runtime, such as instances. It
 // allows some growth in any case, or the process would only collect garbage.
 func (p *pacer) ceiling(live, fixed, outside uint64) int64 {
-	least := fixed + live + max(p.growth/2, live/8)
-	return int64(min(max(least, p.limit-min(p.limit, outside)), math.MaxInt64))
+	minimum := fixed + live + max(p.growth/2, live/8)
+	return int64(min(max(minimum, p.limit-min(p.limit, outside)), math.MaxInt64))
 }
 
 // heapSizes returns the bytes of live objects, and the bytes of the rest of the runtime, such as stacks.

@@ -21,10 +21,10 @@ import (
 const additionsHeading = "the program needs these lines in the configuration:\n"
 
 // A worker instance may start a second server or its scheduler after its first server. So the check waits until the instance has
-// declared nothing new for quietTime, but at most for mostQuietTimes of these periods.
+// declared nothing new for quietTime, but at most for maxQuietTimes of these periods.
 const (
 	quietTime      = time.Second
-	mostQuietTimes = 10
+	maxQuietTimes = 10
 )
 
 // checkProgram compares what a started module has declared with the configuration.
@@ -36,7 +36,7 @@ func checkProgram(ctx context.Context, c *config.Config, d *plugindir.Directory,
 	defer plugin.Release()
 	p := plugin.Program()
 	mayGrow := len(p) > len(p.Of(declared.Lacks)) && s.Instances == engine.Worker
-	for i := 0; mayGrow && i < mostQuietTimes && ctx.Err() == nil; i++ {
+	for i := 0; mayGrow && i < maxQuietTimes && ctx.Err() == nil; i++ {
 		time.Sleep(quietTime)
 		before := len(p)
 		p = plugin.Program()

@@ -21,7 +21,7 @@ type pgUser struct {
 	kind, name          string // of its findings
 	url, user, password string
 	// most returns how many connections it may open, and key says how to lower that.
-	most func(pool.Limits) int
+	maximum func(pool.Limits) int
 	key  string
 	// longest is the longest timeout of the handlers that use it.
 	longest time.Duration
@@ -32,7 +32,7 @@ func pgUsers(c *config.Config, handlers []config.Handler) (all []pgUser) {
 		if b := c.Brokers[name]; b.Driver == pgdriver.Kind.Name {
 			o := pgdriver.OptionsOf(b.Settings, name)
 			all = append(all, pgUser{kind: "broker", name: name, url: o.URL, user: o.User, password: o.Password, key: "pool_max_conns in its url",
-				most: func(l pool.Limits) int { return l.DriverPool + 1 }}) // one more listens
+				maximum: func(l pool.Limits) int { return l.DriverPool + 1 }}) // one more listens
 		}
 	}
 	for _, r := range c.Resources {
@@ -49,11 +49,11 @@ func pgUsers(c *config.Config, handlers []config.Handler) (all []pgUser) {
 				}
 			}
 		}
-		u.most = func(pool.Limits) int { return pools * r.Settings.Integer("pool") }
+		u.maximum = func(pool.Limits) int { return pools * r.Settings.Integer("pool") }
 		all = append(all, u)
 	}
 	if o, set := history.OptionsOf(c); set {
-		all = append(all, pgUser{kind: "history", name: o.Schema, url: o.URL, password: o.Password, most: func(pool.Limits) int { return pghistory.Connections }})
+		all = append(all, pgUser{kind: "history", name: o.Schema, url: o.URL, password: o.Password, maximum: func(pool.Limits) int { return pghistory.Connections }})
 	}
 	return all
 }
@@ -92,18 +92,18 @@ func checkServers(ctx context.Context, c *config.Config, handlers []config.Handl
 				d = &demand{first: u}
 				demands[limit], limits = d, append(limits, limit)
 			}
-			d.sum += u.most(l)
-			d.parts = append(d.parts, fmt.Sprintf("%s %s: %d", u.kind, u.name, u.most(l)))
+			d.sum += u.maximum(l)
+			d.parts = append(d.parts, fmt.Sprintf("%s %s: %d", u.kind, u.name, u.maximum(l)))
 			if u.key != "" {
 				d.parts[len(d.parts)-1] += ", by " + u.key
 			}
 		}
 	}
 	for _, limit := range limits {
-		if d := demands[limit]; d.sum > limit.Most {
+		if d := demands[limit]; d.sum > limit.Max {
 			fs = append(fs, Finding{d.first.kind, d.first.name, "warning", fmt.Sprintf("this host may open %d connections (%s), but %s allows "+
 				"only %d, which other hosts and applications need too; lower these, raise the limit, or connect through a pooler",
-				d.sum, strings.Join(d.parts, "; "), limit.Setting, limit.Most)})
+				d.sum, strings.Join(d.parts, "; "), limit.Setting, limit.Max)})
 		}
 	}
 	return fs

@@ -17,8 +17,8 @@ const unlimited = math.MaxInt64
 
 // A disk with less than this is full. Its size does not matter: a large disk that is 99 % used still takes all writes.
 const (
-	leastBytes = 1 << 20
-	leastFiles = 8
+	minBytes = 1 << 20
+	minFiles = 8
 )
 
 // Full returns an error with the remedy if the disk of a directory has no room, and otherwise nil. A disk that cannot be measured
@@ -35,9 +35,9 @@ func Full(dir string) error {
 func (s Space) full(dir string) error {
 	switch {
 	case s.Total == 0: // some network and virtual file systems tell nothing
-	case s.Free < leastBytes:
+	case s.Free < minBytes:
 		return fmt.Errorf("the disk of %s is full; delete files there, or enlarge the disk", dir)
-	case s.Files < leastFiles:
+	case s.Files < minFiles:
 		return fmt.Errorf("the disk of %s is full: it has no inodes left; delete files there, or enlarge the disk", dir)
 	}
 	return nil
@@ -45,5 +45,5 @@ func (s Space) full(dir string) error {
 
 // Ample reports whether a host can start on the disk, with room to spare.
 func (s Space) Ample() bool {
-	return s.Free >= min(max(s.Total/16, 2*leastBytes), 64<<20) && s.Files >= 4*leastFiles
+	return s.Free >= min(max(s.Total/16, 2*minBytes), 64<<20) && s.Files >= 4*minFiles
 }

@@ -96,15 +96,15 @@ func (f *Names) Has(name string) bool {
 // appendFolded appends a spelling that is the same for two names exactly if strings.EqualFold accepts them.
 func appendFolded(out []byte, name string) []byte {
 	for _, r := range name {
-		least := r
+		minimum := r
 		if r < utf8.RuneSelf {
-			least = unicode.ToUpper(r)
+			minimum = unicode.ToUpper(r)
 		} else {
 			for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
-				least = min(least, other)
+				minimum = min(minimum, other)
 			}
 		}
-		out = utf8.AppendRune(out, least)
+		out = utf8.AppendRune(out, minimum)
 	}
 	return out
 }

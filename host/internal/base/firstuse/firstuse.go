@@ -12,7 +12,7 @@ import (
 // First use is worth the author's attention from this time and this share of a run on.
 const (
 	Noticeable   = 3 * time.Millisecond
-	leastPercent = 25
+	minPercent = 25
 )
 
 // Finding is the field first_use of the API, and of the commands with --json.
@@ -33,7 +33,7 @@ type Site struct {
 // Judge returns the finding for a run of which spent was first use, or nil if that is little. warmFile names the module for the
 // command that makes a warm image. It is "" if the module cannot get one.
 func Judge(spent, run time.Duration, largest Site, warmFile string) *Finding {
-	if spent < Noticeable || 100*spent < leastPercent*run {
+	if spent < Noticeable || 100*spent < minPercent*run {
 		return nil
 	}
 	remedy := "Do that at the top level"

@@ -3,8 +3,8 @@ package memo
 
 import "sync"
 
-// Most is how many results a Map remembers.
-const Most = 1 << 16
+// Max is how many results a Map remembers.
+const Max = 1 << 16
 
 // Map forgets an arbitrary result when it is full. The zero value is empty. Its methods may be called concurrently.
 type Map[K comparable, V any] struct {
@@ -28,7 +28,7 @@ func (m *Map[K, V]) Set(key K, value V) {
 		m.all = map[K]V{}
 	}
 	for other := range m.all {
-		if len(m.all) < Most {
+		if len(m.all) < Max {
 			break
 		}
 		delete(m.all, other)

@@ -8,8 +8,8 @@ import (
 	"weak"
 )
 
-// mostSummed bounds the bytes that Sums keeps.
-const mostSummed = 16 << 20
+// maxSummed bounds the bytes that Sums keeps.
+const maxSummed = 16 << 20
 
 // Sums computes SHA-256 for bytes that often repeat, such as the interpreter in each script's module. Comparing them with a copy is
 // many times faster than hashing them. The next garbage collection takes the copies, so they need no room of their own.
@@ -41,7 +41,7 @@ func (s *Sums) Of(content []byte) [sha256.Size]byte {
 		s.recent = weak.Make(recent)
 	}
 	known, found := recent.byHash[hash]
-	keeps := !found && recent.bytes+len(content) <= mostSummed
+	keeps := !found && recent.bytes+len(content) <= maxSummed
 	if keeps {
 		recent.bytes += len(content)
 	}

@@ -29,7 +29,7 @@ func TestSums(t *testing.T) {
 	recent.byHash[hash] = summed{[]byte("other"), marked}
 	expect("other bytes with the same hash", []byte("one"), sha256.Sum256([]byte("one")))
 
-	large := make([]byte, mostSummed)
+	large := make([]byte, maxSummed)
 	expect("bytes beyond the bound", large, sha256.Sum256(large))
 	if len(recent.byHash) != 2 {
 		t.Errorf("%d copies, want 2", len(recent.byHash))

@@ -78,14 +78,14 @@ func Mappings() uint64 {
 // groupFree is the memory that a control group has left. The group counts cached files as used, but the system
 // drops them when memory is needed.
 func groupFree(dir, limit, usage, cached string) uint64 {
-	most, ok := number(path.Join(dir, limit))
+	maximum, ok := number(path.Join(dir, limit))
 	if !ok {
 		return math.MaxUint64 // the group does not exist here, or its limit is "max"
 	}
 	used, _ := number(path.Join(dir, usage))
 	files, _ := field(path.Join(dir, "memory.stat"), cached)
 	used -= min(files, used)
-	return most - min(used, most)
+	return maximum - min(used, maximum)
 }
 
 // Resident is the memory that this process uses, without mapped files. It is 0 if the system does not say.

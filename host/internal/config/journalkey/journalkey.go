@@ -25,10 +25,10 @@ import (
 const (
 	// keyFormat is the format of journal.key. In format 1, all bytes of the file are the secret.
 	keyFormat = 1
-	// A key that a host makes has ownKeySize of keyLetters. One that a person wrote needs leastKeySize bytes of any kind.
+	// A key that a host makes has ownKeySize of keyLetters. One that a person wrote needs minKeySize bytes of any kind.
 	ownKeySize   = 52
 	keyLetters   = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-	leastKeySize = 16
+	minKeySize = 16
 	// acceptExt names the file with which an operator accepts a damaged key. Earlier versions used such a key, so there
 	// may be journals that need it.
 	acceptExt = ".accept"
@@ -114,7 +114,7 @@ func readKey(file string) (secret []byte, warning string, err error) {
 // isCut reports whether a key is what a power cut leaves: a part of one, or zeros in its place.
 func isCut(secret []byte) bool {
 	secret = bytes.TrimRight(secret, "\x00")
-	return len(secret) < leastKeySize || len(secret) < ownKeySize && len(bytes.Trim(secret, keyLetters)) == 0
+	return len(secret) < minKeySize || len(secret) < ownKeySize && len(bytes.Trim(secret, keyLetters)) == 0
 }
 
 func newKeyHint(file string) string {

@@ -86,7 +86,7 @@ func (d *Directory) launchWakesLocked(ctx context.Context, now time.Time) (next 
 		}
 	}
 	slices.SortFunc(idle, func(a, b *job) int { return d.demands[a.name].Since.Compare(d.demands[b.name].Since) })
-	most := wakesPerProcessor * runtime.GOMAXPROCS(0)
+	maximum := wakesPerProcessor * runtime.GOMAXPROCS(0)
 	quick := 0
 	ofCustomer := map[string]int{}
 	for j, began := range d.wakes {
@@ -105,11 +105,11 @@ func (d *Directory) launchWakesLocked(ctx context.Context, now time.Time) (next 
 			next = min(next, quickWake/4)
 			continue
 		}
-		if customer != "" && ofCustomer[customer] >= most/2 { // the other half is left to others
+		if customer != "" && ofCustomer[customer] >= maximum/2 { // the other half is left to others
 			continue
 		}
 		ofCustomer[customer]++
-		if quick >= most || len(d.wakes) >= slowWakes*most {
+		if quick >= maximum || len(d.wakes) >= slowWakes*maximum {
 			return min(next, quickWake/4)
 		}
 		if hoarders[customer] > 0 {

@@ -319,9 +319,9 @@ func TestFailedWakeIsTriedAgainLater(t *testing.T) {
 			t.Fatalf("a message for a handler that fails to start: %v", err)
 		}
 	}
-	most := 1 + int(time.Since(began)/time.Second)
-	if got, s := c.loadedJobs(), c.status("a"); len(got) > most || s.State != plugindir.Broken {
-		t.Errorf("50 messages have loaded %q, and the state is %v; want at most %d loads, and broken", got, s.State, most)
+	maximum := 1 + int(time.Since(began)/time.Second)
+	if got, s := c.loadedJobs(), c.status("a"); len(got) > maximum || s.State != plugindir.Broken {
+		t.Errorf("50 messages have loaded %q, and the state is %v; want at most %d loads, and broken", got, s.State, maximum)
 	}
 	c.readyAgreesWithStatus()
 	c.swap.Store(nil)

@@ -18,9 +18,9 @@ const (
 	// Without the setting loaded, a host with up to few handlers keeps all of them loaded, and any other host at most many.
 	few  = 64
 	many = 1000
-	// A module is dropped after leastPatience without a message, plus patienceFactor times as long as it takes to load. So
+	// A module is dropped after minPatience without a message, plus patienceFactor times as long as it takes to load. So
 	// loading a handler again and again takes at most a thousandth of a processor.
-	leastPatience  = time.Minute
+	minPatience  = time.Minute
 	patienceFactor = 1000
 	// firstUse is how long a module that was just loaded is safe, so that the message which has asked for it finds it.
 	firstUse = time.Second
@@ -31,7 +31,7 @@ const (
 )
 
 // patience returns how long the module stays without a message.
-func (v *version) patience() time.Duration { return leastPatience + patienceFactor*v.facts.Cost }
+func (v *version) patience() time.Duration { return minPatience + patienceFactor*v.facts.Cost }
 
 // Crowded reports whether the directory has so many handlers that it loads them only for their messages.
 func (d *Directory) Crowded() bool {

@@ -69,7 +69,7 @@ func giveWay(all []candidate, excess, tenth int, memory float64) []candidate {
 
 // largestFirst sorts modules so that each next one belongs to the holder that then has the most. It returns the sum of their sizes.
 func largestFirst(all []candidate, size func(candidate) uint64) (total uint64) {
-	leastNeeded := func(a, b candidate) int {
+	minNeeded := func(a, b candidate) int {
 		switch {
 		case a.busy == b.busy:
 			return cmp.Compare(b.score, a.score)
@@ -78,7 +78,7 @@ func largestFirst(all []candidate, size func(candidate) uint64) (total uint64) {
 		}
 		return -1
 	}
-	slices.SortFunc(all, leastNeeded)
+	slices.SortFunc(all, minNeeded)
 	held := map[string]uint64{}
 	for i, c := range slices.Backward(all) {
 		all[i].holds = size(c) + held[c.customer]

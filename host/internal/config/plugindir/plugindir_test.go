@@ -339,11 +339,11 @@ func TestSlowCompile(t *testing.T) {
 	o := f.options()
 	load := o.Load
 	gate := make(chan struct{})
-	var running, most atomic.Int64
+	var running, maximum atomic.Int64
 	o.Load = func(ctx context.Context, wasm []byte, c engine.Config) (*engine.Module, error) {
 		n := running.Add(1)
 		defer running.Add(-1)
-		for m := most.Load(); n > m && !most.CompareAndSwap(m, n); m = most.Load() {
+		for m := maximum.Load(); n > m && !maximum.CompareAndSwap(m, n); m = maximum.Load() {
 		}
 		if strings.HasPrefix(c.Job, "slow") {
 			<-gate
@@ -373,7 +373,7 @@ func TestSlowCompile(t *testing.T) {
 			t.Errorf("change %+v", c)
 		}
 	}
-	if n := most.Load(); n != 2 {
+	if n := maximum.Load(); n != 2 {
 		t.Errorf("%d loads at once, want 2", n)
 	}
 	f.nothing()

@@ -51,9 +51,9 @@ type costlyError struct {
 func (e *costlyError) Unwrap() error { return e.error }
 
 // backOff returns the time until the next try of a start that has failed with err, after so many earlier failures.
-func backOff(least time.Duration, err error, failures int) time.Duration {
+func backOff(minimum time.Duration, err error, failures int) time.Duration {
 	if failed, ok := errors.AsType[*costlyError](err); ok {
-		least = max(least, pausePerCPU*failed.cpu)
+		minimum = max(minimum, pausePerCPU*failed.cpu)
 	}
-	return least << min(failures, maxDoublings)
+	return minimum << min(failures, maxDoublings)
 }

@@ -33,9 +33,9 @@ func retentionOver(wait, age, retention time.Duration) string {
 }
 
 func noHandler(job string) string {
-	const most = 100 // a producer may send any job name
-	if len(job) > most {
-		job = job[:most] + "..."
+	const maximum = 100 // a producer may send any job name
+	if len(job) > maximum {
+		job = job[:maximum] + "..."
 	}
 	if job == "" {
 		return "no handler: the message names no job"

@@ -29,7 +29,7 @@ const (
 
 type watch struct {
 	site      *feature.Site
-	pulses    map[string]*beater   // by broker
+	counters    map[string]*beater   // by broker
 	evictions map[string]*eviction // by broker
 	dead      map[string]*letters  // by queue
 }
@@ -44,24 +44,24 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 
 func newWatch(s *feature.Site) *watch {
 	c := s.Config()
-	w := &watch{site: s, pulses: map[string]*beater{}, evictions: map[string]*eviction{}, dead: map[string]*letters{}}
+	w := &watch{site: s, counters: map[string]*beater{}, evictions: map[string]*eviction{}, dead: map[string]*letters{}}
 	for name, q := range c.Queues {
 		w.dead[name] = newLetters(s, name)
 		store := c.BucketBroker(name)
 		w.evictions[q.Broker] = &eviction{}
 		w.evictions[store] = &eviction{}
-		w.addPulse(store, false)
+		w.addCounter(store, false)
 		if q.Create { // otherwise the operator alone decides what is at that broker
-			w.addPulse(q.Broker, q.Broker != store)
+			w.addCounter(q.Broker, q.Broker != store)
 		}
 	}
 	return w
 }
 
-// addPulse watches a broker for restores, if it has a pulse.
-func (w *watch) addPulse(broker string, optional bool) {
-	if p := w.site.Lists.Pulse(broker); p != nil {
-		w.pulses[broker] = &beater{Pulse: p, optional: optional, log: w.site.Log.With(logkey.Broker, broker)}
+// addCounter watches a broker for restores, if it has a restore counter.
+func (w *watch) addCounter(broker string, optional bool) {
+	if p := w.site.Lists.RestoreCounter(broker); p != nil {
+		w.counters[broker] = &beater{Counter: p, optional: optional, log: w.site.Log.With(logkey.Broker, broker)}
 	}
 }
 
@@ -78,7 +78,7 @@ func (w *watch) run(ctx context.Context) error {
 			}
 		})
 	}
-	for broker, p := range w.pulses {
+	for broker, p := range w.counters {
 		ping := func(ctx context.Context) error {
 			d, err := w.site.Host.Broker(ctx, broker)
 			if err != nil {
@@ -86,8 +86,8 @@ func (w *watch) run(ctx context.Context) error {
 			}
 			return d.Ping(ctx)
 		}
-		repeat(lookEvery, "the pulse of broker "+broker, func(ctx context.Context) error { return p.look(ctx, ping) })
-		looking.Go(func() { // a repair can take long, and must not hold up the pulse
+		repeat(lookEvery, "the restore counter of broker "+broker, func(ctx context.Context) error { return p.look(ctx, ping) })
+		looking.Go(func() { // a repair can take long, and must not hold up the restore counter
 			for wait := time.Second; clock.Sleep(ctx, wait); {
 				if p.repairs.look(ctx, w.site, p.Gap()); len(p.repairs.left) > 0 {
 					wait = min(2*wait, askEvery)
@@ -108,7 +108,7 @@ func (w *watch) run(ctx context.Context) error {
 }
 
 func (w *watch) problems(map[string]error) (all []problems.Problem) {
-	for broker, p := range w.pulses {
+	for broker, p := range w.counters {
 		if g := p.Gap(); g.Recent() {
 			all = append(all, problems.New(problems.Restored, "", "", fmt.Sprintf("broker %s %s", broker, g), g.Noticed))
 		}

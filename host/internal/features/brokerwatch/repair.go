@@ -11,19 +11,19 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
 // repairs tells the stores of each restore of one broker.
 type repairs struct {
-	gap     pulse.Gap
+	gap     restores.Gap
 	left    []feature.Store // that have not been repaired after gap
 	failure atomic.Pointer[error]
 }
 
 // look calls the repairs that a gap still needs. A host that starts within the hour after a restore repairs too, because the hosts that
 // have noticed it may be gone.
-func (r *repairs) look(ctx context.Context, s *feature.Site, gap pulse.Gap) {
+func (r *repairs) look(ctx context.Context, s *feature.Site, gap restores.Gap) {
 	if gap.Recent() && !gap.Equal(r.gap) {
 		if len(r.left) > 0 && r.gap.From.Before(gap.From) { // the loss before is not repaired yet
 			gap.From = r.gap.From

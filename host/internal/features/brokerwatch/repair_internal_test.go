@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
 func TestEachStoreIsRepairedOnceAfterEachRestore(t *testing.T) {
@@ -21,7 +21,7 @@ func TestEachStoreIsRepairedOnceAfterEachRestore(t *testing.T) {
 		var calls []string
 		var failure error
 		store := func(name string, err *error) feature.Store {
-			return feature.Store{Name: name, Restore: feature.Restoring{Repair: func(_ context.Context, _ *feature.Site, lost pulse.Gap) (failed error) {
+			return feature.Store{Name: name, Restore: feature.Restoring{Repair: func(_ context.Context, _ *feature.Site, lost restores.Gap) (failed error) {
 				b.change(func() { calls, failed = append(calls, fmt.Sprint(name, " ", lost.From.Second())), *err })
 				return failed
 			}}}

@@ -20,7 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -73,7 +73,7 @@ func newSite(t *testing.T, b *broker, text string) (*feature.Site, *stagetest.Lo
 	c := stagetest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, []*drivers.Kind{{Name: "values", Values: true}}))(t)
 	log := &stagetest.Log{}
 	return &feature.Site{Config: func() *config.Config { return c }, Log: log.Logger(), Stores: &fill.Board{},
-		Lists: &sharedlist.Set{Pulse: func(string) *pulse.Pulse { return pulse.New(&b.Bucket, log.Logger()) }},
+		Lists: &sharedlist.Set{RestoreCounter: func(string) *restores.Counter { return restores.New(&b.Bucket, log.Logger()) }},
 		Queue: func(context.Context, string) (drivers.Queue, error) { return queue{b: b}, nil },
 		Host:  &feature.Host{Broker: func(context.Context, string) (drivers.Driver, error) { return b, nil }}}, log
 }
@@ -110,7 +110,7 @@ func TestRestoreIsReportedOnce(t *testing.T) {
 		part := start(t, site)
 		pass(5 * time.Second)
 		backup := b.Snapshot()
-		stagetest.Equal(t, "the stored pulse", string(backup["pulse"]),
+		stagetest.Equal(t, "the stored restore counter", string(backup["pulse"]),
 			`{"born":"2000-01-01T00:00:00Z","beats":2,"at":"2000-01-01T00:00:05Z","before":"2000-01-01T00:00:00Z"}`)
 		pass(5 * time.Second)
 		log.Expect(t, "")
@@ -132,7 +132,7 @@ func TestRestoreIsReportedOnce(t *testing.T) {
 	})
 }
 
-func TestOnlyAnOptionalPulseRests(t *testing.T) {
+func TestOnlyAnOptionalCounterRests(t *testing.T) {
 	for _, tc := range []struct {
 		optional, worked bool
 		away             error
@@ -141,7 +141,7 @@ func TestOnlyAnOptionalPulseRests(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var b shippingtest.Bucket
 			log, requests := &stagetest.Log{}, 0
-			p := &beater{Pulse: pulse.New(&b, nil), optional: tc.optional, log: log.Logger()}
+			p := &beater{Counter: restores.New(&b, nil), optional: tc.optional, log: log.Logger()}
 			if tc.worked {
 				stagetest.OK(t, "Beat()", p.Beat(t.Context()))
 			}
@@ -179,7 +179,7 @@ func TestEvictionIsAProblemWhileItIsSet(t *testing.T) {
 	})
 }
 
-func TestRefusedPulseIsToldFromABrokerThatIsAway(t *testing.T) {
+func TestRefusedCounterIsToldFromABrokerThatIsAway(t *testing.T) {
 	for away, want := range map[error]bool{nil: true, errDown: false} {
 		synctest.Test(t, func(t *testing.T) {
 			b := &broker{err: away}

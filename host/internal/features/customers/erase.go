@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/history"
@@ -226,7 +226,7 @@ func (c *Customers) removeHandlers(ctx context.Context, customer string, by api.
 			continue
 		}
 		// The scope keeps the removal from a job that has got another customer meanwhile.
-		own := shipping.Within(ctx, whose.Scope{Token: by.Name, Plans: []string{j.Plan}, Customer: customer})
+		own := shipping.Within(ctx, ownership.Scope{Token: by.Name, Plans: []string{j.Plan}, Customer: customer})
 		removing.Go(func() error {
 			_, err := c.shipper().Remove(own, j.Job, shipping.Removal{Token: by.Name, ByCustomer: limitOf(by).Own})
 			return err

@@ -24,8 +24,8 @@ var listKind = sharedlist.Kind[list]{Name: "paused and erased customers", Key: "
 	l.Erased = sharedlist.Entries(l.Erased, own.Erased, until, mark.time)
 }}
 
-// A full list forgets its oldest erasures, but none that is younger than leastLife.
-const leastLife = 30 * 24 * time.Hour
+// A full list forgets its oldest erasures, but none that is younger than minLife.
+const minLife = 30 * 24 * time.Hour
 
 // limit is that of the token which has paused or erased a customer. Only the messages within it are meant.
 type limit struct {
@@ -106,11 +106,11 @@ func (l *list) fit(by limit) error {
 		switch {
 		case err != nil || len(text) <= room:
 			return err
-		case room < sharedlist.MaxBytes || len(l.Erased) == 0 || time.Since(l.Erased[0].time()) < leastLife:
+		case room < sharedlist.MaxBytes || len(l.Erased) == 0 || time.Since(l.Erased[0].time()) < minLife:
 			return fmt.Errorf("too many customers are paused, or were erased within 30 days; resume some, or try again later: %w",
 				drivers.ErrQuota)
 		}
-		for over := len(text) - room; over > 0 && len(l.Erased) > 0 && time.Since(l.Erased[0].time()) >= leastLife; l.Erased = l.Erased[1:] {
+		for over := len(text) - room; over > 0 && len(l.Erased) > 0 && time.Since(l.Erased[0].time()) >= minLife; l.Erased = l.Erased[1:] {
 			over -= len(text) / len(l.Erased) // about the size of one
 		}
 	}

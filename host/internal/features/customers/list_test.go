@@ -47,14 +47,14 @@ func TestFullListForgetsOnlyOldErasures(t *testing.T) {
 		t.Errorf("4,000 erasures do not fit: %v", err)
 	}
 	for _, by := range []limit{own, team} {
-		if err := filled(2*leastLife, 4000).fit(by); !errors.Is(err, drivers.ErrQuota) {
+		if err := filled(2*minLife, 4000).fit(by); !errors.Is(err, drivers.ErrQuota) {
 			t.Errorf("a token with the limit %+v fills more than half of the list: error %v, want ErrQuota", by, err)
 		}
 	}
-	if err := filled(leastLife/2, 5000).fit(limit{}); !errors.Is(err, drivers.ErrQuota) {
+	if err := filled(minLife/2, 5000).fit(limit{}); !errors.Is(err, drivers.ErrQuota) {
 		t.Errorf("a list with too many young erasures gives the error %v, want ErrQuota", err)
 	}
-	full := filled(2*leastLife, 5000)
+	full := filled(2*minLife, 5000)
 	err := full.fit(limit{})
 	text := stagetest.Must(json.Marshal(full))(t)
 	hasFirst, hasLast := strings.Contains(string(text), fmt.Sprintf("%031d", 0)), strings.Contains(string(text), "04999")

@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -19,15 +19,15 @@ import (
 const paused admit.Reason = "customer-paused"
 
 func (c *Customers) callerOf(l limit) api.Caller {
-	return api.Caller{Places: l.Places, Scope: whose.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}
+	return api.Caller{Places: l.Places, Scope: ownership.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}
 }
 
 // reachOf returns the jobs that an erasure covers, also if another customer has their names now.
 func (c *Customers) reachOf(m mark) api.Caller {
 	by := c.callerOf(m.limit)
-	by.OwnerOf = func(job string) whose.Owner {
+	by.OwnerOf = func(job string) ownership.Owner {
 		if m.follows(job) {
-			return whose.Owner{Plan: m.Plans[0]}
+			return ownership.Owner{Plan: m.Plans[0]}
 		}
 		return c.site.Owners(job)
 	}

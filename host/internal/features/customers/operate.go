@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/features/usage"
@@ -150,7 +150,7 @@ func (s *census) addWaiting(ctx context.Context, q *stage.Queue) {
 			one := s.of(name)
 			one.Waiting, one.WaitingBytes = one.Waiting+1, one.WaitingBytes+quotas.Uncounted(job, m)
 			one.PausedPartly = one.PausedPartly || !s.Paused(name, s.site.Owners(job).Plan, q.Name, job)
-		case m.Size > len(m.Payload) && whose.InPayload(q.Host.Config(), q.Config()):
+		case m.Size > len(m.Payload) && ownership.InPayload(q.Host.Config(), q.Config()):
 			unread = errors.New("some do not name their customer in the beginning of their payload")
 		}
 		return ctx.Err() == nil

@@ -163,13 +163,13 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 func TestNarrowTokensTakeTurns(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		a := s.Start("a")
-		for token, least := range map[string]time.Duration{"TEAM": 2 * time.Second, "ADMIN": time.Second} {
+		for token, minimum := range map[string]time.Duration{"TEAM": 2 * time.Second, "ADMIN": time.Second} {
 			began, statuses := time.Now(), make(chan int)
 			for _, customer := range []string{"acme", "eve"} {
 				go func() { statuses <- a.As(token).Call("DELETE /v1/customers/"+customer, nil).Status }()
 			}
 			stagetest.Equal(t, "the answers", []int{<-statuses, <-statuses}, []int{http.StatusOK, http.StatusOK})
-			stagetest.Between(t, "the time of two erasures by "+token, time.Since(began), least, least+900*time.Millisecond)
+			stagetest.Between(t, "the time of two erasures by "+token, time.Since(began), minimum, minimum+900*time.Millisecond)
 		}
 	})
 }

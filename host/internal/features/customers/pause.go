@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
@@ -123,7 +123,7 @@ func outgrown(marks []mark, tokens map[string]config.Token) (more []mark) {
 	for _, own := range byCustomer(marks) {
 		for _, m := range own {
 			t, exists := tokens[m.Token]
-			only := whose.Scope{Customer: t.Customer}.OnlyCustomer()
+			only := ownership.Scope{Customer: t.Customer}.OnlyCustomer()
 			m.limit, m.Handlers = limit{t.Queues, t.Plans, m.Own}, nil
 			covered := func(other mark) bool { return other.Token == m.Token && other.includes(m.limit) }
 			if exists && (only == "" || only == m.Customer) && !slices.ContainsFunc(own, covered) {

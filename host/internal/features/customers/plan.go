@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
@@ -77,7 +77,7 @@ func (c *Customers) planMove(ctx context.Context, customer, plan string, by api.
 		}
 		moving, m.Handlers = append(moving, j), append(m.Handlers, MovedHandler{j.Job, j.Plan, lowered})
 	}
-	m.HeldSchedules = append([]string{}, timetable.Surplus(customer, plan, func(job string) whose.Owner {
+	m.HeldSchedules = append([]string{}, timetable.Surplus(customer, plan, func(job string) ownership.Owner {
 		return shipping.InPlan(c.site.Config(), c.site.Owners(job), plan, at)
 	})...)
 	return m, moving, c.shipper().CheckRoom(customer, plan, len(moving))

@@ -73,7 +73,7 @@ func listCustomers(c *Customers, r *api.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	most, err := api.Limit(q)
+	maximum, err := api.Limit(q)
 	if err != nil {
 		return nil, api.WithStatus(http.StatusBadRequest, err)
 	}
@@ -82,8 +82,8 @@ func listCustomers(c *Customers, r *api.Request) (any, error) {
 		return nil, err
 	}
 	all, err := c.listing(r.Context(), only, q.Get("job"), r.Caller)
-	if q.Get("limit") != "" && len(all.Items) > most {
-		all.Items, all.More = all.Items[:most], len(all.Items)-most
+	if q.Get("limit") != "" && len(all.Items) > maximum {
+		all.Items, all.More = all.Items[:maximum], len(all.Items)-maximum
 	}
 	all.Silent = silentFor(r.Caller, all.Silent)
 	return all, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
 // This file declares the list, and takes an erasure through all declared stores.
@@ -18,7 +18,7 @@ var older = feature.Older{Says: "goes on with the messages of paused and erased 
 	Lacks: feature.Lacks(func(e entry) bool { return !e.Customers }),
 	InUse: func(_ context.Context, s *feature.Site) bool {
 		now := feature.Of[Customers](s.Parts).list.now.Load()
-		return len(now.Paused) > 0 || (len(now.Erased) > 0 && time.Since(now.Erased[len(now.Erased)-1].time()) < leastLife)
+		return len(now.Paused) > 0 || (len(now.Erased) > 0 && time.Since(now.Erased[len(now.Erased)-1].time()) < minLife)
 	}}
 
 var stores = []feature.Store{{
@@ -96,7 +96,7 @@ func (c *Customers) countHere(ctx context.Context, customer string, l limit) (Co
 }
 
 // eraseAgain deletes what a restore has brought back of erased customers. It spares what they have got since their erasures.
-func eraseAgain(ctx context.Context, s *feature.Site, lost pulse.Gap) error {
+func eraseAgain(ctx context.Context, s *feature.Site, lost restores.Gap) error {
 	c := feature.Of[Customers](s.Parts)
 	if err := c.list.refresh(ctx); err != nil {
 		return err

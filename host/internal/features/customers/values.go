@@ -90,7 +90,7 @@ func listValues(c *Customers, r *api.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	most, err := api.Limit(q)
+	maximum, err := api.Limit(q)
 	if err != nil {
 		return nil, api.WithStatus(http.StatusBadRequest, err)
 	}
@@ -99,9 +99,9 @@ func listValues(c *Customers, r *api.Request) (any, error) {
 		return nil, err
 	}
 	page := Keys{Items: []Key{}, Next: q.Get("after")}
-	for more := true; more; more = page.Next != "" && len(page.Items) < most {
+	for more := true; more; more = page.Next != "" && len(page.Items) < maximum {
 		var keys [][]byte
-		keys, page.Next, err = bucket.ListKeys(r.Context(), []byte(q.Get("prefix")), page.Next, most-len(page.Items))
+		keys, page.Next, err = bucket.ListKeys(r.Context(), []byte(q.Get("prefix")), page.Next, maximum-len(page.Items))
 		if err != nil && !errors.Is(err, drivers.ErrNotFound) { // a handler that has stored nothing has no bucket
 			return nil, err
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/canary"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/images"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	metered "github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -80,7 +80,7 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 			defer p.Release()
 			return p.Digest()
 		}})
-	stages := []stage.Stage{canaries, usage.Stage(&d.shipper.Usage), d.shipper.Owners.Stage()}
+	stages := []stage.Stage{canaries, runcounts.Stage(&d.shipper.Usage), d.shipper.Owners.Stage()}
 	return feature.Part{Value: d.shipper, Stages: stages, Entry: d.shipper.Peer(), Metrics: canaryMetric{d.shipper},
 		Run: d.run, Reload: d.shipper.Reconfigure, Problems: d.problems, Notes: d.notes, Close: d.close}, nil
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
@@ -35,7 +35,7 @@ var Feature = feature.Feature{Open: open, Routes: []api.Route{
 
 const (
 	// The most drafts that a host runs at once.
-	mostOfCustomer, mostInAll = 2, 8
+	maxOfCustomer, maxInAll = 2, 8
 	maxAnswers                = 1000
 	// A draft has a place while its module arrives, and while it waits for the handler's limits.
 	uploadBudget, limitsBudget = time.Minute, 2 * time.Second
@@ -155,7 +155,7 @@ func (d *Drafts) admit(by api.Caller, t *trial) error {
 	}
 	m.Queue = queues[0]
 	ms := []drivers.Message{{Job: h.Job, Headers: m.Headers, Payload: m.Payload}}
-	owner := func(string) whose.Owner { return whose.Owner{Customer: h.Customer} }
+	owner := func(string) ownership.Owner { return ownership.Owner{Customer: h.Customer} }
 	if err := cmp.Or(m.Headers.CheckProducer(), api.Caller{}.BindCustomers(c, owner, m.Queue, ms)); err != nil {
 		return err
 	}
@@ -183,16 +183,16 @@ func (d *Drafts) admit(by api.Caller, t *trial) error {
 	return nil
 }
 
-func readModule(r *api.Request, from io.Reader, most uint64) ([]byte, error) {
+func readModule(r *api.Request, from io.Reader, maximum uint64) ([]byte, error) {
 	// This fails only if the connection is closed or has no deadlines.
 	deadline := http.NewResponseController(r.Writer).SetReadDeadline
 	_ = deadline(time.Now().Add(uploadBudget))
-	module, err := io.ReadAll(io.LimitReader(from, int64(most)+1))
+	module, err := io.ReadAll(io.LimitReader(from, int64(maximum)+1))
 	switch {
 	case err != nil:
 		return nil, err
-	case uint64(len(module)) > most:
-		return nil, shipping.Refuse("a module may have %s, an eighth of the plan's compile_memory", config.FormatSize(most))
+	case uint64(len(module)) > maximum:
+		return nil, shipping.Refuse("a module may have %s, an eighth of the plan's compile_memory", config.FormatSize(maximum))
 	}
 	_ = deadline(time.Time{}) // or it would end the request
 	return module, nil
@@ -211,8 +211,8 @@ func (d *Drafts) enter(customer string) (own *place, leave func(), err error) {
 	switch {
 	case d.life.Err() != nil:
 		return nil, nil, later("the host is stopping")
-	case own.drafts >= mostOfCustomer || d.total >= mostInAll:
-		return nil, nil, later("a host runs at most %d drafts at once, and %d of one customer; try again later", mostInAll, mostOfCustomer)
+	case own.drafts >= maxOfCustomer || d.total >= maxInAll:
+		return nil, nil, later("a host runs at most %d drafts at once, and %d of one customer; try again later", maxInAll, maxOfCustomer)
 	}
 	d.running[customer] = own
 	own.drafts++

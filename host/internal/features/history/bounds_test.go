@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -18,8 +18,8 @@ func TestAnswersSayThatRunsHaveLostTheirTexts(t *testing.T) {
 	t.Parallel()
 	s := siteWithDatabase(t).migrated()
 	s.config.Plans = map[string]config.Plan{"small": {Customer: config.CustomerLimits{History: new(int64(10))}}}
-	s.owners = func(job string) whose.Owner {
-		return map[string]whose.Owner{"eves": {ID: "1", Plan: "small", Customer: "eve"}, "bobs": {ID: "2", Plan: "gone", Customer: "bob"}}[job]
+	s.owners = func(job string) ownership.Owner {
+		return map[string]ownership.Owner{"eves": {ID: "1", Plan: "small", Customer: "eve"}, "bobs": {ID: "2", Plan: "gone", Customer: "bob"}}[job]
 	}
 	at := time.Now().UTC().Truncate(time.Hour).Add(-time.Hour)
 	a := s.host("a")

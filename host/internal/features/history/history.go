@@ -120,13 +120,13 @@ func (h *History) Join(ctx context.Context, f ledger.Filter, ofHosts func() (ask
 	}
 	stored = onlyStored(all.Items, stored)
 	all.Items = peers.Newest(append(all.Items, stored...), f)
-	q, doubt := questionOf(f, all.Items)
-	if doubt {
+	q, incomplete := questionOf(f, all.Items)
+	if incomplete {
 		q.asked, q.storeErr = asked, storeErr
 		all.Missing = h.missing(ctx, q)
 	}
 	if h.store != nil && storeErr == nil {
-		all.Missing = append(all.Missing, h.textless(ctx, f, q.since, doubt, stored)...)
+		all.Missing = append(all.Missing, h.textless(ctx, f, q.since, incomplete, stored)...)
 	}
 	return all, nil
 }

@@ -58,8 +58,9 @@ type question struct {
 	storeErr error
 }
 
-// questionOf returns false if the rows cannot lack anything.
-func questionOf(f ledger.Filter, rows []ledger.Row) (q question, doubt bool) {
+// questionOf returns what to ask about the gaps in the answer to a filter. incomplete is false if the rows cannot lack anything,
+// because they are all attempts of one finished message.
+func questionOf(f ledger.Filter, rows []ledger.Row) (q question, incomplete bool) {
 	q = question{since: f.Since, before: f.Before, searches: f.Deep && f.Text != "", empty: len(rows) == 0, dated: !f.Since.IsZero(),
 		tree: f.Tree != ""}
 	if q.empty {

@@ -111,7 +111,7 @@ func TestWhenAnAnswerMayLackRuns(t *testing.T) {
 		f     ledger.Filter
 		rows  []ledger.Row
 		want  question
-		doubt bool
+		incomplete bool
 	}{
 		"no runs": {ledger.Filter{Since: second(1), Before: second(2)}, nil,
 			question{since: second(1), before: second(2), empty: true, dated: true}, true},
@@ -126,8 +126,8 @@ func TestWhenAnAnswerMayLackRuns(t *testing.T) {
 		"a tree of follow-ups":   {tree, []ledger.Row{run(1, "", &ledger.Links{Parent: &ledger.Link{}})}, question{tree: true}, true},
 		"the member of a cohort": {tree, []ledger.Row{run(1, "", &ledger.Links{Cohort: "c"})}, question{tree: true}, true},
 	} {
-		got, doubt := questionOf(c.f, c.rows)
-		stagetest.Equal(t, "the question and the doubt for "+name, []any{got, doubt}, []any{c.want, c.doubt})
+		got, incomplete := questionOf(c.f, c.rows)
+		stagetest.Equal(t, "the question and the doubt for "+name, []any{got, incomplete}, []any{c.want, c.incomplete})
 	}
 }
 

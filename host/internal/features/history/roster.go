@@ -63,14 +63,14 @@ type rosterValue struct {
 // because some brokers keep no values.
 type roster struct {
 	site    *feature.Site
-	brokers []shelf
+	brokers []hostsBucket
 	store   *pghistory.Store // or nil
 	// unasked is true if a broker may have other hosts, and cannot pass questions to them.
 	unasked bool
 }
 
-// shelf is the bucket of the hosts at a broker. Reading through existing does not create it.
-type shelf struct{ bucket, existing cas.ReadBucket }
+// hostsBucket is the bucket of the hosts at a broker. Reading through existing does not create it.
+type hostsBucket struct{ bucket, existing cas.ReadBucket }
 
 func newRoster(s *feature.Site, store *pghistory.Store) *roster {
 	r := &roster{site: s, store: store}
@@ -80,7 +80,7 @@ func newRoster(s *feature.Site, store *pghistory.Store) *roster {
 		case b.NeedsStore():
 			r.unasked = true
 		default:
-			r.brokers = append(r.brokers, shelf{s.Bucket(broker, drivers.BucketOptions{Name: membership.Bucket}),
+			r.brokers = append(r.brokers, hostsBucket{s.Bucket(broker, drivers.BucketOptions{Name: membership.Bucket}),
 				s.Bucket(broker, drivers.BucketOptions{Name: membership.Bucket, Existing: true})})
 		}
 	}

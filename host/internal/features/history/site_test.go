@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
@@ -45,7 +45,7 @@ type site struct {
 	config *config.Config
 	bucket *flakyBucket
 	server *pgtest.Server // or nil
-	owners whose.Owners
+	owners ownership.Owners
 	stores *fill.Board
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // allowedTexts is pghistory.Options.Texts. It limits the handlers of plans, also after their removal.
-func (h *History) allowedTexts(r *ledger.Row) (most int64, limited bool) {
+func (h *History) allowedTexts(r *ledger.Row) (maximum int64, limited bool) {
 	if r.Customer == "" || h.site.Owners == nil {
 		return 0, false
 	}
@@ -22,14 +22,14 @@ func (h *History) allowedTexts(r *ledger.Row) (most int64, limited bool) {
 }
 
 // textless says so if an answer may lack something because runs have lost their texts. A search may have missed such runs; since and
-// doubt are from questionOf. Any other answer lacks only the texts of its own runs. stored has the runs that only the database has.
-func (h *History) textless(ctx context.Context, f ledger.Filter, since time.Time, doubt bool, stored []ledger.Row) []string {
+// incomplete are from questionOf. Any other answer lacks only the texts of its own runs. stored has the runs that only the database has.
+func (h *History) textless(ctx context.Context, f ledger.Filter, since time.Time, incomplete bool, stored []ledger.Row) []string {
 	var customers []string
 	before := f.Before
 	switch {
 	case f.Tree != "": // a tree shows no texts
 		return nil
-	case doubt && (f.Logged || (f.Deep && f.Text != "")):
+	case incomplete && (f.Logged || (f.Deep && f.Text != "")):
 		customer := f.Customer
 		if customer == "" && f.Job != "" && h.site.Host != nil && h.site.Owners != nil {
 			if customer = h.site.Owners(f.Job).Customer; customer == "" {

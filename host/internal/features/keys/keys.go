@@ -23,7 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -110,7 +110,7 @@ func (k *Keys) journals() map[string]feature.Bucket {
 func (k *Keys) lacksJournalKey(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, readBudget)
 	defer cancel()
-	keys := parts.Keys(journalkey.All(k.site.Config()))
+	keys := journalcrypt.Keys(journalkey.All(k.site.Config()))
 	if len(keys) == 0 {
 		return false, nil
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -70,8 +70,8 @@ func (s site) deploy(key, job string) {
 	h.Stop()
 }
 
-func rowOf(key string, n int) *parts.Row {
-	return parts.Keys{secretOf(key)}.Row(fmt.Sprintf("%032x", n))
+func rowOf(key string, n int) *journalcrypt.Row {
+	return journalcrypt.Keys{secretOf(key)}.Row(fmt.Sprintf("%032x", n))
 }
 
 // journal stores the only part of the journal with a number.

@@ -17,7 +17,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
@@ -27,7 +27,7 @@ var none = []string{}
 
 // fingerprints returns what a journal notes about the secret of a handler, whose value is that of env:NAME.
 func fingerprints(key, name string) string {
-	values, _ := parts.Fingerprints(secretOf(key), map[string]string{"KEY": featuretest.Env(name)})
+	values, _ := journalcrypt.Fingerprints(secretOf(key), map[string]string{"KEY": featuretest.Env(name)})
 	return `"Secrets":"` + values + `"`
 }
 

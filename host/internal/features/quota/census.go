@@ -52,17 +52,17 @@ func (q *Quota) measure(ctx context.Context) error {
 	const expendableShare = 8
 	ctx, cancel := context.WithTimeout(ctx, syncEvery)
 	defer cancel()
-	most := int64(mostByDefault)
+	maximum := int64(maxByDefault)
 	for _, b := range q.gauges {
 		size, err := b.Size(ctx)
 		if err != nil && !errors.Is(err, drivers.ErrUnsupported) {
 			return err
 		}
 		if size.MaxBytes > 0 {
-			most = min(most, size.MaxBytes*expendableShare/brokerShare)
+			maximum = min(maximum, size.MaxBytes*expendableShare/brokerShare)
 		}
 	}
-	q.byDefault.Store(most)
+	q.byDefault.Store(maximum)
 	return nil
 }
 

@@ -23,8 +23,8 @@ const (
 	format = 1
 	// syncEvery is the longest time between two exchanges with the store, and the longest time for one.
 	syncEvery = 5 * time.Second
-	// leastPause is the least time between two exchanges.
-	leastPause = 20 * time.Millisecond
+	// minPause is the least time between two exchanges.
+	minPause = 20 * time.Millisecond
 	// maxCustomers is how many customers an entry has. The smallest ones are left out, so that it fits into a value of any broker.
 	maxCustomers = 4000
 )
@@ -146,7 +146,7 @@ func (q *Quota) run(ctx context.Context) error {
 		}
 		select {
 		case <-urgent:
-			clock.Sleep(ctx, leastPause)
+			clock.Sleep(ctx, minPause)
 		case <-tick.C:
 			q.mu.Lock()
 			clear(q.senders)

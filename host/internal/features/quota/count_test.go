@@ -146,12 +146,12 @@ func TestBytesCountDuringTheirExchange(t *testing.T) {
 
 // gauge is the bucket by which a broker tells its capacity.
 type gauge struct {
-	most int64
+	maximum int64
 	err  error
 }
 
 func (g gauge) Size(context.Context) (drivers.BucketSize, error) {
-	return drivers.BucketSize{MaxBytes: g.most}, g.err
+	return drivers.BucketSize{MaxBytes: g.maximum}, g.err
 }
 
 func TestDefaultBoundFollowsTheSmallestBroker(t *testing.T) {
@@ -162,9 +162,9 @@ func TestDefaultBoundFollowsTheSmallestBroker(t *testing.T) {
 		err  error
 		want int64
 	}{
-		{gauge{most: 8 << 20}, gauge{most: 4 << 20}, nil, 2 << 20},
-		{gauge{most: 1 << 20}, gauge{err: errDown}, errDown, 2 << 20},
-		{gauge{most: 1 << 30}, gauge{err: drivers.ErrUnsupported}, nil, 256 << 20},
+		{gauge{maximum: 8 << 20}, gauge{maximum: 4 << 20}, nil, 2 << 20},
+		{gauge{maximum: 1 << 20}, gauge{err: errDown}, errDown, 2 << 20},
+		{gauge{maximum: 1 << 30}, gauge{err: drivers.ErrUnsupported}, nil, 256 << 20},
 	} {
 		q.gauges = map[string]drivers.Sizer{"a": tc.a, "b": tc.b}
 		stagetest.Equal(t, "measure()", q.measure(t.Context()), tc.err)
@@ -175,7 +175,7 @@ func TestDefaultBoundFollowsTheSmallestBroker(t *testing.T) {
 func TestOneHostTakesACensusEveryThirtySeconds(t *testing.T) {
 	inBubble(t, func(t *testing.T, f fleet) {
 		killed, a := f.host("killed"), f.host("a")
-		a.gauges["b"] = gauge{most: 2 << 20}
+		a.gauges["b"] = gauge{maximum: 2 << 20}
 		start(t, a.serve)
 		stagetest.Equal(t, "the default bound", a.bound("plain"), 1<<20)
 		pass(time.Second)

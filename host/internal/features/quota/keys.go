@@ -29,17 +29,17 @@ func (q *Quota) admitKeys(a *stage.Attempt) error {
 	if keys == 0 || h.Plan == "" {
 		return nil
 	}
-	most := int(q.bound(h.Plan) / keySize)
+	maximum := int(q.bound(h.Plan) / keySize)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	left := q.keys[h.Customer]
-	if left == nil || left.Burst() != most {
-		left = rate.NewLimiter(rate.Limit(float64(most)/keyLife.Seconds()), most)
+	if left == nil || left.Burst() != maximum {
+		left = rate.NewLimiter(rate.Limit(float64(maximum)/keyLife.Seconds()), maximum)
 		q.keys[h.Customer] = left
 	}
 	if left.AllowN(time.Now(), keys) {
 		return nil
 	}
 	return fmt.Errorf("the customer %s has used its %d idempotency keys of a day; send without keys, or raise waiting under "+
-		"[plans.%s.customer]", h.Customer, most, h.Plan)
+		"[plans.%s.customer]", h.Customer, maximum, h.Plan)
 }

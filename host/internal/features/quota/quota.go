@@ -18,7 +18,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -30,10 +30,10 @@ var ErrFull = errors.New("the customer has too many bytes waiting")
 // Feature describes the quota.
 var Feature = feature.Feature{Stores: stores, Open: open, Errors: []api.Error{{Err: ErrFull, Code: "customer_full", Status: http.StatusTooManyRequests}}}
 
-// Without the setting waiting, a customer may have one part in brokerShare of the smallest broker, and at most mostByDefault bytes.
+// Without the setting waiting, a customer may have one part in brokerShare of the smallest broker, and at most maxByDefault bytes.
 const (
 	brokerShare   = 16
-	mostByDefault = 256 << 20
+	maxByDefault = 256 << 20
 )
 
 // Quota has the counts of all queues. Its methods may be called concurrently.
@@ -69,7 +69,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 func newQuota(s *feature.Site) *Quota {
 	q := &Quota{site: s, counts: map[string]*count{}, urgent: make(chan struct{}, 1), senders: map[step]bool{},
 		gauges: map[string]drivers.Sizer{}, stopped: map[string]*stop{}, keys: map[string]*rate.Limiter{}}
-	q.byDefault.Store(mostByDefault)
+	q.byDefault.Store(maxByDefault)
 	return q
 }
 
@@ -77,8 +77,8 @@ func (q *Quota) hasPlans() bool { return len(q.counts) > 0 && len(q.site.Config(
 
 // bound returns how many bytes a customer of a plan may have waiting.
 func (q *Quota) bound(plan string) int64 {
-	if most := q.site.Config().Plans[plan].Customer.Waiting; most > 0 {
-		return most
+	if maximum := q.site.Config().Plans[plan].Customer.Waiting; maximum > 0 {
+		return maximum
 	}
 	return q.byDefault.Load()
 }
@@ -128,7 +128,7 @@ func (q *Quota) Send(ctx context.Context, queue string, ms []drivers.Message, se
 	}
 	settings := q.site.Config().Queues[queue]
 	sent := make([]drivers.Sent, len(ms))
-	owners := make([]whose.Owner, len(ms))
+	owners := make([]ownership.Owner, len(ms))
 	var admitted []drivers.Message
 	var places []int
 	for i, m := range ms {
@@ -161,7 +161,7 @@ func (q *Quota) Send(ctx context.Context, queue string, ms []drivers.Message, se
 }
 
 // reserve counts a message before it is sent, so that simultaneous sends cannot pass the bound together.
-func (q *Quota) reserve(queue string, o whose.Owner, size int64) error {
+func (q *Quota) reserve(queue string, o ownership.Owner, size int64) error {
 	if !o.Exists() {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -38,11 +38,11 @@ func newFleet(t *testing.T) fleet {
 func (f fleet) host(id string) *Quota {
 	site := &feature.Site{Config: f.Host.Config, Log: f.Log.Logger(), Host: &feature.Host{ID: id},
 		Queue: func(_ context.Context, name string) (drivers.Queue, error) { return f.Queues[name], nil }}
-	site.Owners = func(job string) whose.Owner {
+	site.Owners = func(job string) ownership.Owner {
 		if customer := map[string]string{"job": "eve", "other": "acme"}[job]; customer != "" {
-			return whose.Owner{ID: job, Plan: "basic", Customer: customer}
+			return ownership.Owner{ID: job, Plan: "basic", Customer: customer}
 		}
-		return whose.Owner{}
+		return ownership.Owner{}
 	}
 	q := newQuota(site)
 	q.counts["q"] = newCount("q", f.bucket)

@@ -9,10 +9,10 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 )
 
-// HoldUntil is kept.Store.HoldUntil for all stores.
+// HoldUntil is resultstore.Store.HoldUntil for all stores.
 func (r *Results) HoldUntil(erased <-chan struct{}) {
 	for _, s := range r.stores {
 		s.HoldUntil(erased)
@@ -20,7 +20,7 @@ func (r *Results) HoldUntil(erased <-chan struct{}) {
 }
 
 // EraseHere deletes results in this host's file, and returns their number.
-func (r *Results) EraseHere(ctx context.Context, e kept.Erasure) (int, error) {
+func (r *Results) EraseHere(ctx context.Context, e resultstore.Erasure) (int, error) {
 	e.StoreOf = r.StoreOf
 	n, err := r.file.Erase(ctx, e)
 	if err != nil {
@@ -30,7 +30,7 @@ func (r *Results) EraseHere(ctx context.Context, e kept.Erasure) (int, error) {
 }
 
 // EraseShared deletes results at the brokers, and returns their number.
-func (r *Results) EraseShared(ctx context.Context, e kept.Erasure) (total int, err error) {
+func (r *Results) EraseShared(ctx context.Context, e resultstore.Erasure) (total int, err error) {
 	e.StoreOf = r.StoreOf
 	for broker, s := range r.stores {
 		n, err := s.EraseShared(ctx, e)
@@ -67,12 +67,12 @@ func eraseShared(ctx context.Context, s *feature.Site, e *feature.Erasure) error
 }
 
 // selection has the results of some erasures, and the labels of their messages. own is true for this host's disk.
-func selection(s *feature.Site, own bool, all ...*feature.Erasure) kept.Erasure {
-	return kept.Erasure{DryRun: all[0].DryRun,
+func selection(s *feature.Site, own bool, all ...*feature.Erasure) resultstore.Erasure {
+	return resultstore.Erasure{DryRun: all[0].DryRun,
 		End: func(r *ledger.Row) bool {
 			return slices.ContainsFunc(all, func(e *feature.Erasure) bool { return e.HasRun(r, own) })
 		},
-		Label: func(l kept.Label, ended bool) bool {
+		Label: func(l resultstore.Label, ended bool) bool {
 			return slices.ContainsFunc(all, func(e *feature.Erasure) bool {
 				sameID := ended || e.Dropped[[2]string{l.Job, l.ID}] // another customer may use it too
 				return !l.Sent.After(e.At) && (hasLabel(s, e, l) || (sameID && cmp.Or(l.Customer, e.Customer) == e.Customer))
@@ -81,7 +81,7 @@ func selection(s *feature.Site, own bool, all ...*feature.Erasure) kept.Erasure 
 }
 
 // hasLabel reports whether a label's message is of the erased customer, and within the limit.
-func hasLabel(s *feature.Site, e *feature.Erasure, l kept.Label) bool {
+func hasLabel(s *feature.Site, e *feature.Erasure, l resultstore.Label) bool {
 	if q := s.Config().Queues[l.In]; l.Customer != "" {
 		return l.Customer == e.Customer && e.Limit.Covers(l.In, q.Route(l.Job))
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -58,7 +58,7 @@ func TestWhichResultsAndLabelsAnErasureMeans(t *testing.T) {
 		mark := time.Now().Truncate(time.Millisecond)
 		s.Pass(time.Minute)
 		read := time.Now().Truncate(time.Millisecond).Add(time.Millisecond)
-		selection := func(places []string, own bool) kept.Erasure {
+		selection := func(places []string, own bool) resultstore.Erasure {
 			return featuretest.Of[results.Results](a).Selection(own, &feature.Erasure{Customer: "eve", At: mark, Learnt: time.Now(),
 				Limit: api.Caller{Places: places}, Workers: map[string]bool{"late": true}, Dropped: map[[2]string]bool{{"job", "dropped"}: true}})
 		}
@@ -76,11 +76,11 @@ func TestWhichResultsAndLabelsAnErasureMeans(t *testing.T) {
 			c.row.Customer = "eve"
 			stagetest.Equal(t, "a result "+name, selection(nil, c.own).End(&c.row), c.want)
 		}
-		label := func(job, id string, sent time.Time) kept.Label {
-			return kept.Label{Ref: kept.Ref{Job: job, ID: id}, Sent: sent}
+		label := func(job, id string, sent time.Time) resultstore.Label {
+			return resultstore.Label{Ref: resultstore.Ref{Job: job, ID: id}, Sent: sent}
 		}
 		for name, c := range map[string]struct {
-			label       kept.Label
+			label       resultstore.Label
 			places      []string
 			ended, want bool
 		}{

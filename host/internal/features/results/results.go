@@ -1,4 +1,4 @@
-// Package results is the feature that keeps the results of messages for their senders. Package kept has its stores.
+// Package results is the feature that keeps the results of messages for their senders. Package resultstore has its stores.
 package results
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -23,28 +23,28 @@ var Feature = feature.Feature{Settings: settings, Stores: stores, Open: open}
 // Results has a store for each broker that keeps the values of a queue.
 type Results struct {
 	site   *feature.Site
-	file   *kept.File
-	stores map[string]*kept.Store // by broker
+	file   *resultstore.File
+	stores map[string]*resultstore.Store // by broker
 	older  map[string]*olderHosts // by broker
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	c := s.Config()
-	r := &Results{site: s, file: kept.NewFile(filepath.Join(c.Data, "results.db"), c.Results.Max, s.Host != nil),
-		stores: map[string]*kept.Store{}, older: map[string]*olderHosts{}}
+	r := &Results{site: s, file: resultstore.NewFile(filepath.Join(c.Data, "results.db"), c.Results.Max, s.Host != nil),
+		stores: map[string]*resultstore.Store{}, older: map[string]*olderHosts{}}
 	if c.Results.Keep > 0 {
 		r.file.Gauge = s.Stores.Add(fill.Store{Name: "results", Measure: r.file.Size})
 	}
 	var own entry
 	for broker := range s.Peers.Fleets {
-		options := kept.Options{Keep: c.Results.Keep, Max: c.Results.Max, File: r.file, Broker: broker, Customer: r.customerOf,
+		options := resultstore.Options{Keep: c.Results.Keep, Max: c.Results.Max, File: r.file, Broker: broker, Customer: r.customerOf,
 			Logger: s.Log.With(logkey.Broker, broker)}
 		if c.Store.Handlers { // plans need the store, but a reload can add the first one
 			options.HasPlans = func() bool { return len(s.Config().Plans) > 0 }
 			options.Owner = r.ownerOf
 		}
 		if b := c.Brokers[broker]; !b.NeedsStore() && !b.Alone() {
-			bucket := kept.BucketOptions(c.Results.Max)
+			bucket := resultstore.BucketOptions(c.Results.Max)
 			options.Bucket = s.Bucket(broker, bucket)
 			bucket.Existing = true
 			existing := s.Bucket(broker, bucket)
@@ -55,11 +55,11 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 			r.older[broker] = &olderHosts{}
 		}
 		if c.Results.Keep > 0 {
-			r.stores[broker] = kept.New(options)
-			own.Format = kept.Format
+			r.stores[broker] = resultstore.New(options)
+			own.Format = resultstore.Format
 		}
 	}
-	return feature.Part{Value: r, Stages: []stage.Stage{kept.Stage(r.StoreOf)}, Entry: own, Run: feature.RunEach(r.stores), Problems: r.problems,
+	return feature.Part{Value: r, Stages: []stage.Stage{resultstore.Stage(r.StoreOf)}, Entry: own, Run: feature.RunEach(r.stores), Problems: r.problems,
 		Letters: r.letters, Metrics: collector{r}, Close: r.close}, nil
 }
 
@@ -75,13 +75,13 @@ func (r *Results) customerOf(queue string, d *drivers.Delivery) string {
 
 func (r *Results) letters(queue string, q drivers.Queue, d drivers.DeadLetters) drivers.DeadLetters {
 	if store := r.StoreOf(queue); store != nil {
-		return &kept.Letters{DeadLetters: d, Queue: q, Name: queue, Store: store}
+		return &resultstore.Letters{DeadLetters: d, Queue: q, Name: queue, Store: store}
 	}
 	return d
 }
 
 // StoreOf returns the store that has the results of a queue, or nil.
-func (r *Results) StoreOf(queue string) *kept.Store {
+func (r *Results) StoreOf(queue string) *resultstore.Store {
 	c := r.site.Config()
 	if _, known := c.Queues[queue]; !known {
 		return nil
@@ -96,7 +96,7 @@ func (r *Results) Send(ctx context.Context, queue string, ms []drivers.Message) 
 	for i, m := range ms {
 		sent[i].ID = m.ID
 		if sent[i].Err = r.site.CheckProduced(queue, m); sent[i].Err == nil {
-			m, sent[i].Err = kept.Stamp(m)
+			m, sent[i].Err = resultstore.Stamp(m)
 		}
 		if sent[i].Err == nil {
 			valid = append(valid, m)
@@ -121,8 +121,8 @@ func (r *Results) Send(ctx context.Context, queue string, ms []drivers.Message) 
 func (r *Results) KeepCancelled(queue string, removed []*drivers.Delivery) {
 	store, c := r.StoreOf(queue), r.site.Config().Queues[queue]
 	for _, d := range removed {
-		if ref, waited := kept.RefOf(queue, d); waited && store != nil {
-			store.Keep([]kept.End{{Ref: ref, Row: ledger.Row{ID: d.ID, Key: d.Key, Queue: queue, Job: c.Route(d.Job),
+		if ref, waited := resultstore.RefOf(queue, d); waited && store != nil {
+			store.Keep([]resultstore.End{{Ref: ref, Row: ledger.Row{ID: d.ID, Key: d.Key, Queue: queue, Job: c.Route(d.Job),
 				Attempt: d.Carry.Attempt() - 1, Outcome: "cancelled", Code: -1, Finished: time.Now(), Settlement: ledger.Acked}}})
 			store.Settled(ref)
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -26,11 +26,11 @@ import (
 
 var (
 	errDown = errors.New("the store is down")
-	bucket  = kept.BucketOptions(0).Name
+	bucket  = resultstore.BucketOptions(0).Name
 )
 
-func refOf(sent drivers.Sent) kept.Ref {
-	return kept.Ref{Queue: "q", Job: "job", ID: sent.ID, Ticket: sent.Ticket}
+func refOf(sent drivers.Sent) resultstore.Ref {
+	return resultstore.Ref{Queue: "q", Job: "job", ID: sent.ID, Ticket: sent.Ticket}
 }
 
 // outcome returns the outcome that a host has for a message, or "".
@@ -150,7 +150,7 @@ func TestCommandKeepsTheEndsOfCancelledMessages(t *testing.T) {
 }
 
 // counting counts all ends, and erases none.
-var counting = kept.Erasure{End: func(r *ledger.Row) bool { return r.Settlement != "" }, DryRun: true}
+var counting = resultstore.Erasure{End: func(r *ledger.Row) bool { return r.Settlement != "" }, DryRun: true}
 
 func TestStoreThatTakesNoResults(t *testing.T) {
 	featuretest.Run(t, "", func(t *testing.T, s *featuretest.Site) {
@@ -187,8 +187,8 @@ func TestErasureAtAllBrokers(t *testing.T) {
 		sent := a.Put(featuretest.Message("erased", "acme", "0"), featuretest.Message("spared", "bolt", "0"))
 		stagetest.Must(a.Send(t.Context(), "far", []drivers.Message{featuretest.Message("far", "acme", "0")}))(t)
 		s.Pass(time.Second)
-		erasure := kept.Erasure{End: func(r *ledger.Row) bool { return r.Customer == "acme" },
-			Label: func(_ kept.Label, ended bool) bool { return ended }}
+		erasure := resultstore.Erasure{End: func(r *ledger.Row) bool { return r.Customer == "acme" },
+			Label: func(_ resultstore.Label, ended bool) bool { return ended }}
 
 		s.FailBucket(bucket, errDown)
 		if _, err := r.EraseShared(t.Context(), erasure); !errors.Is(err, errDown) ||
@@ -253,9 +253,9 @@ func TestCustomersShareTheRoomForResults(t *testing.T) {
 		a.DeployFor("basic", "eve", "greedy", hosttest.Puppet(t))
 		store, own := featuretest.Of[results.Results](a).StoreOf("q"), a.Put(featuretest.Message("m", "", "0"))[0]
 		a.Ended("m")
-		greedy := func(i int) kept.Ref { return kept.Ref{Queue: "q", Job: "greedy", ID: "m", Ticket: fmt.Sprint(i)} }
+		greedy := func(i int) resultstore.Ref { return resultstore.Ref{Queue: "q", Job: "greedy", ID: "m", Ticket: fmt.Sprint(i)} }
 		for i := range 200 {
-			store.Keep([]kept.End{{Ref: greedy(i), Row: ledger.Row{Result: make([]byte, 10<<10)}}})
+			store.Keep([]resultstore.End{{Ref: greedy(i), Row: ledger.Row{Result: make([]byte, 10<<10)}}})
 			store.Settled(greedy(i))
 			s.Pass(100 * time.Millisecond)
 		}

@@ -35,11 +35,11 @@ func (s *Schedules) detailOf(e *entry, withContent bool) Detail {
 	for t := e.parsed.Times.Next(time.Now().UTC()); len(d.Upcoming) < 3 && !t.IsZero(); t = e.parsed.Times.Next(t) {
 		d.Upcoming = append(d.Upcoming, t)
 	}
-	for _, doubt := range e.parsed.Times.Doubts() {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("%q %s", e.Cron, doubt))
+	for _, warning := range e.parsed.Times.Doubts() {
+		d.Warnings = append(d.Warnings, fmt.Sprintf("%q %s", e.Cron, warning))
 	}
-	if zone, err := sharedZone(cmp.Or(e.Timezone, "UTC")); err == nil && zoneDoubt(zone.String()) != "" {
-		d.Warnings = append(d.Warnings, zoneDoubt(zone.String()))
+	if zone, err := sharedZone(cmp.Or(e.Timezone, "UTC")); err == nil && zoneWarning(zone.String()) != "" {
+		d.Warnings = append(d.Warnings, zoneWarning(zone.String()))
 	}
 	if d.Upcoming == nil {
 		d.Upcoming, d.Warnings = []time.Time{}, append(d.Warnings, "the schedule has no further time before its end")

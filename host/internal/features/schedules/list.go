@@ -60,8 +60,8 @@ func (s *Schedules) Schedules(ctx context.Context) ([]Status, error) {
 	return page.Items, err
 }
 
-// list returns the first schedules that are wanted, or all of them if most is 0. wanted gets only their names and places.
-func (s *Schedules) list(ctx context.Context, wanted func(Status) bool, most int) (page Page, err error) {
+// list returns the first schedules that are wanted, or all of them if maximum is 0. wanted gets only their names and places.
+func (s *Schedules) list(ctx context.Context, wanted func(Status) bool, maximum int) (page Page, err error) {
 	page.Items = []Status{}
 	for _, c := range s.site.Config().Schedules {
 		if status := statusOf(c); wanted(status) {
@@ -81,12 +81,12 @@ func (s *Schedules) list(ctx context.Context, wanted func(Status) bool, most int
 		}
 	}
 	slices.SortStableFunc(page.Items, func(a, b Status) int { return strings.Compare(a.Schedule, b.Schedule) })
-	if most > 0 && len(page.Items) > most {
+	if maximum > 0 && len(page.Items) > maximum {
 		// A name can be in the configuration and in the store, and the next page begins after it.
-		if page.Items[most].Schedule == page.Items[most-1].Schedule {
-			most++
+		if page.Items[maximum].Schedule == page.Items[maximum-1].Schedule {
+			maximum++
 		}
-		page.Items, page.More = page.Items[:most], len(page.Items) > most
+		page.Items, page.More = page.Items[:maximum], len(page.Items) > maximum
 	}
 	for part := range slices.Chunk(page.Items, api.MaxPage) {
 		err = errors.Join(err, s.addStates(ctx, part))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
@@ -43,7 +43,7 @@ func TestEndIsNotedOnlyForTheSchedulesOwnMessage(t *testing.T) {
 
 func TestCustomerCannotEndAScheduleOfTheConfiguration(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		w.owners["own"], w.owners["foreign"] = whose.Owner{ID: "1"}, whose.Owner{ID: "2"}
+		w.owners["own"], w.owners["foreign"] = ownership.Owner{ID: "1"}, ownership.Owner{ID: "2"}
 		for job, want := range map[string]int{"own": 1, "operator": 1, "foreign": 0} {
 			writes := 0
 			end := ending{"q", job, "id", drivers.Header{schedule.HeaderName: {"fixed"}}}

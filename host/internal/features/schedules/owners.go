@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -102,7 +102,7 @@ func (s *Schedules) admit(ctx context.Context, r *api.Request, e *entry) error {
 		return err
 	}
 	settings, owner := c.Queues[e.Queue], s.site.Owners(s.handlerOf(e))
-	named := cmp.Or(owner.Customer, whose.Named(c, &settings, &drivers.Delivery{Headers: e.Headers, Payload: e.Payload}))
+	named := cmp.Or(owner.Customer, ownership.Named(c, &settings, &drivers.Delivery{Headers: e.Headers, Payload: e.Payload}))
 	switch {
 	case !config.ValidJob(s.handlerOf(e)):
 		return invalidf("%.100q is not a job name; %s", e.Job, config.JobNameRule)

@@ -47,12 +47,12 @@ func ownOf(r *api.Request) *Schedules {
 }
 
 // listFor returns the schedules within the caller's limit that are wanted.
-func listFor(r *api.Request, wanted func(Status) bool, most int) (Page, error) {
+func listFor(r *api.Request, wanted func(Status) bool, maximum int) (Page, error) {
 	visible := func(s Status) bool {
 		return wanted(s) && r.Caller.Covers(s.Queue, s.Job) && (!s.Stored || sees(r.Caller, s.Queue, s.Job, s.Customer))
 	}
 	if s := ownOf(r); s != nil {
-		return s.list(r.Context(), visible, most)
+		return s.list(r.Context(), visible, maximum)
 	}
 	all, err := r.Host.(Service).Schedules(r.Context())
 	return Page{Items: slices.DeleteFunc(append([]Status{}, all...), func(s Status) bool { return !visible(s) })}, err
@@ -60,18 +60,18 @@ func listFor(r *api.Request, wanted func(Status) bool, most int) (Page, error) {
 
 func list(r *api.Request) (any, error) {
 	q := r.URL.Query()
-	most, err := api.Limit(q)
+	maximum, err := api.Limit(q)
 	if err != nil {
 		return nil, api.WithStatus(http.StatusBadRequest, err)
 	}
 	if q.Get("limit") == "" {
-		most = 0
+		maximum = 0
 	}
 	job, customer, search, after := q.Get("job"), q.Get("customer"), q.Get("search"), q.Get("after")
 	return listFor(r, func(s Status) bool {
 		return (job == "" || job == s.Job) && (customer == "" || customer == s.Customer) && s.Schedule > after &&
 			(strings.Contains(s.Schedule, search) || strings.Contains(s.Job, search) || strings.Contains(s.Customer, search))
-	}, most)
+	}, maximum)
 }
 
 func show(s *Schedules, r *api.Request) (any, error) {

@@ -135,8 +135,8 @@ func (s *Schedules) step(ctx context.Context, v *view, sl *slot) (next time.Time
 		if from := latest(state.Last, missedUntil); now.Sub(c.Times.Next(from)) >= lateness && e.Claimed.After(now.Add(-lateness)) && !c.Skip {
 			state.Last, c.Missed = from, schedule.MissedAll
 		}
-		if least := s.boundsOf(e).interval; e.Shortest < least { // the plan was lowered
-			state.Last = latest(state.Last, state.Sent.Add(least-1))
+		if minimum := s.boundsOf(e).interval; e.Shortest < minimum { // the plan was lowered
+			state.Last = latest(state.Last, state.Sent.Add(minimum-1))
 		}
 		if due := c.Times.Next(state.Last); !claimed && (due.IsZero() || due.After(now)) {
 			return due, false, nil

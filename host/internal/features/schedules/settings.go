@@ -77,11 +77,11 @@ func readSchedule(n config.Node) schedule.Schedule {
 		if s.Times, err = schedule.Cron(spec, zone); err != nil {
 			n.Key("cron").Fail("%q %v", spec, err)
 		}
-		for _, doubt := range s.Times.Doubts() {
-			n.Key("cron").Warn("%q %s", spec, doubt)
+		for _, warning := range s.Times.Doubts() {
+			n.Key("cron").Warn("%q %s", spec, warning)
 		}
-		if doubt := zoneDoubt(zone.String()); doubt != "" {
-			n.Key("timezone").Warn("%s", doubt)
+		if warning := zoneWarning(zone.String()); warning != "" {
+			n.Key("timezone").Warn("%s", warning)
 		}
 	}
 	var err error

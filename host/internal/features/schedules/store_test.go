@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
@@ -186,7 +186,7 @@ func TestRemovalsAreRememberedWithinABound(t *testing.T) {
 func TestRoomForSchedules(t *testing.T) {
 	limited := api.Caller{Places: []string{"q"}}
 	inBubble(t, func(t *testing.T, w *world) {
-		w.owners["owned"] = whose.Owner{ID: "1", Plan: "p", Customer: "acme"}
+		w.owners["owned"] = ownership.Owner{ID: "1", Plan: "p", Customer: "acme"}
 		s := w.idle()
 		sized := func(name string, size int) *entry {
 			return &entry{Definition: Definition{Payload: make([]byte, size)}, parsed: schedule.Schedule{Name: name}}

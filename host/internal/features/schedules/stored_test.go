@@ -21,7 +21,7 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
@@ -39,7 +39,7 @@ type world struct {
 
 	mu      sync.Mutex
 	sent    []drivers.Message
-	owners  map[string]whose.Owner
+	owners  map[string]ownership.Owner
 	failure error  // of sends
 	full    bool   // the store takes no writes
 	onSend  func() // is called once, after the broker has a message
@@ -47,7 +47,7 @@ type world struct {
 
 func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, began: time.Now(), owners: map[string]whose.Owner{}}
+		w := &world{t: t, began: time.Now(), owners: map[string]ownership.Owner{}}
 		c, err := config.Parse("config.toml", []byte("[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n"+
 			"[schedules.fixed]\ncron = '@yearly'\nqueue = 'q'\njob = 'own'\n"), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}, settings)
 		w.check(err)
@@ -114,7 +114,7 @@ func (w *world) idle() *Schedules {
 		Known:  func(string) error { return nil },
 		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return w.bucket },
 		Queue:  func(context.Context, string) (drivers.Queue, error) { return w.queue, nil },
-		Owners: func(job string) (o whose.Owner) { w.locked(func() { o = w.owners[job] }); return o }}
+		Owners: func(job string) (o ownership.Owner) { w.locked(func() { o = w.owners[job] }); return o }}
 	return &Schedules{site: site, store: newStore(site.Log, fillable{w.bucket, w}, w.bucket)}
 }
 
@@ -423,7 +423,7 @@ func TestRepairWaitsForNoEarlierMessage(t *testing.T) {
 func TestScheduleThatIsNoLongerHeldBeginsWithItsNextTime(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.do(w.idle(), set, "s", `"every":"10s","missed":"all"`)
-		w.owners["j"] = whose.Owner{ID: "1", Plan: "p", Customer: "acme"}
+		w.owners["j"] = ownership.Owner{ID: "1", Plan: "p", Customer: "acme"}
 		s, _ := w.start()
 		w.until(45)
 		w.do(s, set, "s", `"every":"10s","missed":"all","job":"other"`)
@@ -482,13 +482,13 @@ func TestHostFarBehind(t *testing.T) {
 func TestPlansAndTokens(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.config.Customer = "header:Customer"
-		w.owners["a"], w.owners["b"] = whose.Owner{ID: "1", Plan: "p", Customer: "acme"}, whose.Owner{ID: "2", Plan: "p", Customer: "bolt"}
+		w.owners["a"], w.owners["b"] = ownership.Owner{ID: "1", Plan: "p", Customer: "acme"}, ownership.Owner{ID: "2", Plan: "p", Customer: "bolt"}
 		w.config.Plans = map[string]config.Plan{"p": {Customer: config.CustomerLimits{Schedules: new(2), ScheduleInterval: 24 * time.Hour}}}
-		w.owners["c"], w.config.Plans["q"] = whose.Owner{ID: "3", Plan: "q", Customer: "acme"}, w.config.Plans["p"]
+		w.owners["c"], w.config.Plans["q"] = ownership.Owner{ID: "3", Plan: "q", Customer: "acme"}, w.config.Plans["p"]
 		s := w.idle()
 		w.do(s, set, "elsewhere", `"job":"c","cron":"@yearly"`) // counts only in its own plan
 		tokenOf := func(customer string) api.Caller {
-			return api.Caller{Places: []string{"q/*"}, Scope: whose.Scope{Token: "t", Plans: []string{"p"}, Customer: customer}, OwnerOf: s.site.Owners}
+			return api.Caller{Places: []string{"q/*"}, Scope: ownership.Scope{Token: "t", Plans: []string{"p"}, Customer: customer}, OwnerOf: s.site.Owners}
 		}
 		for _, c := range []struct{ by, name, fields, want string }{
 			{"acme", "one", `"job":"a","cron":"30 2 * * *","timezone":"Europe/Paris"`, ""},
@@ -552,7 +552,7 @@ func TestHeldScheduleIsAProblem(t *testing.T) {
 	inWorld(t, func(w *world) {
 		s, _ := w.start()
 		w.do(s, set, "s", `"every":"10s"`)
-		w.locked(func() { w.owners["j"] = whose.Owner{ID: "1", Customer: "acme"} })
+		w.locked(func() { w.owners["j"] = ownership.Owner{ID: "1", Customer: "acme"} })
 		w.until(115)
 		if all := s.problems(nil); len(all) != 1 || !strings.Contains(all[0].Text, "another owner") {
 			t.Errorf("the problems are %+v", all)

@@ -9,19 +9,19 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 // Surplus names a customer's schedules that have come to a plan with their handlers, and find no room there. The schedules that were there
 // first keep their places, and then the oldest. A paused schedule takes no place. Nothing of this is stored, so a move needs no second step.
-func (s *Schedules) Surplus(customer, plan string, owners whose.Owners) (names []string) {
+func (s *Schedules) Surplus(customer, plan string, owners ownership.Owners) (names []string) {
 	if s.store == nil {
 		return nil
 	}
 	type member struct {
 		*entry
-		moved  whose.Move
+		moved  ownership.Move
 		joined time.Time
 	}
 	var all []member

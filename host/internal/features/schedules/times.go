@@ -104,8 +104,8 @@ func sharedZone(name string) (*time.Location, error) {
 
 var fixedZone = lazy.Regexp(`^Etc/GMT([+-])([1-9]\d?)$`)
 
-// zoneDoubt returns a warning if the name of a zone probably means something else than its author thinks, or else "".
-func zoneDoubt(name string) string {
+// zoneWarning returns a warning if the name of a zone probably means something else than its author thinks, or else "".
+func zoneWarning(name string) string {
 	if places, ok := map[string][2]any{"EST": {"America/New_York", "America/Panama"}, "MST": {"America/Denver", "America/Phoenix"}}[name]; ok {
 		return fmt.Sprintf("%q has no summer time; write %s for a zone that has it, or %s if that is meant", name, places[0], places[1])
 	}

@@ -56,7 +56,7 @@ func TestStartAndEndInTheConfiguration(t *testing.T) {
 	}
 }
 
-func TestDoubtfulZones(t *testing.T) {
+func TestWarningsAboutZones(t *testing.T) {
 	for zone, want := range map[string]string{"est": "America/New_York", "MST": "America/Denver", "Etc/GMT+0": "", "Europe/Paris": "",
 		"Etc/GMT+2": "is 2 hours behind UTC, and has no summer time; write Etc/GMT-2", "Etc/GMT-10": "10 hours ahead of UTC"} {
 		c := stagetest.Must(parseSettings(fmt.Sprintf(`s = { queue = "q", job = "j", cron = "@daily", timezone = %q }`, zone)))(t)

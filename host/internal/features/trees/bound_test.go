@@ -38,7 +38,7 @@ func TestTreesWithinTheirBoundSucceed(t *testing.T) {
 }
 
 func TestTreesEndAtTheirBound(t *testing.T) {
-	for _, tc := range []struct{ each, depth, most int }{{1, 100, 40}, {2, 9, 80}} {
+	for _, tc := range []struct{ each, depth, maximum int }{{1, 100, 40}, {2, 9, 80}} {
 		featuretest.Run(t, bounded, func(t *testing.T, s *featuretest.Site) {
 			a, payload := s.Start("a"), ""
 			for range tc.depth {
@@ -47,8 +47,8 @@ func TestTreesEndAtTheirBound(t *testing.T) {
 			a.Put(drivers.Message{ID: "m", Job: "effects", Payload: []byte(payload)})
 			s.Pass(2 * time.Minute) // a run over the bound is tried again
 			got := treeOf(a.Client, "id=m")
-			if sent := got.Total - 1; !got.Ended || sent < 39 || sent > tc.most {
-				t.Errorf("with %+v, the tree has %+v; want that it ends after 39 to %d follow-up messages", tc, got.Counts, tc.most)
+			if sent := got.Total - 1; !got.Ended || sent < 39 || sent > tc.maximum {
+				t.Errorf("with %+v, the tree has %+v; want that it ends after 39 to %d follow-up messages", tc, got.Counts, tc.maximum)
 			}
 			letters := stagetest.Must(stagetest.Must(a.Dead(t.Context(), "q"))(t).ListDead(t.Context(), "", 1))(t)
 			if len(letters) == 0 || !strings.Contains(letters[0].Reason, "more may follow") || !strings.HasPrefix(letters[0].ID, "m.") {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -147,7 +147,7 @@ func (c *cancelled) verdict(queue string, d *drivers.Delivery) verdict {
 }
 
 func (c *cancelled) covers(l limit, queue string, d *drivers.Delivery) bool {
-	caller := api.Caller{Places: l.Places, Scope: whose.Scope{Plans: l.Plans, Customer: l.Customer}}
+	caller := api.Caller{Places: l.Places, Scope: ownership.Scope{Plans: l.Plans, Customer: l.Customer}}
 	if len(l.Plans) > 0 {
 		if c.site.Host == nil { // only a host knows the owners, and decides when the message arrives
 			return false

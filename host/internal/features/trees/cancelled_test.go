@@ -13,7 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -36,8 +36,8 @@ func TestCancellationOutlastsThirtyDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newList(t), &drivers.Delivery{ID: "m", Job: "job"}
 		stagetest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{Tree: tree.Root("q", d), At: time.Now().UnixMilli()}, nil))
-		time.Sleep(2 * leastLife)
-		limited := api.Caller{Places: []string{"q"}, Scope: whose.Scope{Plans: []string{"basic"}, Customer: "acme"}}
+		time.Sleep(2 * minLife)
+		limited := api.Caller{Places: []string{"q"}, Scope: ownership.Scope{Plans: []string{"basic"}, Customer: "acme"}}
 		stagetest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{"later", 7, limitOf(limited), ""}, nil))
 		stagetest.Equal(t, "the stored entry", string(stagetest.Must(json.Marshal(list{c.lists[0].Now().Trees[1:]}))(t)),
 			`{"trees":[{"tree":"later","at":7,"places":["q"],"plans":["basic"],"customer":"acme"}]}`)
@@ -61,10 +61,10 @@ func TestOnlyAFullListDropsTrees(t *testing.T) {
 		dropped []int
 		want    error
 	}{
-		"room":                    {n: 9000, age: 2 * leastLife},
+		"room":                    {n: 9000, age: 2 * minLife},
 		"full":                    {n: fit, over: "none", want: drivers.ErrQuota},
-		"full, with ended trees":  {n: fit, age: 2 * leastLife, over: "007", dropped: []int{7, 1007, 2007, 3007, 4007, 5007, 6007, 7007}},
-		"full, with old trees":    {n: fit, age: 2 * leastLife, over: "none", dropped: []int{0}},
+		"full, with ended trees":  {n: fit, age: 2 * minLife, over: "007", dropped: []int{7, 1007, 2007, 3007, 4007, 5007, 6007, 7007}},
+		"full, with old trees":    {n: fit, age: 2 * minLife, over: "none", dropped: []int{0}},
 		"beside the operator's":   {n: 6000, next: own},
 		"half full of limits":     {n: 4000, of: other, over: "none", next: own, want: drivers.ErrQuota},
 		"a greedy token":          {n: maxOfLimit, of: own, over: "none", next: own, want: drivers.ErrQuota},

@@ -141,11 +141,11 @@ func byTree(rows []ledger.Row) [][]ledger.Row {
 }
 
 func notFound(id string, all ask.Gathered[ledger.Row]) error {
-	doubts := slices.Clone(all.Missing)
+	incomplete := slices.Clone(all.Missing)
 	if len(all.Silent) > 0 {
-		doubts = append(doubts, "no answer from "+strings.Join(all.Silent, ", "))
+		incomplete = append(incomplete, "no answer from "+strings.Join(all.Silent, ", "))
 	}
-	return fmt.Errorf("%s: %w", strings.Join(append([]string{fmt.Sprintf("no host or broker knows a message or a tree %.300q", id)}, doubts...), "; "),
+	return fmt.Errorf("%s: %w", strings.Join(append([]string{fmt.Sprintf("no host or broker knows a message or a tree %.300q", id)}, incomplete...), "; "),
 		drivers.ErrNotFound)
 }
 

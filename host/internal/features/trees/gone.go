@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
@@ -28,7 +28,7 @@ func (m *message) suspect() suspect { return suspect{m.Queue, m.ID, m.parent, m.
 // firstMessage returns what the kept results know of the message with a ticket, or nil.
 func (t *Trees) firstMessage(ctx context.Context, q Query) (*message, error) {
 	l := t.site.Lookup()
-	label, err := l.Identify(ctx, kept.Ref{Queue: q.Queue, Job: q.Job, ID: q.ID, Ticket: q.Ticket})
+	label, err := l.Identify(ctx, resultstore.Ref{Queue: q.Queue, Job: q.Job, ID: q.ID, Ticket: q.Ticket})
 	if label == nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -64,7 +64,7 @@ func TestUnrunMessagesAreSeenAsTheirSenderIs(t *testing.T) {
 	}{{"q", "", 4}, {"q", "acme", 4}, {"q", "bolt", 0}, {"q/split", "", 3}, {"q/handler-of-part", "", 1}, {"q/part", "", 0}} {
 		seen := 0
 		for _, m := range all {
-			if m.visibleTo(api.Caller{Places: []string{tc.place}, Scope: whose.Scope{Customer: tc.customer}}) {
+			if m.visibleTo(api.Caller{Places: []string{tc.place}, Scope: ownership.Scope{Customer: tc.customer}}) {
 				seen += m.count
 			}
 		}

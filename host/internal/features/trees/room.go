@@ -19,11 +19,11 @@ const (
 	// take only as much of that half as stays free for others.
 	maxOfLimit = 1000
 	// A full list looks for searchTime for its oldest trees that have ended without dead letters, and drops up to dropAtOnce. If it finds
-	// none, it drops trees that were cancelled more than leastLife ago.
+	// none, it drops trees that were cancelled more than minLife ago.
 	searchTime  = 5 * time.Second
 	dropAtOnce  = 8
 	searchAgain = 10 * time.Minute
-	leastLife   = 30 * 24 * time.Hour
+	minLife   = 30 * 24 * time.Hour
 )
 
 // add stores a cancellation at each broker, and applies it here.
@@ -95,7 +95,7 @@ func addTo(ctx context.Context, stored *sharedlist.List[list], one cancellation,
 		}
 		l.Trees = slices.DeleteFunc(l.Trees, func(c cancellation) bool { return over[c.Tree] })
 		for rivals := l.inTheWayOf(one); rivals != nil; rivals = l.inTheWayOf(one) {
-			if len(rivals) == 0 || time.Since(rivals[0].time()) <= leastLife {
+			if len(rivals) == 0 || time.Since(rivals[0].time()) <= minLife {
 				return fmt.Errorf("too many trees that have not ended, or have dead letters, were cancelled within 30 days; "+
 					"cancel the messages one by one, or pause their job: %w", drivers.ErrQuota)
 			}

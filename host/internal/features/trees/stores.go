@@ -14,7 +14,7 @@ var older = feature.Older{Says: "goes on with cancelled trees", Lacks: feature.L
 	InUse: func(_ context.Context, s *feature.Site) bool {
 		return slices.ContainsFunc(feature.Of[Trees](s.Parts).cancelled.lists, func(l *sharedlist.List[list]) bool {
 			all := l.Now().Trees
-			return len(all) > 0 && time.Since(all[len(all)-1].time()) < leastLife
+			return len(all) > 0 && time.Since(all[len(all)-1].time()) < minLife
 		})
 	}}
 

@@ -24,7 +24,7 @@ type Usage struct {
 	dir  meter.Dir
 	// stores are the brokers at which this host shares its usage with others. unshared names the brokers that may have other
 	// hosts, but cannot keep their usage.
-	stores   []meter.Shelf
+	stores   []meter.Storage
 	unshared []string
 	// Meter is nil for a command.
 	Meter *meter.Meter
@@ -76,7 +76,7 @@ const reportTime = 20 * time.Second
 
 // Report adds up the processor time of handlers on all hosts.
 func (u *Usage) Report(ctx context.Context, q meter.Query) (meter.Report, error) {
-	from := meter.Sources{Shelves: append([]meter.Shelf{u.dir}, u.stores...)}
+	from := meter.Sources{Storages: append([]meter.Storage{u.dir}, u.stores...)}
 	if u.Meter != nil {
 		from.Running = []string{u.Meter.Book.Process()}
 		if err := u.Meter.Book.Write(ctx); err != nil {

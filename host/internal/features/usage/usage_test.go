@@ -82,7 +82,7 @@ func TestHostWritesItsUsageEveryTenSeconds(t *testing.T) {
 		stagetest.Must(s.Command("command").Hosts(t.Context()))(t) // the question of another feature
 		store := meter.Store{Existing: s.Bucket(bucket)}
 		stored := func() float64 {
-			return stagetest.Must(meter.Read(t.Context(), meter.Sources{Shelves: []meter.Shelf{store}},
+			return stagetest.Must(meter.Read(t.Context(), meter.Sources{Storages: []meter.Storage{store}},
 				meter.Query{Customer: "acme"}))(t).Total.CPUMS
 		}
 		stagetest.Equal(t, "the stored milliseconds before the first round", stored(), 0)

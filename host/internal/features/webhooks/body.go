@@ -15,19 +15,19 @@ const (
 	// Until it is verified, a body stays in memory if it is small, or if it is usual and the spare memory has room. Any other waits on
 	// the disk. The server bounds the number of connections, and the bytes of all bodies.
 	smallBody, usualBody = 32 << 10, 1 << 20
-	// mostRead is how much of a body that is too large the host still reads, to learn whether it is the provider's.
-	mostRead = 2 * api.MaxBody
+	// maxRead is how much of a body that is too large the host still reads, to learn whether it is the provider's.
+	maxRead = 2 * api.MaxBody
 	// The verified bodies that were on the disk share a part of the host's memory, up to maxRoom. The spare memory is half of that.
 	roomPart, maxRoom = 16, 3 * api.MaxBody
 )
 
-// arrival is a body on its way. It keeps only its size if it is over most, or if the disk fails.
+// arrival is a body on its way. It keeps only its size if it is over maximum, or if the disk fails.
 type arrival struct {
 	proof      *proof
 	spare      *semaphore.Weighted
 	held       int64 // of spare
 	dir        string
-	most, size int64
+	maximum, size int64
 	small      []byte
 	file       *scratch.File
 	failure    error // of the disk
@@ -35,7 +35,7 @@ type arrival struct {
 
 // readFrom returns only the errors of the client.
 func (a *arrival) readFrom(body io.Reader) error {
-	_, err := io.CopyBuffer(a, io.LimitReader(body, mostRead), make([]byte, 4<<10)) // each slow connection holds such a buffer
+	_, err := io.CopyBuffer(a, io.LimitReader(body, maxRead), make([]byte, 4<<10)) // each slow connection holds such a buffer
 	return err
 }
 
@@ -43,7 +43,7 @@ func (a *arrival) readFrom(body io.Reader) error {
 func (a *arrival) Write(p []byte) (int, error) {
 	a.proof.add(p)
 	switch a.size += int64(len(p)); {
-	case a.size > a.most || a.failure != nil:
+	case a.size > a.maximum || a.failure != nil:
 	case a.size <= smallBody || a.file == nil && a.size <= usualBody && a.hold(2*int64(len(p))): // append takes up to twice as much
 		a.small = append(a.small, p...)
 	case a.file == nil:

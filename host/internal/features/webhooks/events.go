@@ -54,7 +54,7 @@ type events struct {
 	// records and counters have the buckets by broker. Each is opened when it is first used.
 	records, counters map[string]feature.Bucket
 	unwritten         chan sentEvent
-	witnesses         map[string]*witness // by queue; only write uses them
+	restoreCounters         map[string]*restoreCounter // by queue; only write uses them
 	failed            sync.Map            // of the time.Time at which a store has last failed, by its broker
 	warnings          rate.Sometimes
 }
@@ -66,7 +66,7 @@ type sentEvent struct {
 }
 
 func newEvents(site *feature.Site) *events {
-	e := &events{site: site, unwritten: make(chan sentEvent, maxUnwritten), witnesses: map[string]*witness{},
+	e := &events{site: site, unwritten: make(chan sentEvent, maxUnwritten), restoreCounters: map[string]*restoreCounter{},
 		records: map[string]feature.Bucket{}, counters: map[string]feature.Bucket{}, warnings: rate.Sometimes{Interval: time.Minute}}
 	for name, b := range site.Config().Brokers {
 		if !b.NeedsStore() {
@@ -228,8 +228,8 @@ func (e *events) writeAll(ctx context.Context, some ...sentEvent) {
 func (e *events) write(ctx context.Context, queue string, all []sentEvent) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTime)
 	defer cancel()
-	w, store := cmp.Or(e.witnesses[queue], &witness{}), e.site.Config().BucketBroker(queue)
-	e.witnesses[queue] = w
+	w, store := cmp.Or(e.restoreCounters[queue], &restoreCounter{}), e.site.Config().BucketBroker(queue)
+	e.restoreCounters[queue] = w
 	// A counter that begins after a failure does not show what the broker has lost in it.
 	if all = slices.DeleteFunc(all, func(one sentEvent) bool { return one.at.Before(w.failed) }); len(all) == 0 {
 		return nil

@@ -90,13 +90,13 @@ func (p *proof) hasSum(mac hash.Hash) bool {
 
 // parseTime reads Unix seconds or milliseconds, or RFC 3339. It returns the zero time for anything else.
 func parseTime(text string) time.Time {
-	const leastMilliseconds = 1e11 // as seconds, this is in the year 5138
+	const minMilliseconds = 1e11 // as seconds, this is in the year 5138
 	n, err := strconv.ParseInt(text, 10, 64)
 	switch {
 	case err != nil:
 		t, _ := time.Parse(time.RFC3339, text)
 		return t
-	case n >= leastMilliseconds:
+	case n >= minMilliseconds:
 		return time.UnixMilli(n)
 	}
 	return time.Unix(n, 0)

@@ -22,7 +22,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -44,7 +44,7 @@ func openPlain(t *testing.T, store feature.Bucket, send func(drivers.Message) er
 	c := stagetest.Must(parse("verify = 'github'", "key"))(t)
 	c.Data = t.TempDir()
 	site := &feature.Site{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler), Stores: feature.NewBoard(stores),
-		Owners: func(string) whose.Owner { return whose.Owner{} },
+		Owners: func(string) ownership.Owner { return ownership.Owner{} },
 		Queue:  func(context.Context, string) (drivers.Queue, error) { return plainQueue{}, nil },
 		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return store },
 		Host: &feature.Host{Leftovers: feature.Leftovers{Dead: func(context.Context, string) (drivers.DeadLetters, error) {
@@ -154,7 +154,7 @@ func TestLargeBodyWaitsOnTheDiskUntilItIsVerified(t *testing.T) {
 		}
 		all.Wait()
 
-		a := &arrival{proof: &proof{}, spare: w.spare, dir: t.TempDir(), most: 1 << 20}
+		a := &arrival{proof: &proof{}, spare: w.spare, dir: t.TempDir(), maximum: 1 << 20}
 		defer a.close()
 		stagetest.OK(t, "readFrom()", a.readFrom(strings.NewReader(body)))
 		stagetest.Equal(t, "the bytes in memory", len(a.small), 0)

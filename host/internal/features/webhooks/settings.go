@@ -173,7 +173,7 @@ func checkHooks(n config.Node, c *config.Config) {
 		case store.Kind == nil || broker.Kind == nil || len(h.IDs) == 0 || h.Remember == 0:
 		case store.NeedsStore():
 			n.Key(name).Warn("repeats of an event run again, because broker %s cannot store their ids; name one that can under [store]", store.Name)
-		case !broker.NeedsStore() && !canWitness(c, h.Queue):
+		case !broker.NeedsStore() && !mayKeepCounter(c, h.Queue):
 			n.Key(name).Warn("repeats of events that a restore of broker %s has lost would be dropped, because queue %s has create = false; "+
 				`after a restore, set remember = "none" until they have come again`, broker.Name, h.Queue)
 		}

@@ -15,7 +15,7 @@ var stores = []feature.Store{{
 	Restore: feature.Restoring{Says: "forgets the events whose messages their broker has lost"},
 	Import:  feature.Moves, NewKey: feature.Unencrypted, Older: feature.Older{Says: "lets repeats run when the broker has forgotten their keys"},
 }, {
-	Name: "counters of events", Manual: "sending/webhooks.md", Bucket: membership.Bucket, Keys: []string{witnessPrefix},
+	Name: "counters of events", Manual: "sending/webhooks.md", Bucket: membership.Bucket, Keys: []string{counterPrefix},
 	Bound: "one for each queue, host's start and day, at the queue's broker; a day longer than `remember`", Full: "nothing; only the age bounds it",
 	Erasure: feature.Erasing{Says: "nothing; it has only numbers"},
 	Restore: feature.Restoring{Says: "as in the backup, which shows the events that are lost"},

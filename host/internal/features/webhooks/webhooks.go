@@ -117,7 +117,7 @@ func (w *Webhooks) receive(r *api.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &arrival{proof: h.newProof(r.Header), spare: w.spare, dir: w.site.Config().Data, most: h.MaxSize}
+	a := &arrival{proof: h.newProof(r.Header), spare: w.spare, dir: w.site.Config().Data, maximum: h.MaxSize}
 	defer a.close()
 	if reason := a.proof.ofHeaders(); reason != nil {
 		return w.receiveUnsigned(r, h, reason)
@@ -126,9 +126,9 @@ func (w *Webhooks) receive(r *api.Request) (any, error) {
 		return nil, &api.BodyError{Err: err}
 	}
 	switch reason := a.proof.verdict(time.Now()); {
-	case a.size > a.most && reason == wrongSignature:
+	case a.size > a.maximum && reason == wrongSignature:
 		return nil, w.refuse(h, largeAndWrong, nil)
-	case a.size > a.most:
+	case a.size > a.maximum:
 		return nil, w.refuse(h, tooLarge, nil)
 	case reason != nil:
 		return nil, w.refuse(h, reason, nil)

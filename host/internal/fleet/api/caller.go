@@ -7,7 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/jobname"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 )
 
 // Role is a set of rights.
@@ -54,7 +54,7 @@ func RolesOf(t config.Token) (roles Role) {
 }
 
 // ErrForbidden means that the token is valid, but lacks a right.
-var ErrForbidden = whose.ErrForbidden
+var ErrForbidden = ownership.ErrForbidden
 
 // Caller is the client of a request. The zero value is a stranger, who may only use public routes.
 type Caller struct {
@@ -62,8 +62,8 @@ type Caller struct {
 	Roles  Role
 	Places []string // QUEUE, QUEUE/JOB or QUEUE/PREFIX*; empty if there is no limit
 	// Scope is zero if there is no limit. If it has plans, then only their handlers count within the places, and OwnerOf finds them.
-	Scope   whose.Scope
-	OwnerOf func(job string) whose.Owner
+	Scope   ownership.Scope
+	OwnerOf func(job string) ownership.Owner
 }
 
 // Has reports whether the caller has at least one of the roles.

@@ -30,7 +30,7 @@ type Request struct {
 	Writer http.ResponseWriter
 	// Upload makes room and time for a module to arrive, and returns the body, which must not be kept in memory. The caller must
 	// call arrived, and may do so more than once.
-	Upload func(most int64) (body io.Reader, arrived func(), err error)
+	Upload func(maximum int64) (body io.Reader, arrived func(), err error)
 	// Audit takes keys and values for the log line of a change whose path does not say what was changed.
 	Audit []any
 }

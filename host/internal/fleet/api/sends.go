@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
@@ -32,7 +32,7 @@ func (c Caller) AllowSends(queue string, ms []drivers.Message) error {
 
 // BindCustomers gives each message for a handler of a plan the customer of that handler. So a sender cannot take the turns of
 // another customer in a fair queue, or have its dead letters counted there.
-func (c Caller) BindCustomers(settings *config.Config, owners whose.Owners, queue string, ms []drivers.Message) error {
+func (c Caller) BindCustomers(settings *config.Config, owners ownership.Owners, queue string, ms []drivers.Message) error {
 	q := settings.Queues[queue]
 	for i := range ms {
 		m := &ms[i]

@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/durable"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
@@ -25,7 +25,7 @@ type Journals struct {
 	brokers *Brokers
 	log     *slog.Logger
 	secret  func() ([]byte, error)
-	old     parts.Keys
+	old     journalcrypt.Keys
 	gauges  map[string]*fill.Gauge // by broker
 
 	mu sync.Mutex
@@ -85,7 +85,7 @@ func (j *Journals) At(broker string) (*journal.Store, error) {
 	defer j.mu.Unlock()
 	if j.m[broker] == nil {
 		b := j.brokers.Bucket(broker, drivers.BucketOptions{Name: journal.BucketName})
-		j.m[broker] = journal.New(&parts.Bucket{ReadBucket: b, Old: j.old, Refused: j.gauges[broker].Refused}, secret, j.log.With(logkey.Broker, broker))
+		j.m[broker] = journal.New(&journalcrypt.Bucket{ReadBucket: b, Old: j.old, Refused: j.gauges[broker].Refused}, secret, j.log.With(logkey.Broker, broker))
 	}
 	return j.m[broker], nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
@@ -27,7 +27,7 @@ type Site struct {
 	Logger  *slog.Logger
 	Ledger  *ledger.Ledger
 	Peers   ask.Peers
-	Owners  whose.Owners
+	Owners  ownership.Owners
 	Turns   Turns // bounds the readers, because operators can start any number of them
 	// These functions return a queue's dead letters, its counts, and the journals of its messages.
 	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
@@ -37,10 +37,10 @@ type Site struct {
 
 // Our drivers bound a page by bytes, but those of others may not. So the first request for dead letters asks for one. Later requests
 // ask for deadChunk letters, or for as many as have about largeDead bytes. As long as a request returns less than smallDead bytes,
-// the next one asks for twice as many, up to mostDead.
+// the next one asks for twice as many, up to maxDead.
 const (
 	deadChunk = 8
-	mostDead  = 256
+	maxDead  = 256
 	smallDead = 64 << 10 // less than the least drivers.QueueOptions.FetchBytes of a host
 	largeDead = 8 << 20
 )
@@ -82,7 +82,7 @@ func (t Turns) read(ctx context.Context, d drivers.DeadLetters, after string, f 
 		case n == wholeSample:
 			return size >= smallDead, nil
 		case size < smallDead:
-			n = min(max(deadChunk, 2*len(letters)), mostDead)
+			n = min(max(deadChunk, 2*len(letters)), maxDead)
 		default:
 			n = min(max(1, len(letters)*largeDead/size), deadChunk)
 		}

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// A host has one turn for each memoryPerTurn of its memory, and at least leastTurns.
+	// A host has one turn for each memoryPerTurn of its memory, and at least minTurns.
 	memoryPerTurn = 256 << 20
-	leastTurns    = 2
+	minTurns    = 2
 	// turnPatience is when a turn ends at the latest, so that a slow client or a broker that hangs does not stop all other readers.
 	turnPatience = 2 * time.Second
 )
@@ -22,7 +22,7 @@ type Turns struct{ taken chans.Lock }
 
 // NewTurns returns the turns for a host with so much memory.
 func NewTurns(memory uint64) Turns {
-	return Turns{make(chans.Lock, max(leastTurns, sysmem.Part(memory, memoryPerTurn)))}
+	return Turns{make(chans.Lock, max(minTurns, sysmem.Part(memory, memoryPerTurn)))}
 }
 
 // Take waits for a turn. The caller must call done when it holds the letters no longer.

@@ -49,9 +49,9 @@ func TestTurns(t *testing.T) {
 			})
 		}
 		readers.Wait()
-		equal(t, "the time for ten readers", time.Since(began), 10*call/leastTurns)
+		equal(t, "the time for ten readers", time.Since(began), 10*call/minTurns)
 	})
-	for name, want := range map[string]int{"small": batchWorkers, "large": leastTurns} {
+	for name, want := range map[string]int{"small": batchWorkers, "large": minTurns} {
 		scenario(t, "a batch of "+name+" letters", func(t *testing.T, f *fixture) {
 			f.at.Turns = NewTurns(256 << 20)
 			f.add(10, "boom", "ann")

@@ -8,7 +8,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/durable"
@@ -40,7 +40,7 @@ type Site struct {
 	// Lookup returns what finds runs and messages on all hosts. It must not be called by Feature.Open.
 	Lookup func() peers.Lookup
 	// Owners finds the customers of jobs and messages. It must not be called by Feature.Open.
-	Owners whose.Owners
+	Owners ownership.Owners
 	// Declared has all stores: those of the host, and then those of the features.
 	Declared []Store
 	// Stores shows how full the stores are. It is nil for a command.

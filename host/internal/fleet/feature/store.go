@@ -14,7 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -61,7 +61,7 @@ type Erasing struct {
 type Restoring struct {
 	Says string
 	// Repair is called on each running host that has noticed that, until it succeeds.
-	Repair func(ctx context.Context, s *Site, lost pulse.Gap) error
+	Repair func(ctx context.Context, s *Site, lost restores.Gap) error
 }
 
 // Importing is what `cluster import` does to a store. By default, a bucket's values move unless the cluster has their keys.

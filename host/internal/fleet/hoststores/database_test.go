@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
 // The stores in PostgreSQL need the real clock, so they get the events in a row. TestOlderHost needs no marker for them.
@@ -36,10 +36,10 @@ func TestEventsForTheStoresInADatabase(t *testing.T) {
 
 	w.h = w.Start("a")
 	beat := func() string {
-		value, _ := w.Bucket(membership.Bucket).Get(t.Context(), []byte(pulse.Key)) // there is none at first
+		value, _ := w.Bucket(membership.Bucket).Get(t.Context(), []byte(restores.Key)) // there is none at first
 		return string(value)
 	}
-	w.Until("the first pulse", func() bool { return beat() != "" })
+	w.Until("the first restore counter", func() bool { return beat() != "" })
 	restore, before := w.Backup(), beat()
 	w.h.Put(message("ran-of-eve", "job", "0", 0))
 	w.Until("the history has the run", func() bool { return rows["history"].has(w, feature.Store{}) && beat() != before })

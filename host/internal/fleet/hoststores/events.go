@@ -11,17 +11,17 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
 // This file has what a restore, an import and a new key do to the host's own stores.
 
 // readLists makes the shared lists write back what they have lost.
-func readLists(ctx context.Context, s *feature.Site, _ pulse.Gap) error { return s.Lists.Refresh(ctx) }
+func readLists(ctx context.Context, s *feature.Site, _ restores.Gap) error { return s.Lists.Refresh(ctx) }
 
 func boardIn(b cas.ReadBucket) sharedlist.Place { return peers.NewPlace(membership.Options{Bucket: b}) }
 
@@ -45,7 +45,7 @@ func joinPauses(ctx context.Context, m feature.Move) error {
 }
 
 func rekeyJournals(ctx context.Context, s *feature.Site, broker string, done *feature.Rekeyed) error {
-	rewritten, unreadable, err := parts.Keys(journalkey.All(s.Config())).Rekey(ctx, s.Existing(broker, journal.BucketName), durableSecrets(s))
+	rewritten, unreadable, err := journalcrypt.Keys(journalkey.All(s.Config())).Rekey(ctx, s.Existing(broker, journal.BucketName), durableSecrets(s))
 	done.JournalParts += rewritten
 	done.Unreadable += unreadable
 	return err

@@ -23,7 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
@@ -96,7 +96,7 @@ func TestRepairThatFailsIsAProblemUntilItWorks(t *testing.T) {
 		w.Pass(10 * time.Second)
 		backup := w.Backup()
 		w.h.Call(eraseEve, nil).OK()
-		w.FailBucket(kept.BucketName, errors.New("the bucket is away"))
+		w.FailBucket(resultstore.BucketName, errors.New("the bucket is away"))
 		backup()
 		w.Pass(time.Minute)
 		texts := func() (all string) {
@@ -109,7 +109,7 @@ func TestRepairThatFailsIsAProblemUntilItWorks(t *testing.T) {
 		w.Fail(nil)
 		w.Pass(time.Minute)
 		stagetest.Equal(t, "whether the problem or the result stays", []bool{strings.Contains(texts(), "cannot repair"),
-			inBucket("ran-of-eve")(w, feature.Store{Bucket: kept.BucketName})}, []bool{false, false})
+			inBucket("ran-of-eve")(w, feature.Store{Bucket: resultstore.BucketName})}, []bool{false, false})
 	})
 }
 
@@ -122,7 +122,7 @@ func TestImport(t *testing.T) {
 		stagetest.OK(t, "pausing", errors.Join(file.Set(worker.Pause{Queue: "q", Job: "in-the-file", Since: time.Now()}),
 			file.Set(worker.Pause{Queue: "q", Job: "only-here", Since: time.Now(), Here: true})))
 
-		// The cluster has its own lists, its own shards of cohorts, and its own bell of deploys.
+		// The cluster has its own lists, its own shards of cohorts, and its own change counters of deploys.
 		to := &world{Site: featuretest.New(t, settings), values: w.values, tree: w.tree}
 		to.h = to.Start("a")
 		to.h.DeployFor("basic", "acme", "other", hosttest.Noop(t))

@@ -7,7 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
@@ -41,7 +41,7 @@ var All = []feature.Store{{
 	Erasure: feature.Erasing{Says: "deleted with their journals", Shared: eachQueue(eraseDead)},
 	Restore: feature.AsInBackup, Import: feature.Importing{Says: "move"}, NewKey: feature.Unencrypted, Older: feature.KnownToAll,
 }, {
-	Name: "hosts", Manual: "operating/several-hosts.md", Bucket: membership.Bucket, Keys: []string{"host.", "question.", "answer.", pulse.Key},
+	Name: "hosts", Manual: "operating/several-hosts.md", Bucket: membership.Bucket, Keys: []string{"host.", "question.", "answer.", restores.Key},
 	Bound: "16 MiB for each answer; a minute", Full: "the host counts as silent",
 	Erasure: feature.Erasing{Says: "nothing; an answer is deleted when it is read"},
 	Restore: feature.Restoring{Says: "hosts join again, and notice the restore"},

@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/payloads"
@@ -197,7 +197,7 @@ func (w *walk) add(ctx context.Context, ms []drivers.Listed) (full bool, err err
 		m := &ms[i]
 		item := w.describe(m)
 		selected := (w.Job == "" || w.Job == item.Job || w.Job == m.Job) && !w.lookup.Erased(w.Queue, &m.Delivery)
-		if selected && item.Customer == "" && m.Size > len(m.Payload) && whose.InPayload(w.lookup.Config(), &w.config) {
+		if selected && item.Customer == "" && m.Size > len(m.Payload) && ownership.InPayload(w.lookup.Config(), &w.config) {
 			if w.wholeBytes >= maxWholeBytes {
 				return true, nil
 			}
@@ -239,7 +239,7 @@ func (w *walk) customerOfLarge(ctx context.Context, m *drivers.Listed) (string, 
 	case err != nil || len(found) == 0:
 		return "", err
 	}
-	return whose.Named(w.lookup.Config(), &w.config, found[0]), nil
+	return ownership.Named(w.lookup.Config(), &w.config, found[0]), nil
 }
 
 // learnHeld asks the other hosts which messages they hold, once for a page.

@@ -21,7 +21,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
@@ -78,7 +78,7 @@ func newSite(t *testing.T) *site {
 
 	s.Config = func() *config.Config { return s.config }
 	s.Pauses = func() (*worker.Pauses, error) { return s.pauses, nil }
-	s.Kept = func(string) *kept.Store { return nil }
+	s.Kept = func(string) *resultstore.Store { return nil }
 	s.Older = func(context.Context, string) bool { return false }
 	s.Queue = func(_ context.Context, name string) (drivers.Queue, error) {
 		if s.queues[name] == nil {
@@ -164,10 +164,10 @@ func (s *site) bury(m drivers.Message) (drivers.DeadLetters, string) {
 }
 
 // keepResults gives both queues a store of results.
-func (s *site) keepResults() *kept.Store {
+func (s *site) keepResults() *resultstore.Store {
 	const size = 2 << 20
-	file := kept.NewFile(filepath.Join(s.t.TempDir(), "results.db"), size, true)
-	store := kept.New(kept.Options{Keep: 24 * time.Hour, Max: size, File: file, Logger: quiet})
+	file := resultstore.NewFile(filepath.Join(s.t.TempDir(), "results.db"), size, true)
+	store := resultstore.New(resultstore.Options{Keep: 24 * time.Hour, Max: size, File: file, Logger: quiet})
 	var running sync.WaitGroup
 	running.Go(func() { store.Run(s.t.Context()) })
 	s.t.Cleanup(func() {
@@ -175,7 +175,7 @@ func (s *site) keepResults() *kept.Store {
 		store.Close()
 		is(s.t, "closing the results", file.Close(), nil)
 	})
-	s.Kept = func(string) *kept.Store { return store }
+	s.Kept = func(string) *resultstore.Store { return store }
 	synctest.Wait()
 	return store
 }

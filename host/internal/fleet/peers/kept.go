@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -37,7 +37,7 @@ var ErrResultLost = fmt.Errorf("its result was too large, or was dropped for new
 
 // Identify returns the label of the latest send that any of refs names, or nil if no result is kept for any of them. If
 // only a message's ticket is known, its label has no time.
-func (l Lookup) Identify(ctx context.Context, refs ...kept.Ref) (latest *kept.Label, err error) {
+func (l Lookup) Identify(ctx context.Context, refs ...resultstore.Ref) (latest *resultstore.Label, err error) {
 	for _, r := range refs {
 		queues := []string{r.Queue}
 		if r.Queue == "" {
@@ -56,14 +56,14 @@ func (l Lookup) Identify(ctx context.Context, refs ...kept.Ref) (latest *kept.La
 	return latest, nil
 }
 
-func (l Lookup) identify(ctx context.Context, r kept.Ref) (*kept.Label, error) {
+func (l Lookup) identify(ctx context.Context, r resultstore.Ref) (*resultstore.Label, error) {
 	store := l.Kept(r.Queue)
 	if store == nil {
 		return nil, nil
 	}
 	if r.Ticket != "" { // The ticket is enough to find the end, so an error in reading the label does no harm.
 		found, _ := store.Label(ctx, r)
-		return cmp.Or(found, &kept.Label{Ref: r}), nil
+		return cmp.Or(found, &resultstore.Label{Ref: r}), nil
 	}
 	found, err := store.Latest(ctx, r.Queue, r.Job, r.ID)
 	if err != nil && uuid.Validate(r.ID) == nil { // A UUID is unique, so the caller can safely look it up in the ledgers instead.
@@ -73,14 +73,14 @@ func (l Lookup) identify(ctx context.Context, r kept.Ref) (*kept.Label, error) {
 }
 
 // Ended returns how a message ended, or nil if it has not, or if its dead letter was replayed.
-func (l Lookup) Ended(ctx context.Context, m *kept.Label) (*kept.End, error) {
+func (l Lookup) Ended(ctx context.Context, m *resultstore.Label) (*resultstore.End, error) {
 	return l.endOf(ctx, m, map[death]time.Time{}, true)
 }
 
 // endOf implements Ended, and can be called repeatedly. replayed remembers when an earlier call has found that a dead
 // letter was replayed. If no end is kept, endOf asks the ledgers in two cases: a host runs that keeps no results, or
 // expired is true and the message has a unique id but no label.
-func (l Lookup) endOf(ctx context.Context, m *kept.Label, replayed map[death]time.Time, expired bool) (*kept.End, error) {
+func (l Lookup) endOf(ctx context.Context, m *resultstore.Label, replayed map[death]time.Time, expired bool) (*resultstore.End, error) {
 	store := l.Kept(m.Queue)
 	end, err := store.End(ctx, m.Ref)
 	if end == nil && err == nil && ((expired && m.Unique() && m.Sent.IsZero()) || l.Older(ctx, m.Queue)) {
@@ -109,7 +109,7 @@ func (l Lookup) endOf(ctx context.Context, m *kept.Label, replayed map[death]tim
 }
 
 // endInLedgers returns the end of a message from the ledgers, which know it only by its id, job and time.
-func (l Lookup) endInLedgers(ctx context.Context, m *kept.Label) (*kept.End, error) {
+func (l Lookup) endInLedgers(ctx context.Context, m *resultstore.Label) (*resultstore.End, error) {
 	runs, err := l.AllRuns(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID})
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return nil, err
@@ -118,23 +118,23 @@ func (l Lookup) endInLedgers(ctx context.Context, m *kept.Label) (*kept.End, err
 	if i < 0 || !runs.Items[i].Final() {
 		return nil, nil
 	}
-	return &kept.End{Ref: m.Ref, Row: runs.Items[i]}, nil
+	return &resultstore.End{Ref: m.Ref, Row: runs.Items[i]}, nil
 }
 
 // IsRunOf reports whether a ledger row can belong to this message. A row has no ticket. So if the message's id is not
 // unique, only runs after its send count, and no run counts once the id was sent again.
-func (l Lookup) IsRunOf(m *kept.Label, r ledger.Row) bool {
+func (l Lookup) IsRunOf(m *resultstore.Label, r ledger.Row) bool {
 	return l.isAbout(m, r.Queue, r.Job, cmp.Or(r.Started, r.Finished))
 }
 
-func (l Lookup) isAbout(m *kept.Label, queue, handler string, at time.Time) bool {
+func (l Lookup) isAbout(m *resultstore.Label, queue, handler string, at time.Time) bool {
 	sinceItsSend := !m.Sent.IsZero() && !m.Superseded && !at.Before(m.Sent)
 	return queue == m.Queue && handler == l.handlerOf(m) && (m.Unique() || sinceItsSend)
 }
 
 // Unfinished returns where a message runs or waits, according to the hosts. It does not search the broker for a
 // message that no host knows.
-func (l Lookup) Unfinished(ctx context.Context, m *kept.Label) (ask.Gathered[worker.Waiting], error) {
+func (l Lookup) Unfinished(ctx context.Context, m *resultstore.Label) (ask.Gathered[worker.Waiting], error) {
 	all, err := l.allKnown(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID})
 	if err != nil && !errors.Is(err, ErrNoLedger) {
 		return all, err
@@ -149,19 +149,19 @@ func (l Lookup) Unfinished(ctx context.Context, m *kept.Label) (ask.Gathered[wor
 	return all, nil
 }
 
-func (l Lookup) handlerOf(m *kept.Label) string {
+func (l Lookup) handlerOf(m *resultstore.Label) string {
 	c := l.Config().Queues[m.Queue]
 	return c.Route(m.Job)
 }
 
 // AtBroker searches the broker for a message that has no label, such as one that was sent in a transaction.
-func (l Lookup) AtBroker(ctx context.Context, m *kept.Label) ([]worker.Waiting, error) {
+func (l Lookup) AtBroker(ctx context.Context, m *resultstore.Label) ([]worker.Waiting, error) {
 	all, err := l.find(ctx, ledger.Filter{Queue: m.Queue, ID: m.ID, Job: l.handlerOf(m)}, nil)
 	return slices.DeleteFunc(all, func(w worker.Waiting) bool { return w.Ticket != m.Ticket }), err
 }
 
 // AsSent describes a message that no host lists, using its label and its runs. runs must have the newest run first.
-func (l Lookup) AsSent(m *kept.Label, runs []ledger.Row) (worker.Waiting, error) {
+func (l Lookup) AsSent(m *resultstore.Label, runs []ledger.Row) (worker.Waiting, error) {
 	d := &drivers.Delivery{ID: m.ID, Job: m.Job, EnqueuedAt: m.Sent, Headers: drivers.Header{abi.HeaderTicket: {m.Ticket}}}
 	if m.Due.After(time.Now()) {
 		d.NotBefore = m.Due
@@ -179,8 +179,8 @@ func (l Lookup) AsSent(m *kept.Label, runs []ledger.Row) (worker.Waiting, error)
 // Await waits until a message has ended, and returns ctx's error if ctx ends first. If follow is true and the message
 // was merged, Await goes on to wait for the message that runs in its place. last is the final message for which it has
 // waited.
-func (l Lookup) Await(ctx context.Context, m *kept.Label, follow bool) (last *kept.Label, end *kept.End, err error) {
-	seen := map[kept.Ref]bool{}
+func (l Lookup) Await(ctx context.Context, m *resultstore.Label, follow bool) (last *resultstore.Label, end *resultstore.End, err error) {
+	seen := map[resultstore.Ref]bool{}
 	for {
 		seen[m.Ref] = true
 		if end, err = l.awaitOne(ctx, m); end == nil || end.Into == nil || !follow {
@@ -199,7 +199,7 @@ func (l Lookup) Await(ctx context.Context, m *kept.Label, follow bool) (last *ke
 				return m, nil, err
 			}
 			if row.Job == end.Row.Job {
-				end = &kept.End{Ref: *end.Into, Row: *row}
+				end = &resultstore.End{Ref: *end.Into, Row: *row}
 			}
 			return m, end, nil
 		case seen[into.Ref] || len(seen) > maxMerges:
@@ -209,7 +209,7 @@ func (l Lookup) Await(ctx context.Context, m *kept.Label, follow bool) (last *ke
 	}
 }
 
-func (l Lookup) awaitOne(ctx context.Context, m *kept.Label) (*kept.End, error) {
+func (l Lookup) awaitOne(ctx context.Context, m *resultstore.Label) (*resultstore.End, error) {
 	pause, stop := l.Kept(m.Queue).Watch(m.Ref)
 	defer stop()
 	replayed := map[death]time.Time{}
@@ -237,7 +237,7 @@ func (l Lookup) awaitOne(ctx context.Context, m *kept.Label) (*kept.End, error) 
 }
 
 // AwaitRow is like Await, but also works for a message without a kept result. It returns the message's last run.
-func (l Lookup) AwaitRow(ctx context.Context, r kept.Ref, follow bool) (*ledger.Row, error) {
+func (l Lookup) AwaitRow(ctx context.Context, r resultstore.Ref, follow bool) (*ledger.Row, error) {
 	m, err := l.Identify(ctx, r)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), err)

@@ -10,13 +10,13 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 const someUUID = "01890000-0000-7000-8000-000000000000"
 
-func ref(id, ticket string) kept.Ref { return kept.Ref{Queue: "q", Job: "job", ID: id, Ticket: ticket} }
+func ref(id, ticket string) resultstore.Ref { return resultstore.Ref{Queue: "q", Job: "job", ID: id, Ticket: ticket} }
 
 // label notes a send in the store of results. Then a second passes.
 func (s *site) label(queue, id, ticket string) {
@@ -24,7 +24,7 @@ func (s *site) label(queue, id, ticket string) {
 	time.Sleep(time.Second)
 }
 
-func (s *site) keep(ends ...kept.End) {
+func (s *site) keep(ends ...resultstore.End) {
 	s.Kept("q").Keep(ends)
 	for _, end := range ends {
 		s.Kept("q").Settled(end.Ref)
@@ -32,17 +32,17 @@ func (s *site) keep(ends ...kept.End) {
 }
 
 // endOf returns the end of a message whose ticket is its id.
-func endOf(id, settlement string) kept.End {
-	return kept.End{Ref: ref(id, id), Row: row(id, 1, settlement)}
+func endOf(id, settlement string) resultstore.End {
+	return resultstore.End{Ref: ref(id, id), Row: row(id, 1, settlement)}
 }
 
-func merged(id string, into kept.Ref) kept.End {
+func merged(id string, into resultstore.Ref) resultstore.End {
 	end := endOf(id, ledger.Acked)
 	end.Into = &into
 	return end
 }
 
-func ended(end *kept.End, err error) string {
+func ended(end *resultstore.End, err error) string {
 	if end == nil {
 		return run(nil, err)
 	}
@@ -51,7 +51,7 @@ func ended(end *kept.End, err error) string {
 
 func TestIdentify(t *testing.T) {
 	scenario(t, "finds the latest send", func(t *testing.T, s *site) {
-		finds := func(r kept.Ref, want string) {
+		finds := func(r resultstore.Ref, want string) {
 			t.Helper()
 			m, err := s.Identify(t.Context(), r)
 			is(t, "Identify()", err, nil)
@@ -65,9 +65,9 @@ func TestIdentify(t *testing.T) {
 		s.keepResults()
 		s.label("q", "a", "t1")
 		s.label("r", "a", "t2")
-		finds(kept.Ref{ID: "a"}, "r/t2, sent: true")
+		finds(resultstore.Ref{ID: "a"}, "r/t2, sent: true")
 		s.label("q", "a", "t3")
-		finds(kept.Ref{ID: "a"}, "q/t3, sent: true")
+		finds(resultstore.Ref{ID: "a"}, "q/t3, sent: true")
 		finds(ref("a", "t3"), "q/t3, sent: true")
 		finds(ref("b", "t4"), "q/t4, sent: false")
 		finds(ref("b", ""), "nothing")
@@ -78,23 +78,23 @@ func TestIsRunOf(t *testing.T) {
 	l := Lookup{Config: asktest.Config}
 	r := row("a", 1, ledger.Acked)
 	for name, c := range map[string]struct {
-		label kept.Label
+		label resultstore.Label
 		want  bool
 	}{
-		"a unique id":           {kept.Label{Ref: ref("a", "a")}, true},
-		"another queue":         {kept.Label{Ref: kept.Ref{Queue: "r", Job: "job", ID: "a", Ticket: "a"}}, false},
-		"another job":           {kept.Label{Ref: kept.Ref{Queue: "q", Job: "mail", ID: "a", Ticket: "a"}}, false},
-		"an unknown time":       {kept.Label{Ref: ref("a", "t")}, false},
-		"a send before the run": {kept.Label{Ref: ref("a", "t"), Sent: r.Started}, true},
-		"a send after the run":  {kept.Label{Ref: ref("a", "t"), Sent: r.Started.Add(1)}, false},
-		"a superseded send":     {kept.Label{Ref: ref("a", "t"), Sent: r.Started, Superseded: true}, false},
+		"a unique id":           {resultstore.Label{Ref: ref("a", "a")}, true},
+		"another queue":         {resultstore.Label{Ref: resultstore.Ref{Queue: "r", Job: "job", ID: "a", Ticket: "a"}}, false},
+		"another job":           {resultstore.Label{Ref: resultstore.Ref{Queue: "q", Job: "mail", ID: "a", Ticket: "a"}}, false},
+		"an unknown time":       {resultstore.Label{Ref: ref("a", "t")}, false},
+		"a send before the run": {resultstore.Label{Ref: ref("a", "t"), Sent: r.Started}, true},
+		"a send after the run":  {resultstore.Label{Ref: ref("a", "t"), Sent: r.Started.Add(1)}, false},
+		"a superseded send":     {resultstore.Label{Ref: ref("a", "t"), Sent: r.Started, Superseded: true}, false},
 	} {
 		equal(t, "IsRunOf() for "+name, l.IsRunOf(&c.label, r), c.want)
 	}
 }
 
 func TestAwaitByTicket(t *testing.T) {
-	awaits := func(s *site, r kept.Ref, follow bool, want string) {
+	awaits := func(s *site, r resultstore.Ref, follow bool, want string) {
 		s.t.Helper()
 		equal(s.t, fmt.Sprintf("AwaitRow(%+v, %t)", r, follow), run(s.AwaitRow(soon(s.t), r, follow)), want)
 	}
@@ -142,7 +142,7 @@ func TestAwaitByTicket(t *testing.T) {
 		s.send("q", message("dropped", "another"))
 		ends := func(id, want string) {
 			t.Helper()
-			equal(t, "Ended() of "+id, ended(s.Ended(t.Context(), &kept.Label{Ref: ref(id, id)})), want)
+			equal(t, "Ended() of "+id, ended(s.Ended(t.Context(), &resultstore.Label{Ref: ref(id, id)})), want)
 		}
 		ends("a", "a#1")
 		ends("dropped", "dropped#1")
@@ -155,7 +155,7 @@ func TestAwaitByTicket(t *testing.T) {
 		letters, entry := s.bury(message("a", "a"))
 		death := endOf("a", ledger.DeadLettered)
 		s.keep(death)
-		noting := &kept.Letters{DeadLetters: letters, Queue: letters.(drivers.Queue), Name: "q", Store: s.Kept("q")}
+		noting := &resultstore.Letters{DeadLetters: letters, Queue: letters.(drivers.Queue), Name: "q", Store: s.Kept("q")}
 		is(t, "ReplayDead()", noting.ReplayDead(t.Context(), entry), nil)
 		_, err := noting.Receive(t.Context(), 1)
 		is(t, "Receive()", err, nil)
@@ -168,7 +168,7 @@ func TestAwaitByTicket(t *testing.T) {
 
 func TestUnfinishedByTicket(t *testing.T) {
 	scenario(t, "according to the hosts", func(t *testing.T, s *site) {
-		m := &kept.Label{Ref: ref("a", "t"), Sent: time.Now()}
+		m := &resultstore.Label{Ref: ref("a", "t"), Sent: time.Now()}
 		for _, c := range []struct {
 			w    worker.Waiting
 			want bool
@@ -190,7 +190,7 @@ func TestUnfinishedByTicket(t *testing.T) {
 	scenario(t, "at the broker, or as it was sent", func(t *testing.T, s *site) {
 		s.send("q", message("a", "t"))
 		s.send("q", message("a", "another"))
-		m := &kept.Label{Ref: ref("a", "t"), Sent: time.Now()}
+		m := &resultstore.Label{Ref: ref("a", "t"), Sent: time.Now()}
 		equal(t, "AtBroker()", waits(s.AtBroker(t.Context(), m)), "q/a#0:turn")
 		asSent := func(rows ...ledger.Row) string {
 			w, err := s.AsSent(m, rows)

@@ -6,10 +6,10 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -22,14 +22,14 @@ type Lookup struct {
 	Peers  ask.Peers
 	Queue  func(ctx context.Context, name string) (drivers.Queue, error)
 	Pauses func() (*worker.Pauses, error)
-	Owners whose.Owners
+	Owners ownership.Owners
 	Ends   *Ends // nil if no host runs
 	// Censuses may be nil. No message then counts as gone.
 	Censuses *Censuses
 	// Unsent reports whether a message that has a label already may still be on its way to the broker. It may be nil.
 	Unsent func(ctx context.Context, queue, id string) bool
 	// Kept returns the store that has the results of a queue, or nil.
-	Kept func(queue string) *kept.Store
+	Kept func(queue string) *resultstore.Store
 	// Older reports whether a host of an older version, which keeps no results, takes messages of the queue.
 	Older func(ctx context.Context, queue string) bool
 }

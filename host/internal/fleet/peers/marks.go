@@ -24,9 +24,9 @@ const (
 	// maxMarks is how many marks there may be at one broker. One that is older than markLife gives way to a new one.
 	markLife = 30 * 24 * time.Hour
 	maxMarks = 1000
-	// Once there are maxDoubtful marks, doubtful marks (see Terms) are refused, so that room is left for the other
+	// Once there are maxUnlikely marks, unlikely marks (see Terms) are refused, so that room is left for the other
 	// marks.
-	maxDoubtful = maxMarks / 2
+	maxUnlikely = maxMarks / 2
 	// marksTick is how soon a host removes the marks of messages that ended there.
 	marksTick = time.Second
 )
@@ -55,9 +55,9 @@ func (m mark) isOld() bool { return time.Now().After(m.Until) }
 
 // Terms say how certain it is that a cancellation will hit the intended message.
 type Terms struct {
-	// Doubtful is true if probably no such message is waiting. Doubtful marks are hidden from older hosts, which would
+	// Unlikely is true if probably no such message is waiting. Unlikely marks are hidden from older hosts, which would
 	// cancel a later message with the same id.
-	Doubtful bool
+	Unlikely bool
 	// Strict is true if the mark must spare a message whose send time is unknown, unless a host had received that
 	// message before the cancellation.
 	Strict bool
@@ -79,7 +79,7 @@ func (m mark) read() (queue string, w worker.Mark) {
 // Cancel adds a mark, which cancels a message at its next delivery.
 func (s *State) Cancel(queue string, w worker.Mark, t Terms) error {
 	m := mark{Place: queue, ID: w.ID, Until: w.At.Add(markLife).UTC(), Among: t.Among}
-	if w.Narrow() || t.Doubtful {
+	if w.Narrow() || t.Unlikely {
 		values := url.Values{"job": w.Jobs}
 		if w.Ticket != "" {
 			values.Set("ticket", w.Ticket)
@@ -92,8 +92,8 @@ func (s *State) Cancel(queue string, w worker.Mark, t Terms) error {
 		m.Strict = t.Strict
 	}
 	room := maxMarks
-	if t.Doubtful {
-		room = maxDoubtful
+	if t.Unlikely {
+		room = maxUnlikely
 	}
 	s.Cancelled = slices.DeleteFunc(s.Cancelled, func(old mark) bool { return old.Place == m.Place && old.ID == m.ID })
 	if n := len(s.Cancelled); n >= room && s.Cancelled[0].isOld() {

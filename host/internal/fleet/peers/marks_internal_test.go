@@ -44,7 +44,7 @@ func TestStrictMarks(t *testing.T) {
 	for terms, want := range map[Terms]string{
 		{}:                             `[{"queue":"q","id":"7","until":"2100-01-31T00:00:00Z"}]`,
 		{Strict: true}:                 `[{"queue":"q","id":"7","until":"2100-01-31T00:00:00Z","strict":true}]`,
-		{Strict: true, Doubtful: true}: `[{"queue":"q?strict=1","id":"7","until":"2100-01-31T00:00:00Z"}]`,
+		{Strict: true, Unlikely: true}: `[{"queue":"q?strict=1","id":"7","until":"2100-01-31T00:00:00Z"}]`,
 	} {
 		var s State
 		if err := s.Cancel("q", w, terms); err != nil {
@@ -77,12 +77,12 @@ func TestClaimOutlastsAChangeOfTheState(t *testing.T) {
 	}
 }
 
-func TestDoubtfulMarksLeaveRoom(t *testing.T) {
+func TestUnlikelyMarksLeaveRoom(t *testing.T) {
 	var s State
 	add := func(i int, doubtful bool) error {
-		return s.Cancel("q", worker.Mark{Target: worker.Target{ID: strconv.Itoa(i)}, At: time.Now()}, Terms{Doubtful: doubtful})
+		return s.Cancel("q", worker.Mark{Target: worker.Target{ID: strconv.Itoa(i)}, At: time.Now()}, Terms{Unlikely: doubtful})
 	}
-	for i := range maxDoubtful {
+	for i := range maxUnlikely {
 		if err := add(i, true); err != nil {
 			t.Fatal(err)
 		}

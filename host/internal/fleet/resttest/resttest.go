@@ -198,9 +198,9 @@ func (q question) askOnce(h Host) ([]string, error) {
 }
 
 func summary(found []string) string {
-	const most = 5
-	if len(found) > most {
-		found = append(found[:most], fmt.Sprintf("and %d more", len(found)-most))
+	const maximum = 5
+	if len(found) > maximum {
+		found = append(found[:maximum], fmt.Sprintf("and %d more", len(found)-maximum))
 	}
 	return strings.Join(found, "\n\t")
 }

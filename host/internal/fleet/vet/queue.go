@@ -49,12 +49,12 @@ func Queue(c *config.Config, queue string, info drivers.Info, handlers map[strin
 	return warnings, nil
 }
 
-// Sizes warns of webhooks that take larger bodies than the broker of a queue does. most is 0 if that is not known.
-func Sizes(c *config.Config, queue string, most int) (warnings []string) {
+// Sizes warns of webhooks that take larger bodies than the broker of a queue does. maximum is 0 if that is not known.
+func Sizes(c *config.Config, queue string, maximum int) (warnings []string) {
 	for _, s := range config.Senders(c) {
-		if s.Queue == queue && most > 0 && s.MaxSize > int64(most) {
+		if s.Queue == queue && maximum > 0 && s.MaxSize > int64(maximum) {
 			warnings = append(warnings, fmt.Sprintf("[%s] takes bodies of %s, but the broker takes only %d bytes, so larger events are refused; "+
-				`use a broker that takes more, or accept that with max_size = "%dKiB"`, s.Section, config.FormatSize(uint64(s.MaxSize)), most, most>>10))
+				`use a broker that takes more, or accept that with max_size = "%dKiB"`, s.Section, config.FormatSize(uint64(s.MaxSize)), maximum, maximum>>10))
 		}
 	}
 	return warnings

@@ -130,14 +130,14 @@ func mayBeEscaped(r rune) bool {
 
 // spellings returns the beginning of a text that is not ASCII in each case, with composed and with decomposed accents.
 func spellings(text string) []string {
-	const mostCases = 4
+	const maxCases = 4
 	all := []string{""}
 	for _, r := range text {
 		cases := []rune{r}
 		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
 			cases = append(cases, other)
 		}
-		if r < utf8.RuneSelf || (all[0] != "" && len(all)*len(cases) > mostCases) {
+		if r < utf8.RuneSelf || (all[0] != "" && len(all)*len(cases) > maxCases) {
 			break
 		}
 		var longer []string

@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
@@ -28,7 +28,7 @@ type released interface {
 
 // Awaiter is a Service that keeps results for their senders.
 type Awaiter interface {
-	Await(ctx context.Context, r kept.Ref) (*ledger.Row, error)
+	Await(ctx context.Context, r resultstore.Ref) (*ledger.Row, error)
 }
 
 // Backlogger is a Service that lists the messages which wait at a queue's broker.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/vet"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
@@ -24,7 +24,7 @@ const (
 
 // ofHandlers lists jobs that are failing or in trouble, modules that cannot be used, and jobs whose messages wait for a
 // module. refused returns when the newest module of a job was refused.
-func ofHandlers(wk *worker.Worker, refused func(job string) time.Time, owners whose.Owners) (all []problems.Problem) {
+func ofHandlers(wk *worker.Worker, refused func(job string) time.Time, owners ownership.Owners) (all []problems.Problem) {
 	waiting := unhandled(wk)
 	for _, s := range wk.Plugins.Status() {
 		f, _ := wk.LastFailure(s.Job)

@@ -59,6 +59,6 @@ func (r *Room) untilBudget(ctx context.Context, m *Message, group limit.Group, u
 		processors := group.Limit.CPU.Seconds() / group.Limit.Per.Seconds()
 		perSecond = min(max(perSecond, processors/length.Seconds()), passRate/2)
 	}
-	least := min(max(until.Sub(now), time.Second), groupWait)
-	return r.groupSchedules[m.level].of(group.Name).again.next(now, least, maxRatedPutBack, perSecond)
+	minimum := min(max(until.Sub(now), time.Second), groupWait)
+	return r.groupSchedules[m.level].of(group.Name).again.next(now, minimum, maxRatedPutBack, perSecond)
 }

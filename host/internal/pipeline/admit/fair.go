@@ -313,11 +313,11 @@ func (f *fair) getSubqueue(c *customer) bool {
 	if f.hasSubqueue(c) {
 		return true
 	}
-	most := maxSubqueues
+	maximum := maxSubqueues
 	if f.seen[c.name] < manyMessages {
-		most /= 2
+		maximum /= 2
 	}
-	if f.key == "" || f.r.stopped || f.subqueues >= most || !f.creationRate.Allow() {
+	if f.key == "" || f.r.stopped || f.subqueues >= maximum || !f.creationRate.Allow() {
 		return false
 	}
 	f.subqueues++

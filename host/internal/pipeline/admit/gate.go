@@ -269,18 +269,18 @@ func (g *gate) runLength(now time.Time) time.Duration {
 // perSecond estimates how many messages the handler can start each second if enough messages are waiting.
 func (g *gate) perSecond(now time.Time) float64 {
 	l := g.limits.Load()
-	most := math.Inf(1)
+	maximum := math.Inf(1)
 	if l.tokens != nil {
-		most = float64(l.tokens.Limit())
+		maximum = float64(l.tokens.Limit())
 	}
 	if l.concurrency == 0 && l.tokens != nil {
-		return most
+		return maximum
 	}
 	length := g.runLength(now)
 	if length == 0 {
-		return min(most, passRate/4)
+		return min(maximum, passRate/4)
 	}
-	return min(most, float64(cmp.Or(int64(l.concurrency), g.running.Load()))/length.Seconds())
+	return min(maximum, float64(cmp.Or(int64(l.concurrency), g.running.Load()))/length.Seconds())
 }
 
 // hasEnough reports whether enough messages of a priority level are on standby, which means held in this host without a

@@ -24,8 +24,8 @@ const (
 	// A queue may hold up to freeFactor times the memory that is left free. So one queue gets three quarters, several queues
 	// get equal parts, and some memory stays free for a queue that has held nothing so far.
 	freeFactor = 3
-	// leastShare is what a queue of small messages may hold in any case, so that large messages elsewhere do not stop it.
-	leastShare = 256 << 10
+	// minShare is what a queue of small messages may hold in any case, so that large messages elsewhere do not stop it.
+	minShare = 256 << 10
 	// askedFor is how long the memory for a request stays reserved. A request that takes longer has probably found its queue empty.
 	// The first requests wait less, or a host with many empty queues would be slow to start.
 	askedFor      = 500 * time.Millisecond
@@ -176,7 +176,7 @@ func (s *share) fit(size, planned int64) int64 {
 	n := max(0, (freeFactor*free-own)/((freeFactor+1)*size))
 	switch {
 	case size <= smallPayload:
-		return max(n, (leastShare-own)/size)
+		return max(n, (minShare-own)/size)
 	case own <= s.size/8 && free > 0: // a message larger than the memory goes ahead, and then nothing is free for other large ones
 		return max(n, 1)
 	case own <= s.size/2 && size > s.size/8 && free > size: // one large message must not stop its queue
@@ -187,7 +187,7 @@ func (s *share) fit(size, planned int64) int64 {
 
 // reserve hides bytes from other queues, until answered is called or the time is over. The caller holds mu.
 func (s *share) reserve(bytes int64, wait time.Duration) (answered func()) {
-	if bytes <= leastShare {
+	if bytes <= minShare {
 		return func() {}
 	}
 	r := &request{by: s, bytes: bytes, until: time.Now().Add(wait)}

@@ -59,7 +59,7 @@ func TestSmallMessagesAfterAHugeOne(t *testing.T) {
 		q := newQueue(hostOf(8*mib), config.Queue{})
 		q.receive(make([]byte, 60*mib), "huge")
 		q.finishAll()
-		if got := q.fill(2 << 10); got < leastShare/(2<<10) {
+		if got := q.fill(2 << 10); got < minShare/(2<<10) {
 			t.Errorf("the queue has received only %d messages", got)
 		}
 	})
@@ -79,7 +79,7 @@ func TestQueuesShareMemory(t *testing.T) {
 			q.finishAll()
 		}
 		first.receive(make([]byte, 70*mib), "huge")
-		if large, little := second.fill(mib), small.fill(2<<10); large != 0 || little != leastShare/(2<<10) {
+		if large, little := second.fill(mib), small.fill(2<<10); large != 0 || little != minShare/(2<<10) {
 			t.Errorf("beside a huge message, %d large and %d small ones were received", large, little)
 		}
 	})

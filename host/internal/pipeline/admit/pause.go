@@ -21,7 +21,7 @@ func (r *Room) pause(_ context.Context, m *Message, now time.Time) (Place, *Wait
 		// host can run the message, or this host after a resume.
 		return nil, &Wait{Why: Paused, delay: func(context.Context) time.Duration { return Spread(0) }}
 	}
-	least := min(d, PauseCheck)
-	delay := func(ctx context.Context) time.Duration { return m.putBackDelay(ctx, least, 0) }
-	return nil, &Wait{Why: Paused, Until: now.Add(least), delay: delay}
+	minimum := min(d, PauseCheck)
+	delay := func(ctx context.Context) time.Duration { return m.putBackDelay(ctx, minimum, 0) }
+	return nil, &Wait{Why: Paused, Until: now.Add(minimum), delay: delay}
 }

@@ -112,14 +112,14 @@ func (ps *portions) giveBack(p *portion) {
 	p.taken--
 	ps.taken--
 	for len(ps.lined) > 0 {
-		least := slices.MinFunc(ps.lined, func(a, b *portion) int { return a.taken - b.taken })
-		if !ps.mayGrow(least) {
+		minimum := slices.MinFunc(ps.lined, func(a, b *portion) int { return a.taken - b.taken })
+		if !ps.mayGrow(minimum) {
 			break
 		}
-		least.taken++
+		minimum.taken++
 		ps.taken++
-		close(least.line[0])
-		ps.unline(least, 0)
+		close(minimum.line[0])
+		ps.unline(minimum, 0)
 	}
 	if p.taken == 0 {
 		delete(ps.holders, p.customer)

@@ -47,9 +47,9 @@ func (r *Room) putBackWith(m *Message, c drivers.Carry, delay time.Duration) {
 	r.o.Requeue(m, drivers.Settlement{Delivery: m.Delivery, Verdict: drivers.Requeue, Delay: delay, Carry: c}, false)
 }
 
-// putBackDelay waits until the message may be put back, and returns the delay to use. least is the minimum delay.
+// putBackDelay waits until the message may be put back, and returns the delay to use. minimum is the shortest delay.
 // It returns 0 if the queue stops. runs is how many messages of the job start each second meanwhile.
-func (m *Message) putBackDelay(ctx context.Context, least time.Duration, runs float64) time.Duration {
+func (m *Message) putBackDelay(ctx context.Context, minimum time.Duration, runs float64) time.Duration {
 	if !m.awaitPutBack(ctx, runs) {
 		return 0
 	}
@@ -57,7 +57,7 @@ func (m *Message) putBackDelay(ctx context.Context, least time.Duration, runs fl
 	if m.gate.limits.Load().tokens != nil {
 		longest = maxRatedPutBack
 	}
-	return m.gateLevel().returns.next(time.Now(), least, longest, max(returnRate, 1.25*runs))
+	return m.gateLevel().returns.next(time.Now(), minimum, longest, max(returnRate, 1.25*runs))
 }
 
 // awaitPutBack waits until the job's rate of put-backs allows one more. It returns false if the queue stops.
@@ -98,12 +98,12 @@ func (s *schedule) over(now time.Time) bool {
 }
 
 // next schedules one more message and returns its delay. The message returns after the previously scheduled messages,
-// at the rate perSecond, and no sooner than after least. If the delay would exceed longest, the schedule starts again
+// at the rate perSecond, and no sooner than after minimum. If the delay would exceed longest, the schedule starts again
 // at least.
-func (s *schedule) next(now time.Time, least, longest time.Duration, perSecond float64) time.Duration {
+func (s *schedule) next(now time.Time, minimum, longest time.Duration, perSecond float64) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	first := clock.Ticks(now.Add(least))
+	first := clock.Ticks(now.Add(minimum))
 	s.latest = max(first, s.latest+int64(float64(time.Second)/perSecond))
 	if s.latest > clock.Ticks(now.Add(longest)) {
 		s.latest = first

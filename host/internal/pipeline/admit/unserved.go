@@ -78,11 +78,11 @@ func (r *Room) waitForLoad() *Wait {
 	return &Wait{Why: NoHandler, delay: func(context.Context) time.Duration { return r.loading.nextSlow(slotWait) }}
 }
 
-func (r *Room) waitForRepair(least time.Duration) *Wait {
+func (r *Room) waitForRepair(minimum time.Duration) *Wait {
 	return &Wait{
 		Why:         NoHandler,
 		awaitResume: func(ctx context.Context) { clock.Sleep(ctx, standbyWait) },
-		delay:       func(context.Context) time.Duration { return r.unserved.nextSlow(least) },
+		delay:       func(context.Context) time.Duration { return r.unserved.nextSlow(minimum) },
 	}
 }
 
@@ -99,21 +99,21 @@ func (r *Room) Loading(ctx context.Context, m *Message) {
 	r.returnToBroker(ctx, m, r.waitForLoad())
 }
 
-// Broken puts back a message whose handler cannot be loaded. least is the minimum delay.
-func (r *Room) Broken(ctx context.Context, m *Message, least time.Duration) {
+// Broken puts back a message whose handler cannot be loaded. minimum is the shortest delay.
+func (r *Room) Broken(ctx context.Context, m *Message, minimum time.Duration) {
 	m.waits(NoHandler)
-	r.returnToBroker(ctx, m, r.waitForRepair(least))
+	r.returnToBroker(ctx, m, r.waitForRepair(minimum))
 }
 
-// Absent puts back a message for whose job no handler exists. least is the minimum delay. c is the message's
+// Absent puts back a message for whose job no handler exists. minimum is the shortest delay. c is the message's
 // new carry, which counts how often the handler was missing.
-func (r *Room) Absent(m *Message, c drivers.Carry, least time.Duration) {
+func (r *Room) Absent(m *Message, c drivers.Carry, minimum time.Duration) {
 	m.waits(NoHandler)
-	r.putBackWith(m, c, r.unserved.nextSlow(least))
+	r.putBackWith(m, c, r.unserved.nextSlow(minimum))
 }
 
 // nextSlow is like next, with a low fixed rate of returns. It is for messages that have no handler which could run
 // them.
-func (s *schedule) nextSlow(least time.Duration) time.Duration {
-	return s.next(time.Now(), least, maxPutBack, passRate/4)
+func (s *schedule) nextSlow(minimum time.Duration) time.Duration {
+	return s.next(time.Now(), minimum, maxPutBack, passRate/4)
 }

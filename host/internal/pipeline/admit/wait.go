@@ -103,15 +103,15 @@ func (r *Room) block(c contest) (unblock func()) {
 // reason. The first message always fits, whatever its size.
 func (r *Room) fits(heldCount *atomic.Int64, m *Message, inFair bool) bool {
 	n := heldCount.Load()
-	most := int64(maxHeld)
+	maximum := int64(maxHeld)
 	if inFair { // A fair queue must be able to hold one message of each customer, or some customers would never get their turn.
-		most += maxSubqueues
+		maximum += maxSubqueues
 	}
 	bytes := r.memory.heldBound()
 	if len(m.Payload) > smallPayload && m.Handler.Plan != "" {
 		bytes /= 2
 	}
-	return n == 0 || n < most && r.host.bytes.Load()+int64(len(m.Payload)) <= bytes
+	return n == 0 || n < maximum && r.host.bytes.Load()+int64(len(m.Payload)) <= bytes
 }
 
 // hold lets a message wait in this host without a slot. It returns false if the room is full, or if the message is a

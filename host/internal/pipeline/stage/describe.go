@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/store/causes"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
@@ -142,7 +142,7 @@ func (a *Attempt) Customer() string {
 	return a.customer
 }
 
-// Customer returns the customer that a message belongs to, or "". Package whose has the rule.
+// Customer returns the customer that a message belongs to, or "". Package ownership has the rule.
 func (q *Queue) Customer(d *drivers.Delivery) string {
 	if owner := q.Host.CustomerOf(q.Config().Route(d.Job)); owner != "" {
 		if customer, earlier := q.earlierCustomer(q.Config().Route(d.Job), d); earlier {
@@ -154,5 +154,5 @@ func (q *Queue) Customer(d *drivers.Delivery) string {
 }
 
 func (q *Queue) customerNamedIn(d *drivers.Delivery) string {
-	return whose.Named(q.Host.Config(), q.Config(), d)
+	return ownership.Named(q.Host.Config(), q.Config(), d)
 }

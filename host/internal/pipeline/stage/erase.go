@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
@@ -13,7 +13,7 @@ type Past struct {
 	// Erased and LastErasure are for the methods of Queue.
 	Erased      func(*Queue, *drivers.Delivery) bool
 	LastErasure func() time.Time
-	Owners      whose.Owners
+	Owners      ownership.Owners
 	// RenewKey changes the idempotency key of a new message for a queue, so that no message of before an erasure suppresses it.
 	RenewKey func(queue string, m *drivers.Message)
 }

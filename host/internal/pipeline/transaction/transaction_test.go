@@ -117,7 +117,7 @@ func TestMessageIsPutBack(t *testing.T) {
 	for name, tc := range map[string]struct {
 		delivery    drivers.Delivery
 		entry       capability.Entry
-		least, most time.Duration
+		minimum, maximum time.Duration
 	}{
 		"a provisional id":            {drivers.Delivery{Provisional: true}, capability.Entry{}, 0, 0},
 		"another run is at work":      {drivers.Delivery{}, capability.Entry{Found: capability.Busy}, time.Second, 2 * time.Second},
@@ -127,7 +127,7 @@ func TestMessageIsPutBack(t *testing.T) {
 	} {
 		a := r.seated(tc.delivery)
 		r.db.Entry = tc.entry
-		stagetest.PutsBack(t, "BeforeRun() with "+name, r.stage.BeforeRun(t.Context(), a), tc.least, tc.most)
+		stagetest.PutsBack(t, "BeforeRun() with "+name, r.stage.BeforeRun(t.Context(), a), tc.minimum, tc.maximum)
 		stagetest.Equal(t, "the run's seat with "+name, a.Input.Seat, nil)
 	}
 	a := r.seated(drivers.Delivery{})

@@ -19,8 +19,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
-// witness returns a stage that notes the name of each of its functions that is called.
-func witness(calls *stagetest.Log) stage.Stage {
+// spy returns a stage that notes the name of each of its functions that is called.
+func spy(calls *stagetest.Log) stage.Stage {
 	note := func(name string) { fmt.Fprint(calls, name, " ") }
 	asks := func(name string) func(context.Context, *stage.Attempt) *stage.Answer {
 		return func(context.Context, *stage.Attempt) *stage.Answer { note(name); return nil }
@@ -48,7 +48,7 @@ func witness(calls *stagetest.Log) stage.Stage {
 
 func TestOrderOfStages(t *testing.T) {
 	var calls stagetest.Log
-	r := start(t, setup{stages: stage.List{witness(&calls)}})
+	r := start(t, setup{stages: stage.List{spy(&calls)}})
 	const untilRun = "Arrive BeforeAdmission EarlyRule Rule BeforeRun Run AfterRun "
 	for _, tc := range []struct {
 		delivery drivers.Delivery
@@ -202,7 +202,7 @@ func TestMergeNeedsTheLease(t *testing.T) {
 
 func TestADiscardedRunDoesNotCount(t *testing.T) {
 	var calls stagetest.Log
-	s := witness(&calls)
+	s := spy(&calls)
 	s.Discard = func(a *stage.Attempt) { fmt.Fprint(&calls, "Discard:", a.End().Word(), " ") }
 	s.Work = func(ctx context.Context, a *stage.Attempt, steps stage.Steps) *stage.Answer {
 		if answer := steps.Run(ctx, a.Plugin); answer != nil {
@@ -274,7 +274,7 @@ func TestASparedMessageOutlivesARefusedDelay(t *testing.T) {
 
 func TestMessagesPassOnlyTheirStages(t *testing.T) {
 	var calls stagetest.Log
-	s := witness(&calls)
+	s := spy(&calls)
 	s.Headers = []string{"Wanted"}
 	s.Uses = func(a *stage.Attempt) bool { return a.Handler.Concurrency == 3 }
 	const fromAdmission = "BeforeAdmission EarlyRule Rule BeforeRun Run AfterRun Persist:success BeforeSettle Settled:true. "

@@ -107,11 +107,11 @@ func (s Send) Waits() bool { return s.Timing == AtEnd || s.Timing == AtFlush }
 
 // Milliseconds converts a guest's time. One that a Duration cannot hold becomes the longest or the shortest.
 func Milliseconds(ms int64) time.Duration {
-	const most = math.MaxInt64 / int64(time.Millisecond)
-	if ms > most {
+	const maximum = math.MaxInt64 / int64(time.Millisecond)
+	if ms > maximum {
 		return math.MaxInt64
 	}
-	return time.Duration(max(ms, -most)) * time.Millisecond
+	return time.Duration(max(ms, -maximum)) * time.Millisecond
 }
 
 // HeaderLines returns all headers as `Name: value` lines, ordered by name.

@@ -45,10 +45,10 @@ func (c *Client) responseBody(res *http.Response, r *Request) (body []byte, rest
 	if bodiless(res) {
 		return []byte{}, nil, nil
 	}
-	whole, most := c.o.MaxResponse, int64(c.o.MaxResponse)
+	whole, maximum := c.o.MaxResponse, int64(c.o.MaxResponse)
 	if r.Stream {
-		most = c.o.MaxDownload
-		whole = int(min(int64(min(whole, max(r.Ahead, smallBody))), most))
+		maximum = c.o.MaxDownload
+		whole = int(min(int64(min(whole, max(r.Ahead, smallBody))), maximum))
 	}
 	streamsAtOnce := r.Stream && (r.Ahead < 0 || (r.Ahead == 0 && res.ContentLength < 0))
 	if res.ContentLength <= int64(whole) && !streamsAtOnce {
@@ -56,12 +56,12 @@ func (c *Client) responseBody(res *http.Response, r *Request) (body []byte, rest
 			return body, nil, err
 		}
 	}
-	over := fmt.Errorf("%w: the response of %s is over %d bytes (%s)", ErrTooLarge, res.Request.URL.Host, most,
-		keyOf(most, c.o.MaxResponse, "http.response"))
-	if max(res.ContentLength, int64(len(body))) > most {
+	over := fmt.Errorf("%w: the response of %s is over %d bytes (%s)", ErrTooLarge, res.Request.URL.Host, maximum,
+		keyOf(maximum, c.o.MaxResponse, "http.response"))
+	if max(res.ContentLength, int64(len(body))) > maximum {
 		return nil, nil, over
 	}
-	return body, &bounded{res.Body, most - int64(len(body)), over}, nil
+	return body, &bounded{res.Body, maximum - int64(len(body)), over}, nil
 }
 
 func bodiless(res *http.Response) bool {
@@ -71,8 +71,8 @@ func bodiless(res *http.Response) bool {
 // earnest is how much a server must have sent before it gets the memory for its stated length.
 const earnest = 512 << 10
 
-// read reads until the body ends or is longer than most.
-func read(res *http.Response, r *Request, most int) ([]byte, error) {
+// read reads until the body ends or is longer than maximum.
+func read(res *http.Response, r *Request, maximum int) ([]byte, error) {
 	body := make([]byte, 0, min(max(res.ContentLength, 0), smallBody)+bytes.MinRead)
 	for {
 		n, err := res.Body.Read(body[len(body):cap(body)])
@@ -80,7 +80,7 @@ func read(res *http.Response, r *Request, most int) ([]byte, error) {
 		switch {
 		case err != nil && err != io.EOF: //nolint:errorlint // a reader does not wrap its end
 			return nil, err
-		case err != nil || len(body) > most:
+		case err != nil || len(body) > maximum:
 			return body, nil
 		case len(body) < cap(body):
 			continue
@@ -89,7 +89,7 @@ func read(res *http.Response, r *Request, most int) ([]byte, error) {
 		if len(body) >= earnest {
 			size = max(size, int(res.ContentLength))
 		}
-		size = min(size, most) + 1 // one more, to find the end
+		size = min(size, maximum) + 1 // one more, to find the end
 		// The old buffer stays reserved too: it takes memory until the next garbage collection.
 		if size > smallBody && !r.reserve(size) {
 			return nil, errNoMemory

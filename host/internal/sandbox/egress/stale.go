@@ -19,9 +19,9 @@ type staleness struct {
 	round     atomic.Int64 // how often the idle connections were closed
 }
 
-// leastSilence is how long a request must have waited before its cancellation says something about the connection.
+// minSilence is how long a request must have waited before its cancellation says something about the connection.
 // Handlers also cancel requests that they no longer need.
-const leastSilence = time.Second
+const minSilence = time.Second
 
 // roundTrip sends a request, and watches for connections that have gone stale.
 func (p *pool) roundTrip(req *http.Request, t *tries) (*http.Response, error) {
@@ -31,7 +31,7 @@ func (p *pool) roundTrip(req *http.Request, t *tries) (*http.Response, error) {
 	}
 	round, began := s.round.Load(), time.Now()
 	res, err := p.transport.RoundTrip(req)
-	if err == nil || !t.reused.Load() || errors.Is(err, context.Canceled) && time.Since(began) < leastSilence {
+	if err == nil || !t.reused.Load() || errors.Is(err, context.Canceled) && time.Since(began) < minSilence {
 		return res, err
 	}
 	// The requests of one round count once. Otherwise a server that hangs would keep its pool empty.

@@ -143,8 +143,8 @@ func (e *Engine) Load(ctx context.Context, wasm []byte, cfg Config) (*Module, er
 
 func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrite.Level) (*Module, error) {
 	cfg = cfg.withDefaults()
-	if cfg.Memory > e.budget.Most { // a single run could get the process killed
-		cfg.Memory = e.budget.Most &^ (1<<20 - 1)
+	if cfg.Memory > e.budget.Max { // a single run could get the process killed
+		cfg.Memory = e.budget.Max &^ (1<<20 - 1)
 		e.logger.Warn("the machine has less free memory than the handler may use, lowering the handler's limit",
 			logkey.Job, cfg.Job, "limit", sizeText(cfg.Memory))
 	}

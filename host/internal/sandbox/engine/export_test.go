@@ -139,7 +139,7 @@ func Need(m *Module) uint64 { return m.memory.estimate.Load() }
 func Waiting(e *Engine) int { return int(e.gate.waiting.Load()) }
 
 // SetFree makes e believe that the machine has only so many bytes for it.
-func SetFree(e *Engine, size uint64) { e.budget.Most = size }
+func SetFree(e *Engine, size uint64) { e.budget.Max = size }
 
 // Occupy reserves memory as another run would.
 func Occupy(e *Engine, size uint64) { e.budget.Change(0, size) }

@@ -99,7 +99,7 @@ func TestHTTPRetryAfter(t *testing.T) {
 	in := func(d time.Duration) string { return time.Now().Add(d).UTC().Format(http.TimeFormat) }
 	for _, tt := range []struct {
 		value, date string
-		least, most int
+		minimum, maximum int
 	}{
 		{"120", "", 120, 120},
 		{"5.7", "", 6, 6},
@@ -126,8 +126,8 @@ func TestHTTPRetryAfter(t *testing.T) {
 			w.response.Header.Set("Date", tt.date)
 		}
 		got := asks(t, m, engine.Input{}, 1, "GET https://a.example/", "Retry-After", "").Header
-		if n, err := strconv.Atoi(got); err != nil || n < tt.least || n > tt.most {
-			t.Errorf("%q with Date %q: %q, want %d to %d", tt.value, tt.date, got, tt.least, tt.most)
+		if n, err := strconv.Atoi(got); err != nil || n < tt.minimum || n > tt.maximum {
+			t.Errorf("%q with Date %q: %q, want %d to %d", tt.value, tt.date, got, tt.minimum, tt.maximum)
 		}
 	}
 	for _, junk := range []string{"", "-5", "soon", "1e3", "0x10", "1.2.3", ".", "Thu, 32 Feb 2024 00:00:30 GMT", "NaN"} {

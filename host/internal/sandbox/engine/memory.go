@@ -44,9 +44,9 @@ type linearMemory struct {
 }
 
 // Allocate implements experimental.MemoryAllocator.
-func (l *linearMemory) Allocate(_, most uint64) experimental.LinearMemory {
+func (l *linearMemory) Allocate(_, maximum uint64) experimental.LinearMemory {
 	if l.space == nil {
-		l.space = space.New(min(most, l.limit), l.onHeap)
+		l.space = space.New(min(maximum, l.limit), l.onHeap)
 	}
 	return l
 }

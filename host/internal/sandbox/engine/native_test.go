@@ -192,8 +192,8 @@ func TestLogLimitOverTime(t *testing.T) {
 	for _, rec := range log.take() {
 		size += 90 + len(rec.Message) // about the cost of a line without its text
 	}
-	if most := 16000 + int(time.Since(began).Seconds()*16000/60); size == 0 || size > most {
-		t.Errorf("60 runs logged %d bytes, at most %d", size, most)
+	if maximum := 16000 + int(time.Since(began).Seconds()*16000/60); size == 0 || size > maximum {
+		t.Errorf("60 runs logged %d bytes, at most %d", size, maximum)
 	}
 }
 

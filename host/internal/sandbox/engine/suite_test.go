@@ -392,7 +392,7 @@ func callsOf(commands []suiteCommand) (calls []suiteAction) {
 }
 
 func compareRestored(t *testing.T, path string, calls []suiteAction, plain, ours *suiteWorld) {
-	const most = 20 // calls of one module
+	const maximum = 20 // calls of one module
 	if len(calls) == 0 {
 		return
 	}
@@ -421,7 +421,7 @@ func compareRestored(t *testing.T, path string, calls []suiteAction, plain, ours
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	random.Shuffle(len(calls), func(i, j int) { calls[i], calls[j] = calls[j], calls[i] })
-	for _, call := range calls[:min(most, len(calls))] {
+	for _, call := range calls[:min(maximum, len(calls))] {
 		config := wazero.NewModuleConfig().WithName("").WithStartFunctions()
 		mod, err := plain.runtime.InstantiateModule(t.Context(), compiled, config)
 		if err != nil {

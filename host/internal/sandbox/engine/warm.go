@@ -122,11 +122,11 @@ func mayBeWarm(m *Module, cold *snapshot) error {
 
 // coldReason returns the text for WarmInfo.Refused: the error without secrets, or "" for nil.
 func coldReason(m *Module, err error) string {
-	const most = 1200
+	const maximum = 1200
 	if err == nil {
 		return ""
 	}
-	return drivers.Abridge(m.scrub.Err(err).Error(), most)
+	return drivers.Abridge(m.scrub.Err(err).Error(), maximum)
 }
 
 // useSamples is the last step of Module.Start: it gives a module with samples its warm image. Samples that cannot be used

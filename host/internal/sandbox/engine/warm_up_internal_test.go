@@ -204,7 +204,7 @@ func TestSampleRunNotesCalls(t *testing.T) {
 		rigWant(t, "the fault and unrecordedAside after "+tc.role.Target, []any{run.fault(), run.unrecordedAside}, []any{tc.fault, tc.aside})
 	}
 	rigWant(t, "the library's own questions", len(run.Asides), 1)
-	run.Add("a large deed", strings.Repeat("x", 8<<20), nil)
+	run.Add("a large effect", strings.Repeat("x", 8<<20), nil)
 	catchAbort(func() { run.noteCall(c, x, true) })
 	rigWant(t, "the end of a full trace", c.run.ending.forcedEnd.Cause, abi.Limit)
 }

@@ -24,7 +24,7 @@ import (
 // Keys in those files.
 const (
 	partKey    = "738e33ecbe86c96e9a7411388f7c7830-0"
-	graveKey   = "708699805e2cdd986c25c8d9f1ffb4ec"
+	tombstoneKey   = "708699805e2cdd986c25c8d9f1ffb4ec"
 	noteKey    = "a011896ac199c71240e02b1cf3a52dfb"
 	waitersKey = "signal-819d6d7faa6bb6e2bbbab7291ac38204-1" // of "later"
 	signalKey  = "signal-c8abecda55b6d4fee7a0a082268e3b97-0" // of "sent"
@@ -162,7 +162,7 @@ func TestNewerValuesAreLeftAlone(t *testing.T) {
 	}
 	b, s := storedBucket(t, 2)
 	j := open(t, s, storedMessage())
-	values := map[string][]byte{partKey: part, signalKey: part, graveKey: plain, noteKey: plain, waitersKey: plain}
+	values := map[string][]byte{partKey: part, signalKey: part, tombstoneKey: plain, noteKey: plain, waitersKey: plain}
 	for key, value := range values {
 		putValue(t, b, key, value)
 	}

@@ -101,7 +101,7 @@ func (j *Journal) Add(s engine.Step, soon bool) {
 	}
 	j.used = j.used || s.Call != nil && s.Call.Write || s.Sleep != nil || s.Commit != ""
 	j.mu.Lock()
-	j.added += leastSize(s)
+	j.added += minSize(s)
 	if j.added <= j.m.Max { // otherwise Sync fails, but a run that only reads can finish
 		j.steps = append(j.steps, s)
 	}
@@ -115,8 +115,8 @@ func (j *Journal) Add(s engine.Step, soon bool) {
 	}
 }
 
-// leastSize returns how many bytes a stored step takes at least.
-func leastSize(s engine.Step) int64 {
+// minSize returns how many bytes a stored step takes at least.
+func minSize(s engine.Step) int64 {
 	n := 32
 	if s.Call != nil {
 		n += len(s.Call.Target)
@@ -301,7 +301,7 @@ func (j *Journal) Forget() {
 func (j *Journal) release(ctx context.Context) error {
 	m, row := j.m, j.row()
 	if m.Carry.Prior > 0 {
-		if err := j.store.leaveGrave(ctx, m, row.Name); err != nil {
+		if err := j.store.expireTombstone(ctx, m, row.Name); err != nil {
 			return err
 		}
 	}

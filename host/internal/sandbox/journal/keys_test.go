@@ -10,18 +10,18 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
 var (
-	bothKeys = parts.Keys{[]byte("second"), []byte("first")}
+	bothKeys = journalcrypt.Keys{[]byte("second"), []byte("first")}
 	secrets  = map[string]string{"TOKEN": "sesame"}
 )
 
 func withOldKey(t *testing.T, b drivers.Bucket, key, old string) *journal.Store {
-	return newStore(t, &parts.Bucket{ReadBucket: b.(cas.ReadBucket), Old: parts.Keys{[]byte(old)}, Refused: func(int) {}}, key)
+	return newStore(t, &journalcrypt.Bucket{ReadBucket: b.(cas.ReadBucket), Old: journalcrypt.Keys{[]byte(old)}, Refused: func(int) {}}, key)
 }
 
 func afterStalls(n int) *journal.Message {
@@ -30,7 +30,7 @@ func afterStalls(n int) *journal.Message {
 	return m
 }
 
-func rekey(t *testing.T, b parts.Listable, wantRewritten int) {
+func rekey(t *testing.T, b journalcrypt.Listable, wantRewritten int) {
 	t.Helper()
 	n, unreadable, err := bothKeys.Rekey(t.Context(), b, []map[string]string{secrets})
 	if n != wantRewritten || unreadable != 0 || err != nil {
@@ -39,7 +39,7 @@ func rekey(t *testing.T, b parts.Listable, wantRewritten int) {
 }
 
 // timesLeft returns the ttls of all values, to the nearest hour.
-func timesLeft(t *testing.T, b parts.Listable) map[time.Duration]int {
+func timesLeft(t *testing.T, b journalcrypt.Listable) map[time.Duration]int {
 	t.Helper()
 	keys, _, err := b.ListKeys(t.Context(), nil, "", 0)
 	all := map[time.Duration]int{}
@@ -83,15 +83,15 @@ func TestJournalOutlivesItsKey(t *testing.T) {
 	if err := goesOn(first, 2, nil).Extend(t.Context(), 100*time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	if lacks, err := bothKeys[:1].LacksKey(t.Context(), b.(parts.Listable)); !lacks {
+	if lacks, err := bothKeys[:1].LacksKey(t.Context(), b.(journalcrypt.Listable)); !lacks {
 		t.Errorf("LacksKey() = false, %v before Rekey()", err)
 	}
-	rekey(t, b.(parts.Listable), 4)
-	rekey(t, b.(parts.Listable), 0)
-	if got := timesLeft(t, b.(parts.Listable)); got[101*time.Hour] != 4 || got[30*24*time.Hour] != 1 {
+	rekey(t, b.(journalcrypt.Listable), 4)
+	rekey(t, b.(journalcrypt.Listable), 0)
+	if got := timesLeft(t, b.(journalcrypt.Listable)); got[101*time.Hour] != 4 || got[30*24*time.Hour] != 1 {
 		t.Errorf("the ttls are %v, want 101 hours for the journal, and 30 days for the signal", got)
 	}
-	if lacks, err := bothKeys[:1].LacksKey(t.Context(), b.(parts.Listable)); lacks || err != nil {
+	if lacks, err := bothKeys[:1].LacksKey(t.Context(), b.(journalcrypt.Listable)); lacks || err != nil {
 		t.Errorf("LacksKey() = %v, %v after Rekey()", lacks, err)
 	}
 	goesOn(newStore(t, b, "second"), 3, origin)
@@ -99,7 +99,7 @@ func TestJournalOutlivesItsKey(t *testing.T) {
 
 // overtaken lets another host act once before a value is replaced.
 type overtaken struct {
-	parts.Listable
+	journalcrypt.Listable
 	other func()
 }
 
@@ -113,7 +113,7 @@ func (o *overtaken) Replace(ctx context.Context, key, old, value []byte, ttl tim
 
 func TestRekeyAndExtendDoNotUndoEachOther(t *testing.T) {
 	for _, rekeyWins := range []bool{false, true} {
-		b := newBucket(t).(parts.Listable)
+		b := newBucket(t).(journalcrypt.Listable)
 		slow := &overtaken{Listable: b}
 		j := open(t, withOldKey(t, slow, "first", "second"), afterStalls(0))
 		add(t, j, call("POST", true))
@@ -136,7 +136,7 @@ func TestRekeyAndExtendDoNotUndoEachOther(t *testing.T) {
 }
 
 func TestJournalWithAnotherKeyIsKept(t *testing.T) {
-	b := newBucket(t).(parts.Listable)
+	b := newBucket(t).(journalcrypt.Listable)
 	add(t, open(t, newStore(t, b, "third"), afterStalls(0)), call("POST", true))
 	m := afterStalls(1)
 	m.Keep = 50 * time.Hour

@@ -9,14 +9,14 @@ import (
 
 // Read returns the last runs of a message, oldest first, without changing its journal. Each record has the run's tally
 // and the calls that it made itself. A journal does not have the bodies of requests.
-func (s *Store) Read(ctx context.Context, m *Message, most int) ([]engine.Record, error) {
+func (s *Store) Read(ctx context.Context, m *Message, maximum int) ([]engine.Record, error) {
 	j := &Journal{store: s, m: m}
 	steps, err := j.find(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var runs []engine.Record
-	for i := len(steps) - 1; i >= 0 && len(runs) < most; i-- {
+	for i := len(steps) - 1; i >= 0 && len(runs) < maximum; i-- {
 		if steps[i].Run == nil {
 			continue
 		}

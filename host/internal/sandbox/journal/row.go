@@ -7,11 +7,11 @@ import (
 	"errors"
 
 	"github.com/guesthand/guesthand/host/internal/base/stored"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 )
 
 // row names and encrypts the parts of one journal.
-type row = parts.Row
+type row = journalcrypt.Row
 
 // maxPart is the largest part before encryption, in bytes. Every broker takes values of this size.
 const maxPart = 512 << 10

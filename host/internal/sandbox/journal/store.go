@@ -16,14 +16,14 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
-	"github.com/guesthand/guesthand/host/internal/sandbox/parts"
+	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
 
 // Store has the journals at one broker. Its methods may be called concurrently.
 type Store struct {
 	bucket  drivers.Bucket
-	keys    parts.Keys
+	keys    journalcrypt.Keys
 	log     *slog.Logger
 	working sync.WaitGroup
 	slots   chan struct{} // holds one for each journal that is being deleted
@@ -35,8 +35,8 @@ const BucketName = "guesthand.journals"
 
 // New returns the store of a bucket. All hosts that share the bucket need the same secret.
 func New(b drivers.Bucket, secret []byte, log *slog.Logger) *Store {
-	keys := parts.Keys{secret}
-	if withKeys, ok := b.(*parts.Bucket); ok {
+	keys := journalcrypt.Keys{secret}
+	if withKeys, ok := b.(*journalcrypt.Bucket); ok {
 		keys = append(keys, withKeys.Old...)
 	}
 	return &Store{bucket: b, keys: keys, log: log, slots: make(chan struct{}, 32)}
@@ -47,7 +47,7 @@ func (s *Store) Close() { s.working.Wait() }
 
 // Origin returns the origin that a module has on all hosts with the same secret.
 func Origin(secret []byte, digest string) *engine.Origin {
-	return tape.DurableOrigin(parts.Seed(secret, digest))
+	return tape.DurableOrigin(journalcrypt.Seed(secret, digest))
 }
 
 // Message is a delivery that is about to run.
@@ -116,7 +116,7 @@ func (s *Store) Open(ctx context.Context, m *Message) (*Journal, error) {
 	now := time.Now()
 	run := &engine.RunStart{Digest: m.Digest, At: now.UnixNano(), Deadline: now.Add(m.Timeout).UnixNano(), Tally: m.Carry.Tally,
 		MaxAttempts: m.MaxAttempts, Owner: m.owner()}
-	run.Secrets, run.SecretNames = parts.Fingerprints(s.keys[0], m.Secrets)
+	run.Secrets, run.SecretNames = journalcrypt.Fingerprints(s.keys[0], m.Secrets)
 	j := &Journal{store: s, m: m, began: now, busy: make(chan struct{}, 1), steps: []engine.Step{{Run: run}}}
 	if m.first() {
 		j.begin(run)
@@ -261,14 +261,14 @@ func (s *Store) load(ctx context.Context, m *Message, name string, is func(*tape
 // changed it back. The message can then use the loaded module, instead of starting a second copy.
 func (s *Store) dropUsualOrigins(steps []engine.Step) {
 	for _, step := range steps {
-		if run := step.Run; run != nil && run.Origin != nil && bytes.Equal(run.Origin, parts.Seed(s.keys[0], run.Digest)) {
+		if run := step.Run; run != nil && run.Origin != nil && bytes.Equal(run.Origin, journalcrypt.Seed(s.keys[0], run.Digest)) {
 			run.Origin = nil
 		}
 	}
 }
 
 // open decrypts the next part. The error is a *BadError, unless the part has a newer format.
-func (r *reading) open(part []byte, m *Message) (parts.Piece, error) {
+func (r *reading) open(part []byte, m *Message) (journalcrypt.Piece, error) {
 	piece, err := r.row.Open(r.parts, part)
 	switch {
 	case errors.Is(err, tape.ErrOtherKey):

@@ -59,7 +59,7 @@ type Step struct {
 // RunStart records the start of one run of the message. Times are Unix nanoseconds.
 type RunStart struct {
 	// Origin is the seed with which the module must start, if that does not follow from the key of the journal. It must be the
-	// first field, and Digest the second; see package parts.
+	// first field, and Digest the second; see package journalcrypt.
 	Origin       []byte `json:",omitempty"`
 	Digest       string // the digest of the module
 	At, Deadline int64

@@ -111,15 +111,15 @@ func (x *shardIndex) enlist(ctx context.Context, h *head) error {
 	return x.o.Bucket.Put(ctx, []byte(spilledKey), []byte(rand.Text()), 0)
 }
 
-// enlistIn adds a cohort to a shard, unless the shard is full. most is its limit of unfinished cohorts.
-func (x *shardIndex) enlistIn(ctx context.Context, n, most int, l listed) (done bool, err error) {
-	if sh, err := x.shards.read(ctx, n, time.Now().Add(-maxAge)); err != nil || len(sh.Open) >= most {
+// enlistIn adds a cohort to a shard, unless the shard is full. maximum is its limit of unfinished cohorts.
+func (x *shardIndex) enlistIn(ctx context.Context, n, maximum int, l listed) (done bool, err error) {
+	if sh, err := x.shards.read(ctx, n, time.Now().Add(-maxAge)); err != nil || len(sh.Open) >= maximum {
 		return false, err
 	}
 	_, err = x.shards.update(ctx, n, 0, func(sh *shard) error {
 		take(&sh.Finished, l.ID)
 		take(&sh.Open, l.ID)
-		if done = len(sh.Open) < most; done {
+		if done = len(sh.Open) < maximum; done {
 			sh.Open = append(sh.Open, l)
 		}
 		return nil

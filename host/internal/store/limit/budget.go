@@ -252,7 +252,7 @@ func (l *Limiter) writeCharges(ctx, requests context.Context, due func(*account,
 	l.mu.Unlock()
 	var writing sync.WaitGroup
 	defer writing.Wait()
-	free := make(chan struct{}, min(max(leastReturning, len(accounts)/leastReturning), mostReturning))
+	free := make(chan struct{}, min(max(minReturning, len(accounts)/minReturning), maxReturning))
 	for _, a := range accounts {
 		free <- struct{}{}
 		if ctx.Err() != nil {

@@ -39,8 +39,8 @@ type keptRate struct {
 
 const (
 	keptFormat = 1
-	// leastKept is the shortest life of an entry that is worth a write. It stands for a start every second.
-	leastKept = 2 * time.Second
+	// minKept is the shortest life of an entry that is worth a write. It stands for a start every second.
+	minKept = 2 * time.Second
 	// The pause after a write is saveEvery, or saveShare times as long as the write took if that is more.
 	saveEvery = time.Second
 	saveShare = 20
@@ -92,7 +92,7 @@ func (k *kept) Replace(ctx context.Context, key, old, value []byte, ttl time.Dur
 
 // note asks for a write if a value is that of a slow rate.
 func (k *kept) note(value []byte, ttl time.Duration) {
-	if ttl > leastKept && dueOf(value) > 0 {
+	if ttl > minKept && dueOf(value) > 0 {
 		k.want()
 	}
 }

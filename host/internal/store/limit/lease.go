@@ -220,16 +220,16 @@ func (l *Limiter) renew(ctx context.Context) {
 	}
 }
 
-// leastReturning and mostReturning bound how many entries are changed at the same time. The number grows with the
+// minReturning and maxReturning bound how many entries are changed at the same time. The number grows with the
 // entries that wait. Otherwise runs would take the slots of new groups faster than the host returns them.
-const leastReturning, mostReturning = 16, 256
+const minReturning, maxReturning = 16, 256
 
 // returnUnused returns slots that were not needed since the last look, or that another host has asked for.
 func (l *Limiter) returnUnused(ctx context.Context) {
 	var working sync.WaitGroup
 	l.mu.Lock()
 	unused := l.unused(time.Now())
-	free := make(chan struct{}, min(max(leastReturning, len(unused)/leastReturning), mostReturning))
+	free := make(chan struct{}, min(max(minReturning, len(unused)/minReturning), maxReturning))
 	for g, to := range unused {
 		l.mu.Unlock()
 		free <- struct{}{}

@@ -31,7 +31,7 @@ type fleet struct {
 	// at counts the runs of each group, as the server would that all handlers call.
 	mu   sync.Mutex
 	at   map[string]int
-	most map[string]int
+	maximum map[string]int
 }
 
 func newFleet(t *testing.T) *fleet {
@@ -40,14 +40,14 @@ func newFleet(t *testing.T) *fleet {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close(context.Background()) })
-	return &fleet{T: t, broker: d, at: map[string]int{}, most: map[string]int{}}
+	return &fleet{T: t, broker: d, at: map[string]int{}, maximum: map[string]int{}}
 }
 
 func (f *fleet) count(group string, n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.at[group] += n
-	f.most[group] = max(f.most[group], f.at[group])
+	f.maximum[group] = max(f.maximum[group], f.at[group])
 }
 
 // host is one host. After kill it does nothing any more.
@@ -198,7 +198,7 @@ func TestKilledHosts(t *testing.T) {
 			work(hosts[2])
 		}
 		working.Wait()
-		for group, n := range f.most {
+		for group, n := range f.maximum {
 			if want := map[bool]int{true: 5, false: 2}[group == "all"]; n != want {
 				t.Errorf("at most %d messages of %s ran at once, want %d", n, group, want)
 			}
@@ -222,8 +222,8 @@ func TestLostLease(t *testing.T) {
 		if !b.run(limits, "x", time.Second) || time.Since(began) > 2*lease {
 			t.Errorf("the slot came back after %s", time.Since(began))
 		}
-		if !<-stopped || f.most["x"] != 1 {
-			t.Errorf("%d ran at once", f.most["x"])
+		if !<-stopped || f.maximum["x"] != 1 {
+			t.Errorf("%d ran at once", f.maximum["x"])
 		}
 		a.away.Store(false)
 		if !a.run(limits, "x", time.Second) {
@@ -353,8 +353,8 @@ func TestBusyHostShares(t *testing.T) {
 				t.Errorf("with %d slots, the message of the other host took %s", slots, took)
 			}
 			working.Wait()
-			if f.most["all"] != slots {
-				t.Errorf("%d runs at once, want %d", f.most["all"], slots)
+			if f.maximum["all"] != slots {
+				t.Errorf("%d runs at once, want %d", f.maximum["all"], slots)
 			}
 		})
 	}

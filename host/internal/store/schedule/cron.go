@@ -14,8 +14,8 @@ import (
 // expression is a parsed cron expression. It knows dates and the clock's face, and nothing of time zones.
 type expression struct {
 	minutes, hours, days, months, weekdays values
-	// doubts say where the expression probably means something else than its author thinks.
-	doubts []string
+	// warnings say where the expression probably means something else than its author thinks.
+	warnings []string
 }
 
 // values are what a field allows.
@@ -31,22 +31,22 @@ func has(set uint64, n int) bool { return set&(1<<n) != 0 }
 // field describes one of the five fields.
 type field struct {
 	name        string
-	least, most int
-	names       []string // of the values from least on
+	minimum, maximum int
+	names       []string // of the values from minimum on
 	unit, cycle string   // such as minutes and hour
 }
 
 var (
-	minuteField = field{name: "minute", most: 59, unit: "minutes", cycle: "hour"}
-	hourField   = field{name: "hour", most: 23, unit: "hours", cycle: "day"}
-	dayField    = field{name: "day of the month", least: 1, most: 31, unit: "days", cycle: "month"}
-	monthField  = field{name: "month", least: 1, most: 12, unit: "months", cycle: "year",
+	minuteField = field{name: "minute", maximum: 59, unit: "minutes", cycle: "hour"}
+	hourField   = field{name: "hour", maximum: 23, unit: "hours", cycle: "day"}
+	dayField    = field{name: "day of the month", minimum: 1, maximum: 31, unit: "days", cycle: "month"}
+	monthField  = field{name: "month", minimum: 1, maximum: 12, unit: "months", cycle: "year",
 		names: strings.Fields("january february march april may june july august september october november december")}
-	weekdayField = field{name: "day of the week", most: 6, unit: "days", cycle: "week",
+	weekdayField = field{name: "day of the week", maximum: 6, unit: "days", cycle: "week",
 		names: strings.Fields("sunday monday tuesday wednesday thursday friday saturday")}
 )
 
-func (f *field) size() int { return f.most - f.least + 1 }
+func (f *field) size() int { return f.maximum - f.minimum + 1 }
 
 var shorthands = map[string]string{
 	"@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
@@ -76,7 +76,7 @@ func parseExpression(spec string) (*expression, error) {
 			}
 		}
 	}
-	e.doubtFields(texts)
+	e.checkFields(texts)
 	return e, nil
 }
 
@@ -99,10 +99,10 @@ func (e *expression) add(v *values, f *field, item string) error {
 		return err
 	}
 	for n := first; n <= last; n += min(step, 64) {
-		v.set |= 1 << (f.least + (n-f.least)%f.size())
+		v.set |= 1 << (f.minimum + (n-f.minimum)%f.size())
 	}
 	v.any = v.any || step == 1 && isStar(span)
-	e.doubtStep(f, item, last-first, step)
+	e.checkStep(f, item, last-first, step)
 	return nil
 }
 
@@ -114,7 +114,7 @@ func isStar(span string) bool {
 // span reads *, N or N-M. If a range goes round the end, like FRI-MON, last is above the field's highest value.
 func (f *field) span(text string, stepped bool) (first, last int, err error) {
 	if isStar(text) {
-		return f.least, f.most, nil
+		return f.minimum, f.maximum, nil
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if first, err = f.value(from); err != nil {
@@ -127,7 +127,7 @@ func (f *field) span(text string, stepped bool) (first, last int, err error) {
 		}
 		return first, last, err
 	case stepped:
-		return first % (f.most + 1), f.most, nil // Sunday may be 7
+		return first % (f.maximum + 1), f.maximum, nil // Sunday may be 7
 	}
 	return first, first, nil
 }
@@ -135,19 +135,19 @@ func (f *field) span(text string, stepped bool) (first, last int, err error) {
 // value reads a number, or at least three letters of a name.
 func (f *field) value(text string) (int, error) {
 	if i := slices.IndexFunc(f.names, func(name string) bool { return strings.HasPrefix(name, text) }); i >= 0 && len(text) >= 3 {
-		return f.least + i, nil
+		return f.minimum + i, nil
 	}
-	most, names := f.most, ""
+	maximum, names := f.maximum, ""
 	if f == &weekdayField {
-		most = 7 // Sunday again
+		maximum = 7 // Sunday again
 	}
-	if n, err := strconv.Atoi(text); err == nil && n >= f.least && n <= most {
+	if n, err := strconv.Atoi(text); err == nil && n >= f.minimum && n <= maximum {
 		return n, nil
 	}
 	if f.names != nil {
 		names = ", or a name such as " + strings.ToUpper(f.names[1][:3])
 	}
-	return 0, fmt.Errorf("%q is not a number from %d to %d%s", text, f.least, most, names)
+	return 0, fmt.Errorf("%q is not a number from %d to %d%s", text, f.minimum, maximum, names)
 }
 
 // counted reads L, L-N, DAYL and DAY#N, and returns the bit for values.counted. ok is false for other items.
@@ -159,7 +159,7 @@ func (f *field) counted(item string) (bit int, ok bool, err error) {
 	case f == &dayField && item == "l":
 		return 0, true, nil
 	case f == &dayField && strings.HasPrefix(item, "l-"):
-		bit, err = (&field{most: 30}).value(item[2:])
+		bit, err = (&field{maximum: 30}).value(item[2:])
 		return bit, true, err
 	case f != &weekdayField:
 	case item == "l":
@@ -169,7 +169,7 @@ func (f *field) counted(item string) (bit int, ok bool, err error) {
 		return bit % 7, true, err
 	case numbered:
 		weekday, err := f.value(day)
-		n, nthErr := (&field{least: 1, most: 5}).value(nth)
+		n, nthErr := (&field{minimum: 1, maximum: 5}).value(nth)
 		return 7*n + weekday%7, true, cmp.Or(err, nthErr)
 	}
 	return 0, false, nil

@@ -55,11 +55,11 @@ func TestDays(t *testing.T) {
 // Hosts of earlier releases use this library. Beside them, each expression that it takes must have the same times.
 func TestSameTimesAsRobfigCron(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	field := func(least, most int, names ...string) string {
+	field := func(minimum, maximum int, names ...string) string {
 		var items []string
 		for range 1 + r.IntN(2) {
-			a, step := least+r.IntN(most-least+1), 1+r.IntN(most+3)
-			b := a + r.IntN(most-a+1)
+			a, step := minimum+r.IntN(maximum-minimum+1), 1+r.IntN(maximum+3)
+			b := a + r.IntN(maximum-a+1)
 			forms := append([]string{"*", "*", "?", fmt.Sprint(a), fmt.Sprintf("%02d,", a), fmt.Sprint(a, "-", b),
 				fmt.Sprint("*/", step), fmt.Sprint(a, "/", step), fmt.Sprint(a, "-", b, "/", step)}, names...)
 			items = append(items, forms[r.IntN(len(forms))])

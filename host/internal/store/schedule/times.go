@@ -101,20 +101,20 @@ func (t Times) ShortestGap(now time.Time) time.Duration {
 	if t.cron == nil {
 		return t.every
 	}
-	least, at := time.Duration(math.MaxInt64), t.cron.next(now.UTC())
-	for first := at; least > time.Minute && at.Year() <= now.Year()+horizon; {
+	minimum, at := time.Duration(math.MaxInt64), t.cron.next(now.UTC())
+	for first := at; minimum > time.Minute && at.Year() <= now.Year()+horizon; {
 		next := t.cron.next(at)
 		if next.IsZero() {
 			break
 		}
-		least = min(least, next.Sub(at))
+		minimum = min(minimum, next.Sub(at))
 		// All days have the same times. So no shorter gap can follow a whole day whose next day has times too.
 		if midnight := next.Truncate(day); midnight.Sub(at.Truncate(day)) == day && midnight.Sub(first) > day {
 			break
 		}
 		at = next
 	}
-	return least
+	return minimum
 }
 
 const day = 24 * time.Hour

@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
 // Folder is the folder in the data directory that has the copies.
@@ -25,8 +25,8 @@ const Folder = "lists"
 type Set struct {
 	// Bucket returns the bucket of the hosts at a broker.
 	Bucket func(broker string, existing bool) cas.ReadBucket
-	// Pulse returns nil if no other process changes the lists at a broker while this one runs. Pulse itself is nil for a command.
-	Pulse func(broker string) *pulse.Pulse
+	// RestoreCounter returns nil if no other process changes the lists at a broker while this one runs. RestoreCounter itself is nil for a command.
+	RestoreCounter func(broker string) *restores.Counter
 	Data  string // the data directory
 	Log   *slog.Logger
 
@@ -44,7 +44,7 @@ type refresher interface{ Refresh(context.Context) error }
 type base struct {
 	name, broker string
 	log          *slog.Logger
-	pulse        *pulse.Pulse // may be nil
+	restoreCounter        *restores.Counter // may be nil
 	file         string       // "" if the list needs no copy on the disk
 	polls        bool
 	wake         chan struct{}
@@ -57,10 +57,10 @@ func (s *Set) keyed(broker, key string) Keyed {
 
 func (s *Set) add(l refresher, b *base, name, broker, key string) {
 	b.name, b.broker, b.log, b.wake = name, broker, s.Log.With(logkey.Broker, broker), make(chan struct{}, 1)
-	if s.Pulse != nil {
-		b.pulse = s.Pulse(broker)
+	if s.RestoreCounter != nil {
+		b.restoreCounter = s.RestoreCounter(broker)
 	}
-	if b.pulse != nil {
+	if b.restoreCounter != nil {
 		b.polls, b.file = true, filepath.Join(s.Data, Folder, url.PathEscape(broker)+"."+key+".json")
 	}
 	s.lists = append(s.lists, member{b, l})
@@ -69,22 +69,22 @@ func (s *Set) add(l refresher, b *base, name, broker, key string) {
 // Wake makes Set.Run read the list. A Place that is not the default one is read only then.
 func (b *base) Wake() { chans.Ring(b.wake) }
 
-// checkPulse lets a list work beside a pulse that this host cannot read.
-func (b *base) checkPulse(ctx context.Context) error {
-	if b.pulse == nil {
+// checkRestoreCounter lets a list work beside a restore counter that this host cannot read.
+func (b *base) checkRestoreCounter(ctx context.Context) error {
+	if b.restoreCounter == nil {
 		return nil
 	}
-	if err := b.pulse.Check(ctx); !errors.Is(err, pulse.ErrUnreadable) {
+	if err := b.restoreCounter.Check(ctx); !errors.Is(err, restores.ErrUnreadable) {
 		return err
 	}
 	return nil
 }
 
-func (b *base) lastGap() pulse.Gap {
-	if b.pulse == nil {
-		return pulse.Gap{}
+func (b *base) lastGap() restores.Gap {
+	if b.restoreCounter == nil {
+		return restores.Gap{}
 	}
-	return b.pulse.Gap()
+	return b.restoreCounter.Gap()
 }
 
 // Failure says that a host uses its last copy of some lists.

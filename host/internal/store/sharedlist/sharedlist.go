@@ -23,7 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
 const (
@@ -67,7 +67,7 @@ type List[T any] struct {
 	busy    chans.Lock // is held during a reading; guards the rest
 	version []byte     // of now; nil if the list must be read
 	// gap is the last one that was known before a reading began. So a later one may have taken something from now.
-	gap pulse.Gap
+	gap restores.Gap
 }
 
 // Open adds a list to a set. It does no I/O yet.
@@ -124,10 +124,10 @@ func (l *List[T]) refresh(ctx context.Context, anew bool) error {
 func (l *List[T]) read(ctx context.Context) error {
 	own := l.now.Load()
 	if own != nil && own.fromDisk {
-		own = nil // it may be of any age, and the host has not seen the pulse of its time
+		own = nil // it may be of any age, and the host has not seen the restore counter of its time
 	}
 	if own == nil {
-		if err := l.checkPulse(ctx); err != nil {
+		if err := l.checkRestoreCounter(ctx); err != nil {
 			return err
 		}
 	}
@@ -142,7 +142,7 @@ func (l *List[T]) read(ctx context.Context) error {
 	}
 	found, err := l.o.decode(text)
 	if err == nil && own != nil && len(own.text) > 0 && !found.follows(own.revisions) {
-		if err = l.checkPulse(ctx); err == nil && !l.lastGap().Equal(l.gap) {
+		if err = l.checkRestoreCounter(ctx); err == nil && !l.lastGap().Equal(l.gap) {
 			gap, version = l.lastGap(), nil
 			found, err = l.writeBack(ctx, own)
 		}
@@ -175,10 +175,10 @@ func (l *List[T]) writeBack(ctx context.Context, own *value[T]) (merged *value[T
 func (l *List[T]) take(ctx context.Context, v *value[T], first bool) {
 	l.now.Store(v)
 	l.o.Changed(v.list, false)
-	if l.pulse != nil && !first {
+	if l.restoreCounter != nil && !first {
 		// Without this beat, a restore to a backup from just before the change would go unnoticed.
-		if err := l.pulse.Beat(ctx); err != nil {
-			l.log.Debug("could not raise the pulse after a change of the "+l.o.Name, logkey.Error, err)
+		if err := l.restoreCounter.Beat(ctx); err != nil {
+			l.log.Debug("could not raise the restore counter after a change of the "+l.o.Name, logkey.Error, err)
 		}
 	}
 	if err := l.writeDisk(v.text); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
-	"github.com/guesthand/guesthand/host/internal/store/pulse"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -48,16 +48,16 @@ type host struct {
 	*sharedlist.List[pauses]
 	t     *testing.T
 	set   *sharedlist.Set
-	pulse *pulse.Pulse
+	restoreCounter *restores.Counter
 	log   stagetest.Log
 	got   []string // by Changed
 }
 
 func open(t *testing.T, b *shippingtest.Bucket, data string) *host {
 	h := &host{t: t}
-	h.pulse = pulse.New(b, h.log.Logger())
+	h.restoreCounter = restores.New(b, h.log.Logger())
 	h.set = &sharedlist.Set{Data: data, Log: h.log.Logger(), Bucket: func(string, bool) cas.ReadBucket { return b },
-		Pulse: func(string) *pulse.Pulse { return h.pulse }}
+		RestoreCounter: func(string) *restores.Counter { return h.restoreCounter }}
 	h.List = sharedlist.Open(h.set, sharedlist.Options[pauses]{Kind: kind, Broker: "b", Changed: func(l pauses, fromDisk bool) {
 		h.got = append(h.got, l.String()+map[bool]string{true: " from the disk"}[fromDisk])
 	}})
@@ -66,7 +66,7 @@ func open(t *testing.T, b *shippingtest.Bucket, data string) *host {
 
 func start(t *testing.T, b *shippingtest.Bucket) *host {
 	h := open(t, b, t.TempDir())
-	stagetest.OK(t, "Beat()", h.pulse.Beat(t.Context()))
+	stagetest.OK(t, "Beat()", h.restoreCounter.Beat(t.Context()))
 	h.read()
 	return h
 }
@@ -136,12 +136,12 @@ func TestWhatHostsWriteBack(t *testing.T) {
 		}, "kept later last latest new"},
 		"an older host's resume is not a loss": {func(t *testing.T, s site) { writeAsOlder(t, s.bucket, "{}") }, ""},
 		"nor is it after a restore": {func(t *testing.T, s site) {
-			stagetest.OK(t, "Beat()", s.a.pulse.Beat(t.Context()))
-			stagetest.OK(t, "Beat()", s.a.pulse.Beat(t.Context()))
+			stagetest.OK(t, "Beat()", s.a.restoreCounter.Beat(t.Context()))
+			stagetest.OK(t, "Beat()", s.a.restoreCounter.Beat(t.Context()))
 			s.restore()
 			for _, h := range []*host{s.a, s.b} {
-				stagetest.OK(t, "Check()", h.pulse.Check(t.Context()))
-				stagetest.Equal(t, "whether the restore is noticed", h.pulse.Gap().Recent(), true)
+				stagetest.OK(t, "Check()", h.restoreCounter.Check(t.Context()))
+				stagetest.Equal(t, "whether the restore is noticed", h.restoreCounter.Gap().Recent(), true)
 				h.read()
 			}
 			writeAsOlder(t, s.bucket, "{}")
@@ -180,7 +180,7 @@ func TestHostNeverUsesTheRestoredList(t *testing.T) {
 		backup := b.Snapshot()
 		h.do("+later")
 		b.Restore(backup)
-		for _, key := range []string{pulse.Key, kind.Key} {
+		for _, key := range []string{restores.Key, kind.Key} {
 			b.Hook(func(_, k string) error { return map[bool]error{true: errDown}[k == key] })
 			stagetest.Equal(t, "Refresh() fails at the key "+key, errors.Is(h.Refresh(t.Context()), errDown), true)
 		}
@@ -218,7 +218,7 @@ func TestListIsReadOnlyAfterAChange(t *testing.T) {
 	b := &shippingtest.Bucket{}
 	h := start(t, b)
 	put := func(key, value string) { stagetest.OK(t, "Put()", b.Put(t.Context(), []byte(key), []byte(value), 0)) }
-	put(pulse.Key, `{"format":2}`) // which must not stop the list
+	put(restores.Key, `{"format":2}`) // which must not stop the list
 	put("list", `{"format":2}`)
 	h.read()
 	put("list.version", "1")

@@ -96,8 +96,8 @@ func (c *Counters) draw(ctx context.Context, b bound, run string, n int) (room i
 	return room, err
 }
 
-// drawShared changes a counter in the store. least is what this host knows to be drawn.
-func (c *Counters) drawShared(ctx context.Context, b bound, least int, run string, n int) (shared counter, room int, err error) {
+// drawShared changes a counter in the store. minimum is what this host knows to be drawn.
+func (c *Counters) drawShared(ctx context.Context, b bound, minimum int, run string, n int) (shared counter, room int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTime)
 	defer cancel()
 	key := []byte(b.counter)
@@ -107,7 +107,7 @@ func (c *Counters) drawShared(ctx context.Context, b bound, least int, run strin
 		if shared, old, err = c.read(ctx, key); err != nil {
 			return err
 		}
-		shared.Drawn = max(shared.Drawn, least)
+		shared.Drawn = max(shared.Drawn, minimum)
 		var changed bool
 		room, changed = shared.draw(b, run, n)
 		if !changed {

@@ -41,9 +41,9 @@ func TestAdaptedPackages(t *testing.T) {
 		if err := os.CopyFS(s.Dir, files); err != nil {
 			t.Fatal(err)
 		}
-		_, talk, status := s.Do("build", tc.script, "--no-start")
-		if status != 0 || !strings.Contains(talk, tc.warning) || (tc.warning == "" && strings.Contains(talk, "not tried")) {
-			t.Fatalf("build %s: status %d, %q; want the warning %q", tc.script, status, talk, tc.warning)
+		_, stderr, status := s.Do("build", tc.script, "--no-start")
+		if status != 0 || !strings.Contains(stderr, tc.warning) || (tc.warning == "" && strings.Contains(stderr, "not tried")) {
+			t.Fatalf("build %s: status %d, %q; want the warning %q", tc.script, status, stderr, tc.warning)
 		}
 		if got := s.Must("inspect", "h.wasm"); !strings.Contains(got, tc.shown) {
 			t.Errorf("inspect lacks %q:\n%s", tc.shown, got)

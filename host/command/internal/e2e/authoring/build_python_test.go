@@ -20,8 +20,8 @@ func python(s *sitetest.Site, t *testing.T, script string, files map[string]stri
 		s.Write(name, text)
 	}
 	s.Write("h.py", script)
-	if _, talk, status := s.Do("build", "h.py"); status != 0 {
-		t.Fatalf("build: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("build", "h.py"); status != 0 {
+		t.Fatalf("build: status %d, %s", status, stderr)
 	}
 	return "h.wasm"
 }
@@ -54,9 +54,9 @@ def handle(m):
 		"packages/my_shop-1.2.dist-info/METADATA": "Metadata-Version: 2.1\nName: my-shop\nVersion: 1.2\n\nA long text",
 		"packages/my_shop-1.2.dist-info/RECORD":   "my_shop-1.2.dist-info/METADATA,,\nshop/__init__.py,,\n",
 	})
-	out, talk, _ := s.Do("invoke", module, "--json")
+	out, stderr, _ := s.Do("invoke", module, "--json")
 	if got := sitetest.Lines[sitetest.Invocation](t, out); len(got) != 1 || got[0].Result != `[119,false,[19,7],"1.2","Hello",["hello.txt"]]` {
-		t.Errorf("%s%s", out, talk)
+		t.Errorf("%s%s", out, stderr)
 	}
 	if out := s.Must("inspect", module); strings.Count(out, "\nsection") > 12 || !strings.Contains(out, "\nsections   py.*, ") {
 		t.Errorf("inspect does not sum up the library:\n%s", out)
@@ -80,8 +80,8 @@ func TestPythonFolders(t *testing.T) {
 	s.Write(site+"/one-1.5.dist-info/RECORD", "one-1.5.dist-info/METADATA,,\none.py,,\n")
 	s.Write("orders [1]/h.py", "import importlib.metadata, one\ndef handle(m): return importlib.metadata.version('one')")
 	s.Must("build", "orders [1]/h.py", "-o", "h.wasm")
-	if out, talk, _ := s.Do("invoke", "h.wasm", "--json"); !strings.Contains(out, `"result":"1.5"`) {
-		t.Errorf("%s%s", out, talk)
+	if out, stderr, _ := s.Do("invoke", "h.wasm", "--json"); !strings.Contains(out, `"result":"1.5"`) {
+		t.Errorf("%s%s", out, stderr)
 	}
 }
 
@@ -106,9 +106,9 @@ def handle(m):
 		"packages/django/de.po":           "",
 		"packages/django/static/app.css":  "",
 	})
-	out, talk, _ := s.Do("invoke", module, "--json")
+	out, stderr, _ := s.Do("invoke", module, "--json")
 	if got := sitetest.Lines[sitetest.Invocation](t, out); len(got) != 1 || got[0].Result != `[["shop","plugin"],["/django/de.mo","/django/static/app.css"]]` {
-		t.Errorf("%s%s", out, talk)
+		t.Errorf("%s%s", out, stderr)
 	}
 }
 
@@ -132,10 +132,10 @@ def handle(m):
 		"packages/botocore/data/examples-1.json":    "{}",
 		"packages/botocore/data/service-2.json":     `{"z": "a b", "documentation": "\" \\", "a": {"documentation": {}}}`,
 	})
-	out, talk, _ := s.Do("invoke", module, "--json")
+	out, stderr, _ := s.Do("invoke", module, "--json")
 	const want = `[19] ['loaders'] ['{"z":"a b","documentation":"","a":{"documentation":{}}}'] False`
 	if got := sitetest.Lines[sitetest.Invocation](t, out); len(got) != 1 || got[0].Result != want {
-		t.Errorf("%s%s", out, talk)
+		t.Errorf("%s%s", out, stderr)
 	}
 }
 
@@ -148,9 +148,9 @@ func TestBuildRefusesPython(t *testing.T) {
 		{"import nothing.at_all", "hint: install the package beside the script, for example with pip install --target packages nothing"},
 	} {
 		s.Write("h.py", tc.script)
-		_, talk, status := s.Do("build", "h.py", "-o", "out.wasm")
-		if status != sitetest.ExitNotFine || !strings.Contains(talk, tc.want) {
-			t.Errorf("%q: status %d, %s", tc.script, status, talk)
+		_, stderr, status := s.Do("build", "h.py", "-o", "out.wasm")
+		if status != sitetest.ExitNotFine || !strings.Contains(stderr, tc.want) {
+			t.Errorf("%q: status %d, %s", tc.script, status, stderr)
 		}
 	}
 }

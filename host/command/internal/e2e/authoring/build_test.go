@@ -12,8 +12,8 @@ import (
 func buildScript(s *sitetest.Site, t *testing.T, script string) string {
 	t.Helper()
 	s.Write("h.js", script)
-	if _, talk, status := s.Do("build", "h.js"); status != 0 {
-		t.Fatalf("build: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("build", "h.js"); status != 0 {
+		t.Fatalf("build: status %d, %s", status, stderr)
 	}
 	return "h.wasm"
 }
@@ -46,10 +46,10 @@ func TestBuildAndRun(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			module := buildScript(s, t, tc.script)
-			out, talk, _ := s.Do("invoke", module, "--payload", "Ada", "--json")
+			out, stderr, _ := s.Do("invoke", module, "--payload", "Ada", "--json")
 			got := sitetest.Lines[sitetest.Invocation](t, out)
 			if len(got) != 1 {
-				t.Fatal(talk)
+				t.Fatal(stderr)
 			}
 			if g := got[0]; g.Outcome != tc.outcome || g.Result != tc.result || !strings.HasPrefix(g.Error, tc.text) {
 				t.Errorf("%s %q, error %q", g.Outcome, g.Result, g.Error)
@@ -75,9 +75,9 @@ func TestBuildRefuses(t *testing.T) {
 		{"h.c", "", "h.c is not a .js, .ts or .py file", sitetest.ExitUsage},
 	} {
 		s.Write(tc.file, tc.script)
-		_, talk, status := s.Do("build", tc.file, "-o", "out.wasm")
-		if status != tc.status || !strings.Contains(talk, tc.want) {
-			t.Errorf("%q: status %d, %s", tc.script, status, talk)
+		_, stderr, status := s.Do("build", tc.file, "-o", "out.wasm")
+		if status != tc.status || !strings.Contains(stderr, tc.want) {
+			t.Errorf("%q: status %d, %s", tc.script, status, stderr)
 		}
 	}
 	s.Write("h.js", `if (!guesthand.config("url")) throw new Error("no url"); export default () => {}`)
@@ -85,8 +85,8 @@ func TestBuildRefuses(t *testing.T) {
 	s.Write("config.toml", sitetest.Quiet+"[handlers.h]\nconfig = { url = 'a' }\nsecrets = { KEY = 'env:MISTAKES_TOKEN' }\n")
 	s.Must("build", "h.js")
 	s.Write("h.js", `const key = process.env.KEY; export default () => key`)
-	if _, talk, _ := s.Do("build", "h.js"); !strings.Contains(talk, "read this one in the handler name=KEY") {
-		t.Errorf("a secret at the top level: %s", talk)
+	if _, stderr, _ := s.Do("build", "h.js"); !strings.Contains(stderr, "read this one in the handler name=KEY") {
+		t.Errorf("a secret at the top level: %s", stderr)
 	}
 	s.Write("h.js", `process.env.url.length; export default () => {}`)
 	s.Must("build", "h.js")

@@ -35,8 +35,8 @@ func TestLimitsOfAStartAreReadyToPaste(t *testing.T) {
 			const config = sitetest.PlainConfig + "[limits]\nstart_timeout = '2m'\n"
 			s := sitetest.New(t, config)
 			s.Write(file, source)
-			_, talk, status := s.Do("build", file, "-o", "plugins/big.job.wasm")
-			section := limitsIn(t, talk, "memory")
+			_, stderr, status := s.Do("build", file, "-o", "plugins/big.job.wasm")
+			section := limitsIn(t, stderr, "memory")
 			if status != sitetest.ExitNotFine {
 				t.Errorf("build ended with %d, want 1", status)
 			}

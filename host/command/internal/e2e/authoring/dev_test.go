@@ -64,9 +64,9 @@ func TestExpectedOutcomes(t *testing.T) {
 		{`{"good.txt": {"outcme": ""}}`, sitetest.ExitUsage, `unknown field "outcme"`},
 	} {
 		s.Write("hello/payloads/expected.json", tt.expected)
-		out, talk, status := s.Do("test", "hello/hello.wasm")
-		if status != tt.status || !strings.Contains(out+talk, tt.want) {
-			t.Errorf("%s: status %d\n%s%s", tt.expected, status, out, talk)
+		out, stderr, status := s.Do("test", "hello/hello.wasm")
+		if status != tt.status || !strings.Contains(out+stderr, tt.want) {
+			t.Errorf("%s: status %d\n%s%s", tt.expected, status, out, stderr)
 		}
 	}
 	for _, name := range []string{"good.txt", "bad.txt", "other.txt", "expected.json"} {
@@ -74,8 +74,8 @@ func TestExpectedOutcomes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, talk, status := s.Do("test", "hello/hello.wasm"); status != sitetest.ExitUsage || !strings.Contains(talk, "payloads is empty") {
-		t.Errorf("without messages: status %d\n%s", status, talk)
+	if _, stderr, status := s.Do("test", "hello/hello.wasm"); status != sitetest.ExitUsage || !strings.Contains(stderr, "payloads is empty") {
+		t.Errorf("without messages: status %d\n%s", status, stderr)
 	}
 }
 
@@ -184,9 +184,9 @@ func TestSamplesOfCalls(t *testing.T) {
 		{`"signals": []`, sitetest.ExitUsage, "a sample has outcome, result, error, headers, dns, http, kv, send, signal"},
 	} {
 		s.Write("payloads/expected.json", `{"a.txt": {`+tt.expected+`}}`)
-		out, talk, status := s.Do("test", module)
-		if status != tt.status || !strings.Contains(out+talk, tt.want) {
-			t.Errorf("%.100s: status %d\n%s%s", tt.expected, status, out, talk)
+		out, stderr, status := s.Do("test", module)
+		if status != tt.status || !strings.Contains(out+stderr, tt.want) {
+			t.Errorf("%.100s: status %d\n%s%s", tt.expected, status, out, stderr)
 		}
 	}
 }

@@ -34,7 +34,7 @@ listen = "none"
 	s.Put("calls.wasm", extismtest.Interpreter)
 	p := s.Start()
 	for _, tt := range []struct {
-		job, payload, out, talk string
+		job, payload, out, stderr string
 		status                  int
 	}{
 		{"letters", "upper\nhello", "HELLO", "", 0},
@@ -50,9 +50,9 @@ listen = "none"
 		{"calls", string(extismtest.Script{}.Op('^')), "", "call depth of 10000 exceeded", 1},
 	} {
 		s.Write("payload", tt.payload)
-		out, talk, status := s.Do("send", "q", tt.job, "--payload", "@payload", "--wait", "--timeout", "2m")
-		if out != tt.out || status != tt.status || !strings.Contains(talk, tt.talk) {
-			t.Errorf("%s %q: status %d, %q, %q", tt.job, tt.payload, status, out, talk)
+		out, stderr, status := s.Do("send", "q", tt.job, "--payload", "@payload", "--wait", "--timeout", "2m")
+		if out != tt.out || status != tt.status || !strings.Contains(stderr, tt.stderr) {
+			t.Errorf("%s %q: status %d, %q, %q", tt.job, tt.payload, status, out, stderr)
 		}
 	}
 	// A delay does not count as a failure, and the plug-in chooses its length.

@@ -67,13 +67,13 @@ func TestFirstUseIsShown(t *testing.T) {
 				}
 			}
 			isSilent := func(command string) {
-				if out, talk, status := s.Do(strings.Fields(command)...); status != 0 || strings.Contains(out+talk, "first use") {
-					t.Errorf("%s: status %d, want 0 and no advice in\n%s%s", command, status, out, talk)
+				if out, stderr, status := s.Do(strings.Fields(command)...); status != 0 || strings.Contains(out+stderr, "first use") {
+					t.Errorf("%s: status %d, want 0 and no advice in\n%s%s", command, status, out, stderr)
 				}
 			}
 			isSilent("test handler.wasm --job reused")
-			if _, talk, _ := s.Do("test", "handler.wasm", "--job", "lasting"); !strings.Contains(talk, "top level") || strings.Contains(talk, "warm") {
-				t.Errorf("for a durable handler, want advice without a warm image in\n%s", talk)
+			if _, stderr, _ := s.Do("test", "handler.wasm", "--job", "lasting"); !strings.Contains(stderr, "top level") || strings.Contains(stderr, "warm") {
+				t.Errorf("for a durable handler, want advice without a warm image in\n%s", stderr)
 			}
 
 			p := s.Start()

@@ -121,8 +121,8 @@ export default (message) => ({
 		"own":      "removed",
 		"interval": "an interval of 1000 ms, begun at lacks.js:10",
 	} {
-		if out, talk, _ := s.Do("invoke", "lacks.wasm", "--payload", name); !strings.Contains(out+talk, want) {
-			t.Errorf("%s: got %s%s, want %q", name, out, talk, want)
+		if out, stderr, _ := s.Do("invoke", "lacks.wasm", "--payload", name); !strings.Contains(out+stderr, want) {
+			t.Errorf("%s: got %s%s, want %q", name, out, stderr, want)
 		}
 	}
 }

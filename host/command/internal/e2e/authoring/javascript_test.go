@@ -18,10 +18,10 @@ func result(s *sitetest.Site, t *testing.T, name, script string, flags ...string
 	t.Helper()
 	s.Write(name, script)
 	s.Must(append([]string{"build", name, "-o", "script.wasm"}, flags...)...)
-	out, talk, _ := s.Do("invoke", "script.wasm", "--json", "--job", "script")
+	out, stderr, _ := s.Do("invoke", "script.wasm", "--json", "--job", "script")
 	got := sitetest.Lines[sitetest.Invocation](t, out)
 	if len(got) != 1 || got[0].Outcome != "success" {
-		t.Fatalf("%s\n%s", out, talk)
+		t.Fatalf("%s\n%s", out, stderr)
 	}
 	return got[0].Result
 }

@@ -261,9 +261,9 @@ func TestNewRefuses(t *testing.T) {
 		{[]string{"a", "--lang", "wat", "--example", "database"}, "no example database in WebAssembly text\nhint: use --lang with one of go"},
 		{[]string{"a", "--lang", "go", "--example", "database", "--dialect", "command"}, "the example database has no command form"},
 	} {
-		out, talk, status := s.Do(append([]string{"new"}, tc.args...)...)
-		if status != sitetest.ExitUsage || out != "" || !strings.Contains(talk, tc.want) {
-			t.Errorf("new %v: status %d, %s%s", tc.args, status, out, talk)
+		out, stderr, status := s.Do(append([]string{"new"}, tc.args...)...)
+		if status != sitetest.ExitUsage || out != "" || !strings.Contains(stderr, tc.want) {
+			t.Errorf("new %v: status %d, %s%s", tc.args, status, out, stderr)
 		}
 		if _, err := os.Stat(filepath.Join(s.Dir, "a")); err == nil {
 			t.Fatalf("new %v left a directory", tc.args)

@@ -103,14 +103,14 @@ def handle(message): return ascii(use())
 	}
 	built := s.Must("build", "use.py", "--no-start")
 	invoke := s.Command("invoke", "use.wasm", "--json")
-	var talk strings.Builder
-	invoke.Stderr = &talk
+	var stderr strings.Builder
+	invoke.Stderr = &stderr
 	out, err := invoke.Output()
 	if got := sitetest.Lines[sitetest.Invocation](t, string(out)); len(got) != 1 || got[0].Result != string(want) {
-		t.Fatalf("%s%s (%v)\nin CPython: %s", &talk, out, err, want)
+		t.Fatalf("%s%s (%v)\nin CPython: %s", &stderr, out, err, want)
 	}
-	if strings.Contains(talk.String(), "could not prepare") {
-		t.Errorf("a preparation has failed: %s", &talk)
+	if strings.Contains(stderr.String(), "could not prepare") {
+		t.Errorf("a preparation has failed: %s", &stderr)
 	}
 	t.Logf("%s; %v of processor time to load, start and run", strings.TrimSpace(built), invoke.ProcessState.UserTime())
 	return s

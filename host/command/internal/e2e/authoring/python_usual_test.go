@@ -50,8 +50,8 @@ del table[-2:]
 def unused(): import asyncio, unittest, email.policy, urllib.request, xmlrpc.server
 def handle(message): return "runs"`)
 	s.Must("build", "full.py")
-	if out, talk, _ := s.Do("invoke", "full.wasm"); !strings.Contains(out, "runs") || !strings.Contains(talk, "memory is nearly full") {
-		t.Errorf("invoke says %s%s, want the result and a warning", out, talk)
+	if out, stderr, _ := s.Do("invoke", "full.wasm"); !strings.Contains(out, "runs") || !strings.Contains(stderr, "memory is nearly full") {
+		t.Errorf("invoke says %s%s, want the result and a warning", out, stderr)
 	}
 }
 

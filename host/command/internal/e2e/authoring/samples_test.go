@@ -156,9 +156,9 @@ func TestMakePlugins(t *testing.T) {
 		"webhook":   {"{}", "retry"}, // the configuration has no URL
 		"poller":    {"", "permanent"},
 	} {
-		out, talk, _ := s.Do("invoke", s.Plugin(job+".wasm"), "--payload", want.payload, "--json")
+		out, stderr, _ := s.Do("invoke", s.Plugin(job+".wasm"), "--payload", want.payload, "--json")
 		if got := sitetest.Lines[sitetest.Invocation](t, out); len(got) != 1 || got[0].Outcome != want.outcome {
-			t.Errorf("%s: %s%s", job, out, talk)
+			t.Errorf("%s: %s%s", job, out, stderr)
 		}
 	}
 	if len(named) != 7 {

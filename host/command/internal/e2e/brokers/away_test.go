@@ -142,13 +142,13 @@ func TestBrokerGoesAwayWhileReceiving(t *testing.T) {
 	hosttest.Eventually(t, sitetest.Patience, "the stream to flow", func() bool { return len(s.Runs("-n", "50")) == 50 })
 	server.Kill()
 	p.WaitFor("connection to NATS lost")
-	out, talk, status := s.Do("send", "q", "puppet", "--payload", "0")
-	if status != sitetest.ExitUnreachable || out != "" || !strings.Contains(talk, "guesthand: send to q: ") ||
-		!strings.Contains(talk, "may or may not have the last message; if you use --key") {
-		t.Errorf("send while the broker is away: status %d, %q, %s", status, out, talk)
+	out, stderr, status := s.Do("send", "q", "puppet", "--payload", "0")
+	if status != sitetest.ExitUnreachable || out != "" || !strings.Contains(stderr, "guesthand: send to q: ") ||
+		!strings.Contains(stderr, "may or may not have the last message; if you use --key") {
+		t.Errorf("send while the broker is away: status %d, %q, %s", status, out, stderr)
 	}
-	if out, talk, status := s.Do("queues"); status != sitetest.ExitUnreachable || len(strings.Fields(out)) != 16 || strings.Count(out, " - ") != 4 {
-		t.Errorf("unknown counts: status %d, %s%s", status, out, talk)
+	if out, stderr, status := s.Do("queues"); status != sitetest.ExitUnreachable || len(strings.Fields(out)) != 16 || strings.Count(out, " - ") != 4 {
+		t.Errorf("unknown counts: status %d, %s%s", status, out, stderr)
 	}
 	if text, err := s.Get("/readyz"); err == nil && !strings.Contains(text, "broker b does not answer") {
 		t.Errorf("ready without a broker: %s", text)

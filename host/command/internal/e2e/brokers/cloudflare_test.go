@@ -39,8 +39,8 @@ timeout = "30s"
 	s, _ := cloudflareSite(t, fmt.Sprintf(config, "69s"))
 	s.Puppet("puppet")
 	for _, command := range []string{"check", "run"} {
-		out, talk, status := s.Do(command)
-		if text := out + talk; status == 0 || !strings.Contains(text, "timeout + 40s") || !strings.Contains(text, `set lease = "70s"`) {
+		out, stderr, status := s.Do(command)
+		if text := out + stderr; status == 0 || !strings.Contains(text, "timeout + 40s") || !strings.Contains(text, `set lease = "70s"`) {
 			t.Errorf("%s: status %d\n%s", command, status, text)
 		}
 	}

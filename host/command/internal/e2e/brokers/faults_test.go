@@ -69,9 +69,9 @@ func TestPayloads(t *testing.T) {
 
 		// A message above the broker's limit is refused, and the sender sees why.
 		s.Write("large", strings.Repeat("x", 10<<20))
-		_, talk, status := s.Do("send", "q", "elsewhere", "--payload", "@large")
-		if status != sitetest.ExitUsage || !strings.Contains(talk, "payload of 10485760 bytes, the server takes") {
-			t.Errorf("status %d: %s", status, talk)
+		_, stderr, status := s.Do("send", "q", "elsewhere", "--payload", "@large")
+		if status != sitetest.ExitUsage || !strings.Contains(stderr, "payload of 10485760 bytes, the server takes") {
+			t.Errorf("status %d: %s", status, stderr)
 		}
 
 		// An empty payload is valid.
@@ -105,9 +105,9 @@ func TestHeadersThatAreNoText(t *testing.T) {
 		if status != http.StatusBadRequest || !strings.Contains(answer, "X-Name") || !strings.Contains(answer, "UTF-8") {
 			t.Errorf("POST: status %d: %s", status, answer)
 		}
-		_, talk, code := s.Do("send", "q", "puppet", "--header", "X-Name=caf\xe9")
-		if code != sitetest.ExitUsage || !strings.Contains(talk, "X-Name") || !strings.Contains(talk, "UTF-8") {
-			t.Errorf("send: status %d: %s", code, talk)
+		_, stderr, code := s.Do("send", "q", "puppet", "--header", "X-Name=caf\xe9")
+		if code != sitetest.ExitUsage || !strings.Contains(stderr, "X-Name") || !strings.Contains(stderr, "UTF-8") {
+			t.Errorf("send: status %d: %s", code, stderr)
 		}
 		if q := s.Queue("q"); q.Depth != 0 {
 			t.Errorf("accepted nevertheless: %+v", q)
@@ -256,9 +256,9 @@ func TestOddReturnValues(t *testing.T) {
 			t.Errorf("%s: %+v", tt.payload, rows)
 		}
 	}
-	_, talk, status := s.Do("send", "q", "puppet", "--delay", "36028797018963968ms")
-	if status != sitetest.ExitUsage || !strings.Contains(talk, "36028797018963968ms") || !strings.Contains(talk, "292 years") {
-		t.Errorf("send --delay: status %d: %s", status, talk)
+	_, stderr, status := s.Do("send", "q", "puppet", "--delay", "36028797018963968ms")
+	if status != sitetest.ExitUsage || !strings.Contains(stderr, "36028797018963968ms") || !strings.Contains(stderr, "292 years") {
+		t.Errorf("send --delay: status %d: %s", status, stderr)
 	}
 	code, answer := s.Post("/v1/queues/q/jobs/puppet?delay=36028797018963968ms", nil, "0")
 	if code != http.StatusBadRequest || !strings.Contains(answer, "292 years") {
@@ -338,10 +338,10 @@ func TestTwoHosts(t *testing.T) {
 		s := sitetest.New(t, fmt.Sprintf(faultConfig, sitetest.Embedded))
 		first := s.Start()
 		begun := time.Now()
-		_, talk, status := s.Do("run")
+		_, stderr, status := s.Do("run")
 		want := fmt.Sprintf("is in use by process %d; stop it, or give each its own dir", first.Cmd.Process.Pid)
-		if status != sitetest.ExitUnreachable || !strings.Contains(talk, want) {
-			t.Errorf("status %d, want %q: %s", status, want, talk)
+		if status != sitetest.ExitUnreachable || !strings.Contains(stderr, want) {
+			t.Errorf("status %d, want %q: %s", status, want, stderr)
 		}
 		if waited := time.Since(begun); waited < serve.LockWait {
 			t.Errorf("it waited %s", waited)
@@ -359,9 +359,9 @@ func TestTwoHosts(t *testing.T) {
 		server := natstest.Start(t)
 		s := sitetest.New(t, fmt.Sprintf(awayConfig, server.URL))
 		s.Start()
-		_, talk, status := s.Do("run")
-		if status != sitetest.ExitNotFine || !strings.Contains(talk, "guesthand.sock") || !strings.Contains(talk, "another host") {
-			t.Errorf("status %d: %s", status, talk)
+		_, stderr, status := s.Do("run")
+		if status != sitetest.ExitNotFine || !strings.Contains(stderr, "guesthand.sock") || !strings.Contains(stderr, "another host") {
+			t.Errorf("status %d: %s", status, stderr)
 		}
 		if q := s.Queue("q"); q.Error != "" {
 			t.Errorf("the first one afterwards: %+v", q)
@@ -419,9 +419,9 @@ func TestStoreThatCannotBeWritten(t *testing.T) {
 			s := sitetest.New(t, fmt.Sprintf(faultConfig, strings.Replace(sitetest.Embedded, "data/broker", tt.dir, 1)))
 			tt.make(s)
 			for _, command := range [][]string{{"run"}, {"send", "q", "puppet"}} {
-				_, talk, status := s.Do(command...)
-				if status != sitetest.ExitUnreachable || !strings.Contains(talk, "guesthand: broker b: ") || !strings.Contains(talk, tt.want) {
-					t.Errorf("%v: status %d: %s", command, status, talk)
+				_, stderr, status := s.Do(command...)
+				if status != sitetest.ExitUnreachable || !strings.Contains(stderr, "guesthand: broker b: ") || !strings.Contains(stderr, tt.want) {
+					t.Errorf("%v: status %d: %s", command, status, stderr)
 				}
 			}
 		})

@@ -55,10 +55,10 @@ func text(format string, args ...any) func(io.Writer) error {
 }
 
 // endless writes head, and then chunk again and again until the host closes the connection.
-func endless(head string, chunk []byte, most int) func(io.Writer) error {
+func endless(head string, chunk []byte, maximum int) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := io.WriteString(w, head)
-		for n := 0; n < most && err == nil; n += len(chunk) {
+		for n := 0; n < maximum && err == nil; n += len(chunk) {
 			_, err = w.Write(chunk)
 		}
 		return err

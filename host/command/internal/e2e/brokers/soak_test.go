@@ -188,8 +188,8 @@ func (s *soakSite) nextKill() time.Time {
 	return time.Now().Add(20*time.Second + s.duration(40*time.Second))
 }
 
-func (s *soakSite) duration(most time.Duration) time.Duration {
-	return time.Duration(s.rand.Int64N(int64(most)))
+func (s *soakSite) duration(maximum time.Duration) time.Duration {
+	return time.Duration(s.rand.Int64N(int64(maximum)))
 }
 
 // look records the host's state and returns the number of unfinished messages.
@@ -298,7 +298,7 @@ func (s *soakSite) verdict(span time.Duration) {
 	}
 	// Instances for reuse and pages of the ledger may cause this much growth. In a short run, the hostile handlers
 	// alone move the figure by more.
-	if most := early + early/8 + 32<<10; late > most && span >= 10*time.Minute {
+	if maximum := early + early/8 + 32<<10; late > maximum && span >= 10*time.Minute {
 		s.T.Errorf("the host grew from %d to %d MiB", early>>10, late>>10)
 	}
 }

@@ -37,7 +37,7 @@ listen = "none"
 type slowService struct {
 	mu         sync.Mutex
 	got        map[string]int
-	open, most int
+	open, maximum int
 }
 
 func (s *slowService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -49,7 +49,7 @@ func (s *slowService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.got[string(text)]++
 	s.open++
-	s.most = max(s.most, s.open)
+	s.maximum = max(s.maximum, s.open)
 	s.mu.Unlock()
 	time.Sleep(3 * time.Second) // the answer of a slow service
 	s.mu.Lock()
@@ -92,15 +92,15 @@ func TestSoakWaiting(t *testing.T) {
 			s.p.Stop()
 			early, late := s.growth()
 			t.Logf("%s: %d messages, %d at once, %d MiB early and %d MiB late, %.0f renewals, %.0f leases lost",
-				s.name, s.sent, service.most, early>>10, late>>10, s.renewed, s.leaseLost)
+				s.name, s.sent, service.maximum, early>>10, late>>10, s.renewed, s.leaseLost)
 			if !maps.Equal(service.got, want) {
 				t.Errorf("the service got %d texts, up to %d times, want %d texts, each once",
 					len(service.got), slices.Max(slices.Collect(maps.Values(service.got))), len(want))
 			}
-			if service.most != 1000 || s.leaseLost > 0 || s.trouble > 0 {
-				t.Errorf("%d handlers at once, want 1000; %.0f leases lost, %.0f other troubles", service.most, s.leaseLost, s.trouble)
+			if service.maximum != 1000 || s.leaseLost > 0 || s.trouble > 0 {
+				t.Errorf("%d handlers at once, want 1000; %.0f leases lost, %.0f other troubles", service.maximum, s.leaseLost, s.trouble)
 			}
-			if most := early + early/8 + 32<<10; late > most {
+			if maximum := early + early/8 + 32<<10; late > maximum {
 				t.Errorf("the host grew from %d to %d MiB", early>>10, late>>10)
 			}
 		})

@@ -72,8 +72,8 @@ func TestClusterKeyIsPrivate(t *testing.T) {
 	if err := os.Chmod(filepath.Join(s.Dir, "cluster.key"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, talk, status := s.Do("run"); status != sitetest.ExitConfig || !strings.Contains(talk, "brokers.b.secret: can be read by other users") {
-		t.Errorf("status %d: %s", status, talk)
+	if _, stderr, status := s.Do("run"); status != sitetest.ExitConfig || !strings.Contains(stderr, "brokers.b.secret: can be read by other users") {
+		t.Errorf("status %d: %s", status, stderr)
 	}
 }
 

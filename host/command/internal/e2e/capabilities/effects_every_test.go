@@ -150,9 +150,9 @@ func keys(t *testing.T, known bool, broker string) {
 	s.Restless("no handler takes the messages")
 	s.Start()
 	for _, key := range [][]string{{"--key", "one"}, {"--header", "Guesthand-Key=one"}, {"--header", "guesthand-key=two"}, {"--key", "two"}} {
-		_, talk, status := s.Do(append([]string{"send", "q", "job"}, key...)...)
-		if known && status != 0 || !known && (status != sitetest.ExitUsage || !strings.Contains(talk, "not supported by this broker")) {
-			t.Errorf("%q: status %d, %s", key, status, talk)
+		_, stderr, status := s.Do(append([]string{"send", "q", "job"}, key...)...)
+		if known && status != 0 || !known && (status != sitetest.ExitUsage || !strings.Contains(stderr, "not supported by this broker")) {
+			t.Errorf("%q: status %d, %s", key, status, stderr)
 		}
 	}
 	want := 0

@@ -62,7 +62,7 @@ func TestSendWaits(t *testing.T) {
 		s.Puppet("puppet")
 		s.Start()
 		for _, tt := range []struct {
-			payload, out, talk string
+			payload, out, stderr string
 			status             int
 		}{
 			{"0", "attempt 1", "", 0},
@@ -73,14 +73,14 @@ func TestSendWaits(t *testing.T) {
 			{"13;not mine", "", "was rejected: not mine", 1},
 			{"trap", "", "max attempts (2) exhausted", 1},
 		} {
-			out, talk, status := s.Do("send", "q", "puppet", "--payload", tt.payload, "--wait", "--timeout", "1m")
-			if out != tt.out || status != tt.status || !strings.Contains(talk, tt.talk) {
-				t.Errorf("%s: status %d, %q, %q", tt.payload, status, out, talk)
+			out, stderr, status := s.Do("send", "q", "puppet", "--payload", tt.payload, "--wait", "--timeout", "1m")
+			if out != tt.out || status != tt.status || !strings.Contains(stderr, tt.stderr) {
+				t.Errorf("%s: status %d, %q, %q", tt.payload, status, out, stderr)
 			}
 		}
-		out, talk, status := s.Do("send", "q", "puppet", "--payload", "sleep 60000", "--wait", "--timeout", "200ms")
-		if out != "" || status != sitetest.ExitUnreachable || !strings.Contains(talk, "has not ended within 200ms") {
-			t.Errorf("timeout: status %d, %q, %q", status, out, talk)
+		out, stderr, status := s.Do("send", "q", "puppet", "--payload", "sleep 60000", "--wait", "--timeout", "200ms")
+		if out != "" || status != sitetest.ExitUnreachable || !strings.Contains(stderr, "has not ended within 200ms") {
+			t.Errorf("timeout: status %d, %q, %q", status, out, stderr)
 		}
 	})
 }
@@ -93,13 +93,13 @@ func TestSendWaitsForACancelledMessage(t *testing.T) {
 		s.Puppet("puppet")
 		s.Start()
 		type end struct {
-			out, talk string
+			out, stderr string
 			status    int
 		}
 		ended := make(chan end, 1)
 		go func() {
 			var e end
-			e.out, e.talk, e.status = s.Do("send", "q", "puppet", "--payload", "11 10|loop", "--wait", "--timeout", "1m")
+			e.out, e.stderr, e.status = s.Do("send", "q", "puppet", "--payload", "11 10|loop", "--wait", "--timeout", "1m")
 			ended <- e
 		}()
 		hosttest.Eventually(t, sitetest.Patience, "the first run", func() bool { return len(s.Runs()) == 1 })
@@ -108,8 +108,8 @@ func TestSendWaitsForACancelledMessage(t *testing.T) {
 			_, _, status := s.Do("cancel", "q", id)
 			return status == 0
 		})
-		if e := <-ended; e.out != "" || e.status != sitetest.ExitNotFine || !strings.Contains(e.talk, id+" ended as cancelled: cancelled by an operator\n") {
-			t.Errorf("status %d, %q, %q", e.status, e.out, e.talk)
+		if e := <-ended; e.out != "" || e.status != sitetest.ExitNotFine || !strings.Contains(e.stderr, id+" ended as cancelled: cancelled by an operator\n") {
+			t.Errorf("status %d, %q, %q", e.status, e.out, e.stderr)
 		}
 	})
 }

@@ -200,17 +200,17 @@ func TestInvokeHTTP(t *testing.T) {
 	hosttest.Install(t, s.Dir, "ask", hosttest.HTTP(t))
 	s.Write("payload", hosttest.Asking(1, "GET "+w.URL+"/", "X-Answer", ""))
 	for job, want := range map[string]int32{"ask": 200, "other": abi.ErrNotGranted} {
-		out, talk, status := s.Do("invoke", "ask.wasm", "--job", job, "--payload", "@payload", "--json")
+		out, stderr, status := s.Do("invoke", "ask.wasm", "--job", job, "--payload", "@payload", "--json")
 		v := sitetest.Lines[sitetest.Invocation](t, out)
 		if status != 0 || len(v) != 1 {
-			t.Fatalf("status %d: %s%s", status, out, talk)
+			t.Fatalf("status %d: %s%s", status, out, stderr)
 		}
 		a, ok := hosttest.Answered(output(v[0], t))
 		if !ok || a.Status != want {
 			t.Errorf("%s: %+v", job, a)
 		}
-		if strings.Contains(out+talk, "hunter2") {
-			t.Errorf("the token is shown: %s%s", out, talk)
+		if strings.Contains(out+stderr, "hunter2") {
+			t.Errorf("the token is shown: %s%s", out, stderr)
 		}
 	}
 	if got := w.sent("/", "Authorization"); !slices.Equal(got, []string{"hunter2-planted"}) {

@@ -115,9 +115,9 @@ def second(self, n): return [n, self.request.parent_id]`)
 func TestMovingRefusesFormat(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, sitetest.Embedded+sitetest.DatabaseQueue+"format = 'celery'\n")
-	out, talk, status := s.Do("check")
-	if want := `cannot read "celery"; there is "celery" on rabbitmq, "celery" on redis`; status == 0 || !strings.Contains(out+talk, want) {
-		t.Errorf("status %d: %s%s", status, out, talk)
+	out, stderr, status := s.Do("check")
+	if want := `cannot read "celery"; there is "celery" on rabbitmq, "celery" on redis`; status == 0 || !strings.Contains(out+stderr, want) {
+		t.Errorf("status %d: %s%s", status, out, stderr)
 	}
 }
 

@@ -148,8 +148,8 @@ Some("high") Some(24)
 the result of member 1002: too large
 1003 rust dead permanent: no customer
 1 dead, [Some(NotGranted)]`
-	if out, talk, _ := s.Do("cohorts", "--wait", id); !strings.Contains(out, want) {
-		t.Errorf("the closing job wrote\n%s%s\nwant\n%s", out, talk, want)
+	if out, stderr, _ := s.Do("cohorts", "--wait", id); !strings.Contains(out, want) {
+		t.Errorf("the closing job wrote\n%s%s\nwant\n%s", out, stderr, want)
 	}
 }
 

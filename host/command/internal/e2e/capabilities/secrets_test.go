@@ -104,8 +104,8 @@ func TestNoSecretInAnyText(t *testing.T) {
 		_, n := stored()
 		return n == len(ids) && s.Queue("q").Dead == len(ids)
 	})
-	reply, talk, _ := s.Do("send", "q", "leak", "--payload", `{"how":"echo","card":"`+card+`"}`, "--wait")
-	shown := reply + talk + s.Shown(ids[3])
+	reply, stderr, _ := s.Do("send", "q", "leak", "--payload", `{"how":"echo","card":"`+card+`"}`, "--wait")
+	shown := reply + stderr + s.Shown(ids[3])
 	for _, path := range []string{"problems", "causes", "messages/" + ids[3] + "/calls?queue=q&job=leak"} {
 		text, err := s.Get("/v1/" + path)
 		if err != nil {
@@ -129,7 +129,7 @@ func TestNoSecretInAnyText(t *testing.T) {
 	if strings.Contains(recorded, card) || strings.Contains(recorded, "shop-7") {
 		t.Errorf("a redacted value is recorded: %s", recorded)
 	}
-	if out, talk, _ := s.Do("compare", "plugins/leak.wasm"); out != fmt.Sprintf("0 of %d messages differ\n", n) {
-		t.Errorf("the same module:\n%s%s", out, talk)
+	if out, stderr, _ := s.Do("compare", "plugins/leak.wasm"); out != fmt.Sprintf("0 of %d messages differ\n", n) {
+		t.Errorf("the same module:\n%s%s", out, stderr)
 	}
 }

@@ -162,8 +162,8 @@ tcp = { allow = ["127.0.0.1:%d"], allow_private = ["127.0.0.1"] }`, peer.port))
 	}
 	hosttest.Eventually(t, sitetest.Patience, "three connections", func() bool { return peer.notes.Load() == 3 })
 	s.Write("top.js", script+"await written;")
-	if _, talk, _ := s.Do("build", "top.js", "-o", "top.wasm"); !strings.Contains(talk, "connect in the handler") {
-		t.Errorf("a top level that waits for its connection: %s", talk)
+	if _, stderr, _ := s.Do("build", "top.js", "-o", "top.wasm"); !strings.Contains(stderr, "connect in the handler") {
+		t.Errorf("a top level that waits for its connection: %s", stderr)
 	}
 }
 

@@ -50,11 +50,11 @@ func (p project) celeryWorker(queues string) *sitetest.Process {
 
 func output(t *testing.T, c *exec.Cmd) string {
 	t.Helper()
-	var talk strings.Builder
-	c.Stderr = &talk
+	var stderr strings.Builder
+	c.Stderr = &stderr
 	out, err := c.Output()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s%s", c, err, out, &talk)
+		t.Fatalf("%s: %v\n%s%s", c, err, out, &stderr)
 	}
 	return string(out)
 }

@@ -20,10 +20,10 @@ const (
 // output runs a command that must succeed.
 func output(t *testing.T, c *exec.Cmd) string {
 	t.Helper()
-	var out, talk bytes.Buffer
-	c.Stdout, c.Stderr = &out, &talk
+	var out, stderr bytes.Buffer
+	c.Stdout, c.Stderr = &out, &stderr
 	if err := c.Run(); err != nil {
-		t.Fatalf("%s: %v\n%.3000s%.5000s", c, err, &out, &talk)
+		t.Fatalf("%s: %v\n%.3000s%.5000s", c, err, &out, &stderr)
 	}
 	return out.String()
 }

@@ -23,10 +23,10 @@ import (
 // printed runs a command, and fails the test if a password shows.
 func printed(s *sitetest.Site, status int, command string, parts ...string) string {
 	s.T.Helper()
-	out, talk, got := s.Do(strings.Fields(command)...)
-	missing := slices.DeleteFunc(parts, func(part string) bool { return strings.Contains(out+talk, part) })
-	if got != status || len(missing) > 0 || strings.Contains(out+talk, sitetest.DatabasePassword) {
-		s.T.Errorf("%s: status %d, want %d, %q and no password in\n%s%s", command, got, status, missing, out, talk)
+	out, stderr, got := s.Do(strings.Fields(command)...)
+	missing := slices.DeleteFunc(parts, func(part string) bool { return strings.Contains(out+stderr, part) })
+	if got != status || len(missing) > 0 || strings.Contains(out+stderr, sitetest.DatabasePassword) {
+		s.T.Errorf("%s: status %d, want %d, %q and no password in\n%s%s", command, got, status, missing, out, stderr)
 	}
 	return out
 }

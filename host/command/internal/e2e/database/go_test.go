@@ -140,8 +140,8 @@ func tryGoLibrary(t *testing.T, wasm []byte, library, url string) {
 	}
 	host.Stop()
 	for _, mode := range []string{"pooler", "once-start"} {
-		if out, talk, _ := s.Do("compare", s.Plugin(mode+".wasm"), "--job", mode); out != "0 of 2 messages differ\n" {
-			t.Errorf("compare %s: %s%s", mode, out, talk)
+		if out, stderr, _ := s.Do("compare", s.Plugin(mode+".wasm"), "--job", mode); out != "0 of 2 messages differ\n" {
+			t.Errorf("compare %s: %s%s", mode, out, stderr)
 		}
 	}
 }

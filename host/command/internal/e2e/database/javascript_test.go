@@ -114,8 +114,8 @@ func TestDatabaseScriptLibraries(t *testing.T) {
 			}
 			host.Stop()
 			for _, job := range []string{"pooler", "once-top"} {
-				if out, talk, _ := s.Do("compare", s.Plugin(job+".wasm"), "--job", job); out != "0 of 2 messages differ\n" {
-					t.Errorf("compare %s: %s%s", job, out, talk)
+				if out, stderr, _ := s.Do("compare", s.Plugin(job+".wasm"), "--job", job); out != "0 of 2 messages differ\n" {
+					t.Errorf("compare %s: %s%s", job, out, stderr)
 				}
 			}
 		})

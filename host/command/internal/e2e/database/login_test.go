@@ -29,8 +29,8 @@ func TestDatabasePasswordChanges(t *testing.T) {
 	reload := func(from, to string, restart bool) {
 		t.Helper()
 		reconfigure(s, from, to)
-		if out, talk, _ := s.Do("reload"); strings.Contains(out+talk, "restart") != restart {
-			t.Errorf("reload with %q says %q, want a restart: %v", to, out+talk, restart)
+		if out, stderr, _ := s.Do("reload"); strings.Contains(out+stderr, "restart") != restart {
+			t.Errorf("reload with %q says %q, want a restart: %v", to, out+stderr, restart)
 		}
 	}
 	s.Write("word", "second-word\n")

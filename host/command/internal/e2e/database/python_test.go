@@ -150,8 +150,8 @@ func tryPythonLibrary(t *testing.T, name, script, packages string, values *strin
 	}
 	host.Stop()
 	for _, mode := range []string{"pooler", "once-start"} {
-		if out, talk, _ := s.Do("compare", s.Plugin(mode+".wasm"), "--job", mode); out != "0 of 2 messages differ\n" {
-			t.Errorf("compare %s: %s%s", mode, out, talk)
+		if out, stderr, _ := s.Do("compare", s.Plugin(mode+".wasm"), "--job", mode); out != "0 of 2 messages differ\n" {
+			t.Errorf("compare %s: %s%s", mode, out, stderr)
 		}
 	}
 }

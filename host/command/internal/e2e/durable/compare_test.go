@@ -79,14 +79,14 @@ func TestCompare(t *testing.T) {
 	host.Stop()
 	asked := requests.Load()
 
-	out, talk, status := s.Do("compare", "same.wasm", "--job", "shop")
+	out, stderr, status := s.Do("compare", "same.wasm", "--job", "shop")
 	if status != 0 || out != fmt.Sprintf("0 of %d messages differ\n", orders) {
-		t.Errorf("the same module: status %d\n%.3000s%s", status, out, talk)
+		t.Errorf("the same module: status %d\n%.3000s%s", status, out, stderr)
 	}
-	out, talk, status = s.Do("compare", "discount.wasm", "--job", "shop", "--json")
+	out, stderr, status = s.Do("compare", "discount.wasm", "--job", "shop", "--json")
 	found := sitetest.Lines[author.Comparison](t, out)
 	if status != sitetest.ExitNotFine || len(found) != orders-over { // orders-over-1 messages, and the sum
-		t.Errorf("another version: status %d, %d lines\n%.3000s%s", status, len(found), out, talk)
+		t.Errorf("another version: status %d, %d lines\n%.3000s%s", status, len(found), out, stderr)
 	}
 	for _, c := range found[:len(found)-1] {
 		if total, err := strconv.Atoi(c.ID); err != nil || total <= over {
@@ -96,9 +96,9 @@ func TestCompare(t *testing.T) {
 			t.Errorf("order %s: %+v", c.ID, c.Changes)
 		}
 	}
-	out, talk, status = s.Do("replay", "7")
+	out, stderr, status = s.Do("replay", "7")
 	if status != 0 || !strings.Contains(out, `/charge {"total":7,"card":"redacted",`) || !strings.Contains(out, "outcome   success") {
-		t.Errorf("replay: status %d\n%s%s", status, out, talk)
+		t.Errorf("replay: status %d\n%s%s", status, out, stderr)
 	}
 	listed := sitetest.Lines[author.RecordedRun](t, s.Must("record", "shop", "--json"))
 	if len(listed) != 20 || listed[0].Calls != 4 {

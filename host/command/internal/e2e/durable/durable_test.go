@@ -220,8 +220,8 @@ func TestDurableBadVersion(t *testing.T) {
 	again := s.SendTo("q", "order", "2")
 	hosttest.Eventually(t, 5*sitetest.Patience, "the dead letters", func() bool { return len(s.Dead("q")) == 2 })
 	p.Stop()
-	if _, talk, status := s.Do("dead", "replay", "q", again, "typo", "--from-start"); status == 0 || !strings.Contains(talk, "no dead letter typo") {
-		t.Errorf("an unknown id: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("dead", "replay", "q", again, "typo", "--from-start"); status == 0 || !strings.Contains(stderr, "no dead letter typo") {
+		t.Errorf("an unknown id: status %d, %s", status, stderr)
 	}
 	hosttest.Install(t, plugins, "order", sitetest.OrderGuest(t))
 	s.Start()

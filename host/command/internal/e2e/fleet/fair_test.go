@@ -140,9 +140,9 @@ func (c *tenants) checkLimit(t *testing.T, when string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t.Logf("%s: %d calls for %d messages, at most %d at once for the large customer", when, c.answered, len(c.sent), c.top["/large"])
-	for tenant, most := range c.top {
-		if tenant != "all" && most > 5 {
-			t.Errorf("%d calls at the same time for %s, the limit is 5", most, tenant)
+	for tenant, maximum := range c.top {
+		if tenant != "all" && maximum > 5 {
+			t.Errorf("%d calls at the same time for %s, the limit is 5", maximum, tenant)
 		}
 	}
 }

@@ -45,8 +45,8 @@ func TestControlOfAllHosts(t *testing.T) {
 			}
 			a.Must("pause", "q")
 			paused(b, true)
-			if _, talk, _ := a.Do("resume", "q/slow"); !strings.Contains(talk, "still paused") {
-				t.Errorf("resume of a job: %s", talk)
+			if _, stderr, _ := a.Do("resume", "q/slow"); !strings.Contains(stderr, "still paused") {
+				t.Errorf("resume of a job: %s", stderr)
 			}
 			first.Kill()
 			second.Kill()
@@ -149,8 +149,8 @@ func TestViewOfAllHosts(t *testing.T) {
 			// A killed host is named as long as it may be alive.
 			busy.Kill()
 			hosttest.Eventually(t, sitetest.Patience, "an answer without the dead host", func() bool {
-				_, talk, status := a.Do("runs")
-				return status == 0 && !strings.Contains(talk, "no answer")
+				_, stderr, status := a.Do("runs")
+				return status == 0 && !strings.Contains(stderr, "no answer")
 			})
 		})
 	}

@@ -38,8 +38,8 @@ func TestHosts(t *testing.T) {
 			sites[0].Says("status", 1, "slow: hosts serve different versions: ", "handlers = true")
 			odd.Kill()
 			sites[1].AwaitHosts(2)
-			if _, talk, _ := sites[1].Do("hosts"); strings.Contains(talk, "no answer") {
-				t.Error(talk)
+			if _, stderr, _ := sites[1].Do("hosts"); strings.Contains(stderr, "no answer") {
+				t.Error(stderr)
 			}
 			first.Stop()
 			sites[1].AwaitHosts(1)

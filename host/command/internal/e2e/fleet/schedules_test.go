@@ -91,8 +91,8 @@ listen = "none"
 	}
 	b.Ran(strings.TrimSpace(b.Must("schedules", "run", "report")))
 	b.Ran(sitetest.Lines[map[string]string](t, b.Must("schedules", "run", "report", "--json"))[0]["id"])
-	if _, talk, status := b.Do("schedules", "run", "repport"); status != 1 || !strings.Contains(talk, "[schedules.repport]") {
-		t.Errorf("status %d\n%s", status, talk)
+	if _, stderr, status := b.Do("schedules", "run", "repport"); status != 1 || !strings.Contains(stderr, "[schedules.repport]") {
+		t.Errorf("status %d\n%s", status, stderr)
 	}
 }
 

@@ -98,9 +98,9 @@ http = { allow = [%q], allow_private = ["127.0.0.1"] }
 			if server.answered < n {
 				t.Errorf("%d calls for %d messages", server.answered, n)
 			}
-			for what, most := range server.top {
-				if limit := map[bool]int{true: 5, false: 2}[what == "all"]; most > limit {
-					t.Errorf("%d calls at the same time for %s, the limit is %d", most, what, limit)
+			for what, maximum := range server.top {
+				if limit := map[bool]int{true: 5, false: 2}[what == "all"]; maximum > limit {
+					t.Errorf("%d calls at the same time for %s, the limit is %d", maximum, what, limit)
 				}
 			}
 		})

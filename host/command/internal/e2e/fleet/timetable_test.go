@@ -112,14 +112,14 @@ func TestStoredSchedulesUnderKill(t *testing.T) {
 			got, times := scheduledMessages(t, sites[0]), 0
 			for i := range count {
 				for due := first; due.Before(end); due = due.Add(interval) {
-					least, most := 1, 1
+					minimum, maximum := 1, 1
 					if span, ok := changed[i]; ok && due.Unix()%10 != 0 && due.After(span[0]) {
-						if least = 0; due.After(span[1]) {
-							most = 0
+						if minimum = 0; due.After(span[1]) {
+							maximum = 0
 						}
 					}
 					name := fmt.Sprintf("s%d %s", i, due.UTC().Format(time.RFC3339))
-					if times += least; got[name] < least || got[name] > most {
+					if times += minimum; got[name] < minimum || got[name] > maximum {
 						t.Errorf("%s: %d messages", name, got[name])
 					}
 				}

@@ -219,8 +219,8 @@ func TestWorkerCommands(t *testing.T) {
 	r.Says("check", 1, "needs a module in Go, JavaScript or Python")
 	for _, key := range []string{"durable", "record"} {
 		s := sitetest.New(t, sitetest.Embedded+"[handlers.app]\ninstances = 'worker'\n"+key+" = true")
-		if out, talk, status := s.Do("check"); status == 0 || !strings.Contains(out+talk, `does not work with instances = "worker"`) {
-			t.Errorf("check with %s: status %d, %s%s", key, status, out, talk)
+		if out, stderr, status := s.Do("check"); status == 0 || !strings.Contains(out+stderr, `does not work with instances = "worker"`) {
+			t.Errorf("check with %s: status %d, %s%s", key, status, out, stderr)
 		}
 	}
 }

@@ -66,9 +66,9 @@ func TestNewestPackages(t *testing.T) {
 // invoke returns the result of a run that must succeed.
 func invoke(t *testing.T, s *sitetest.Site, args ...string) string {
 	t.Helper()
-	out, talk, status := s.Do(append([]string{"invoke", "--json"}, args...)...)
+	out, stderr, status := s.Do(append([]string{"invoke", "--json"}, args...)...)
 	if status != 0 {
-		t.Fatalf("invoke %s: status %d\n%s%s", args, status, talk, out)
+		t.Fatalf("invoke %s: status %d\n%s%s", args, status, stderr, out)
 	}
 	return sitetest.Lines[sitetest.Invocation](t, out)[0].Result
 }

@@ -17,15 +17,15 @@ func TestOwnSuites(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Must("build", "runner.py", "-o", "suite.wasm", "--no-start", "--include", "suites", "--include", "known")
-	for library, least := range map[string]int{"pydantic_core": 5000, "cryptography": 2000, "lxml": 1200, "psycopg2": 400} {
+	for library, minimum := range map[string]int{"pydantic_core": 5000, "cryptography": 2000, "lxml": 1200, "psycopg2": 400} {
 		t.Run(library, func(t *testing.T) {
 			got := sitetest.Lines[struct {
 				Passed, Failed, Skipped int
 				Surprises               []string
 			}](t, invoke(t, s, "suite.wasm", "--commit", "--payload", library))[0]
 			t.Logf("%d pass, %d fail, %d are skipped", got.Passed, got.Failed, got.Skipped)
-			if got.Passed < least {
-				t.Errorf("want at least %d to pass", least)
+			if got.Passed < minimum {
+				t.Errorf("want at least %d to pass", minimum)
 			}
 			for _, surprise := range got.Surprises {
 				t.Error(surprise)

@@ -45,10 +45,10 @@ func TestCompanion(t *testing.T) {
 	s.Write("h.py", "import pydantic")
 	for metadata, replaced := range map[string]bool{"2.14.0\nRequires-Dist: pydantic-core==2.50.0": true, "1.10": false} {
 		install(s, "pydantic", metadata, "")
-		_, talk, status := s.Do("build", "h.py", "--no-start")
+		_, stderr, status := s.Do("build", "h.py", "--no-start")
 		for _, text := range []string{"pydantic 2.14.4 instead of", "pydantic-core 2.50.5 instead of"} {
-			if status != 0 || strings.Contains(talk, text) != replaced {
-				t.Errorf("with pydantic %q: status %d, %s\nwant %q: %t", metadata, status, talk, text, replaced)
+			if status != 0 || strings.Contains(stderr, text) != replaced {
+				t.Errorf("with pydantic %q: status %d, %s\nwant %q: %t", metadata, status, stderr, text, replaced)
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func TestAuthorsLibrary(t *testing.T) {
 	s.Must("build", "h.py")
 	s.Says("invoke h.wasm", 0, "[42]")
 	s.Write("packages/orjson/orjson.cpython-313-wasm32-wasi.so", "damaged")
-	if _, talk, status := s.Do("build", "h.py"); status == 0 || !strings.Contains(talk, "link orjson.orjson: it is not a module") {
-		t.Errorf("build with a damaged library: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("build", "h.py"); status == 0 || !strings.Contains(stderr, "link orjson.orjson: it is not a module") {
+		t.Errorf("build with a damaged library: status %d, %s", status, stderr)
 	}
 }

@@ -67,8 +67,8 @@ func testMessageToItsEnd(t *testing.T, driver string) {
 	ended := make(chan string, 2)
 	go func() { ended <- fate(s, id, "?wait=1m").State }()
 	go func() {
-		_, talk, status := s.Do("runs", "--id", id, "--queue", "q", "--wait")
-		ended <- fmt.Sprint(status, " ", talk)
+		_, stderr, status := s.Do("runs", "--id", id, "--queue", "q", "--wait")
+		ended <- fmt.Sprint(status, " ", stderr)
 	}()
 	s.Must("cancel", "q", id)
 	for range 2 {
@@ -76,18 +76,18 @@ func testMessageToItsEnd(t *testing.T, driver string) {
 			t.Errorf("a request that waited for the end got %q", text)
 		}
 	}
-	if _, talk, status := s.Do("promote", "q", id); status != sitetest.ExitNotFine || !strings.Contains(talk, "not found") {
-		t.Errorf("promote a message that has ended: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("promote", "q", id); status != sitetest.ExitNotFine || !strings.Contains(stderr, "not found") {
+		t.Errorf("promote a message that has ended: status %d, %s", status, stderr)
 	}
-	if _, talk, status := s.Do("runs", "--wait"); status != sitetest.ExitUsage || !strings.Contains(talk, "--id") {
-		t.Errorf("--wait without an id: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("runs", "--wait"); status != sitetest.ExitUsage || !strings.Contains(stderr, "--id") {
+		t.Errorf("--wait without an id: status %d, %s", status, stderr)
 	}
 	p.Stop()
-	if _, talk, status := s.Do("runs", "--id", id, "--wait"); status != sitetest.ExitNotFine || !strings.Contains(talk, "ended as cancelled") {
-		t.Errorf("without a host: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("runs", "--id", id, "--wait"); status != sitetest.ExitNotFine || !strings.Contains(stderr, "ended as cancelled") {
+		t.Errorf("without a host: status %d, %s", status, stderr)
 	}
-	if _, talk, status := s.Do("runs", "--id", "other", "--wait"); status != sitetest.ExitUnreachable || !strings.Contains(talk, "no host is running here") {
-		t.Errorf("an unknown one without a host: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("runs", "--id", "other", "--wait"); status != sitetest.ExitUnreachable || !strings.Contains(stderr, "no host is running here") {
+		t.Errorf("an unknown one without a host: status %d, %s", status, stderr)
 	}
 }
 
@@ -119,13 +119,13 @@ func TestWaitInOneQueue(t *testing.T) {
 	idle.Start()
 	idle.AwaitHosts(2)
 	ask := func(name string, s *sitetest.Site) {
-		out, talk, status := s.Do("runs", "--id", "first", "--queue", "q", "--wait", "--timeout", "20s", "--json")
+		out, stderr, status := s.Do("runs", "--id", "first", "--queue", "q", "--wait", "--timeout", "20s", "--json")
 		if status != 0 || sitetest.Lines[ledger.Row](t, out)[0].Queue != "q" {
-			t.Errorf("%s, the message that has ended: status %d, %s%s", name, status, out, talk)
+			t.Errorf("%s, the message that has ended: status %d, %s%s", name, status, out, stderr)
 		}
-		out, talk, status = s.Do("runs", "--id", "last", "--queue", "other", "--wait", "--timeout", "2s", "--json")
-		if status != sitetest.ExitUnreachable || !strings.Contains(talk, "has not ended") {
-			t.Errorf("%s, the message that waits: status %d, %s%s", name, status, out, talk)
+		out, stderr, status = s.Do("runs", "--id", "last", "--queue", "other", "--wait", "--timeout", "2s", "--json")
+		if status != sitetest.ExitUnreachable || !strings.Contains(stderr, "has not ended") {
+			t.Errorf("%s, the message that waits: status %d, %s%s", name, status, out, stderr)
 		}
 	}
 	ask("its own host", busy)
@@ -147,8 +147,8 @@ func TestWaitAfterReplay(t *testing.T) {
 	s.Must("dead", "replay", "q", replayed)
 	expect := func(id, timeout string, want int, text string) {
 		t.Helper()
-		if _, talk, status := s.Do("runs", "--id", id, "--wait", "--timeout", timeout); status != want || !strings.Contains(talk, text) {
-			t.Errorf("status %d, want %d and %q: %s", status, want, text, talk)
+		if _, stderr, status := s.Do("runs", "--id", id, "--wait", "--timeout", timeout); status != want || !strings.Contains(stderr, text) {
+			t.Errorf("status %d, want %d and %q: %s", status, want, text, stderr)
 		}
 	}
 	expect(kept, "1m", sitetest.ExitNotFine, "became a dead letter")

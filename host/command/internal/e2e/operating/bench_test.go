@@ -235,21 +235,21 @@ func TestBenchLeavesNothing(t *testing.T) {
 			t.Errorf("%s left %v, there were %v", what, after, before)
 		}
 	}
-	if _, talk, status := s.Do("bench", "--queue", "q", "--count", "500", "--for", "2s"); status != 0 || strings.Contains(talk, "schedule") {
-		t.Errorf("status %d\n%s", status, talk)
+	if _, stderr, status := s.Do("bench", "--queue", "q", "--count", "500", "--for", "2s"); status != 0 || strings.Contains(stderr, "schedule") {
+		t.Errorf("status %d\n%s", status, stderr)
 	}
 	clean("one that ended")
 
 	s.Write("broken.wasm", "this is not a module")
-	if _, talk, status := s.Do("bench", "--queue", "q", "--plugin", "broken.wasm"); status != 2 || !strings.Contains(talk, "broken.wasm: ") {
-		t.Errorf("no module: status %d\n%s", status, talk)
+	if _, stderr, status := s.Do("bench", "--queue", "q", "--plugin", "broken.wasm"); status != 2 || !strings.Contains(stderr, "broken.wasm: ") {
+		t.Errorf("no module: status %d\n%s", status, stderr)
 	}
 	clean("one without a module")
 
 	hosttest.Install(t, s.Dir, "puppet", hosttest.Puppet(t))
-	_, talk, status := s.Do("bench", "--queue", "q", "--plugin", "puppet.wasm", "--payload", "12;no such order", "--count", "10")
-	if status != 1 || !strings.Contains(talk, "a run did not succeed: permanent: no such order") {
-		t.Errorf("a handler that fails: status %d\n%s", status, talk)
+	_, stderr, status := s.Do("bench", "--queue", "q", "--plugin", "puppet.wasm", "--payload", "12;no such order", "--count", "10")
+	if status != 1 || !strings.Contains(stderr, "a run did not succeed: permanent: no such order") {
+		t.Errorf("a handler that fails: status %d\n%s", status, stderr)
 	}
 	clean("one that failed")
 
@@ -270,8 +270,8 @@ func TestBenchLeavesNothing(t *testing.T) {
 func TestBenchSaysOnceWhatIsFull(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, "[brokers.b]\ndriver = \"memory\"\n[queues.q]\nbroker = \"b\"\n")
-	_, talk, status := s.Do("bench", "--broker", "memory", "--count", "100300", "--rate", "0")
-	if n := strings.Count(talk, "the memory driver takes"); status != 1 || n != 1 {
-		t.Errorf("status %d, said %d times:\n%.1000s", status, n, talk)
+	_, stderr, status := s.Do("bench", "--broker", "memory", "--count", "100300", "--rate", "0")
+	if n := strings.Count(stderr, "the memory driver takes"); status != 1 || n != 1 {
+		t.Errorf("status %d, said %d times:\n%.1000s", status, n, stderr)
 	}
 }

@@ -90,9 +90,9 @@ func TestCancelAWaitingMessage(t *testing.T) {
 			s.Start()
 			id := strings.TrimSpace(s.Must("send", "q", "slow", "--delay", "1h"))
 			hosttest.Eventually(t, sitetest.Patience, "it to wait", func() bool { return s.Queue("q").Delayed == 1 })
-			_, talk, status := s.Do("cancel", "q", id)
-			if status != 0 || !strings.Contains(talk, "cancelled 1 of 1") || strings.Contains(talk, "note:") {
-				t.Errorf("status %d: %s", status, talk)
+			_, stderr, status := s.Do("cancel", "q", id)
+			if status != 0 || !strings.Contains(stderr, "cancelled 1 of 1") || strings.Contains(stderr, "note:") {
+				t.Errorf("status %d: %s", status, stderr)
 			}
 			if rows := s.Runs("--id", id); len(rows) != 1 || rows[0].Outcome != "cancelled" || rows[0].Attempt != 0 {
 				t.Errorf("the ledger says %+v", rows)
@@ -100,14 +100,14 @@ func TestCancelAWaitingMessage(t *testing.T) {
 			if depth := s.Queue("q").Depth; depth != 0 {
 				t.Errorf("%d messages are left", depth)
 			}
-			if _, talk, status := s.Do("cancel", "q", id); status != sitetest.ExitNotFine || !strings.Contains(talk, "ended in cancelled") {
-				t.Errorf("once more: status %d: %s", status, talk)
+			if _, stderr, status := s.Do("cancel", "q", id); status != sitetest.ExitNotFine || !strings.Contains(stderr, "ended in cancelled") {
+				t.Errorf("once more: status %d: %s", status, stderr)
 			}
-			if _, talk, status := s.Do("cancel", "q", "nosuch"); status != sitetest.ExitNotFine || !strings.Contains(talk, "not found") {
-				t.Errorf("no such message: status %d: %s", status, talk)
+			if _, stderr, status := s.Do("cancel", "q", "nosuch"); status != sitetest.ExitNotFine || !strings.Contains(stderr, "not found") {
+				t.Errorf("no such message: status %d: %s", status, stderr)
 			}
-			if _, talk, status := s.Do("cancel", "nosuch", id); status != sitetest.ExitUsage || !strings.Contains(talk, "no queue") {
-				t.Errorf("no such queue: status %d: %s", status, talk)
+			if _, stderr, status := s.Do("cancel", "nosuch", id); status != sitetest.ExitUsage || !strings.Contains(stderr, "no queue") {
+				t.Errorf("no such queue: status %d: %s", status, stderr)
 			}
 		})
 	}
@@ -129,11 +129,11 @@ func TestCancelAtTheNextDelivery(t *testing.T) {
 			p := s.Start()
 			delayed := strings.TrimSpace(s.Must("send", "q", "slow", "--delay", "1h"))
 			hosttest.Eventually(t, sitetest.Patience, "it to wait", func() bool { return s.Queue("q").Depth == 1 })
-			if _, talk, status := s.Do("cancel", "q", delayed); status != sitetest.ExitNotFine || !strings.Contains(talk, "name a broker in [store]") {
-				t.Errorf("without a store: status %d: %s", status, talk)
+			if _, stderr, status := s.Do("cancel", "q", delayed); status != sitetest.ExitNotFine || !strings.Contains(stderr, "name a broker in [store]") {
+				t.Errorf("without a store: status %d: %s", status, stderr)
 			}
-			if _, talk, status := s.Do("promote", "q", delayed); status != sitetest.ExitNotFine || !strings.Contains(talk, "runs at its own time") {
-				t.Errorf("promote: status %d: %s", status, talk)
+			if _, stderr, status := s.Do("promote", "q", delayed); status != sitetest.ExitNotFine || !strings.Contains(stderr, "runs at its own time") {
+				t.Errorf("promote: status %d: %s", status, stderr)
 			}
 			p.Stop()
 			s = sitetest.New(t, config+"[brokers.values]\ndriver = \"embedded\"\n[store]\nbroker = \"values\"\n")
@@ -142,16 +142,16 @@ func TestCancelAtTheNextDelivery(t *testing.T) {
 			// The payload loops forever, in case this machine is so slow that the message runs before it is
 			// cancelled.
 			id := strings.TrimSpace(s.Must("send", "q", "slow", "--delay", "3s", "--payload", "loop"))
-			_, talk, status := s.Do("cancel", "q", id)
-			if status != 0 || !strings.Contains(talk, "cancelled 1 of 1") {
-				t.Errorf("status %d: %s", status, talk)
+			_, stderr, status := s.Do("cancel", "q", id)
+			if status != 0 || !strings.Contains(stderr, "cancelled 1 of 1") {
+				t.Errorf("status %d: %s", status, stderr)
 			}
 			hosttest.Eventually(t, sitetest.Patience, "its end", func() bool {
 				rows := s.Runs("--id", id)
 				return len(rows) == 1 && rows[0].Outcome == "cancelled" && rows[0].Settlement == "acked"
 			})
-			if _, talk, status := s.Do("cancel", "q", id); status != sitetest.ExitNotFine || !strings.Contains(talk, "ended in cancelled") {
-				t.Errorf("once more: status %d: %s", status, talk)
+			if _, stderr, status := s.Do("cancel", "q", id); status != sitetest.ExitNotFine || !strings.Contains(stderr, "ended in cancelled") {
+				t.Errorf("once more: status %d: %s", status, stderr)
 			}
 		})
 	}

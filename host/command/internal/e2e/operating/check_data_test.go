@@ -16,8 +16,8 @@ func TestCheckReadsTheDataDirectory(t *testing.T) {
 	s.Must("check")
 	s.Write("data/pauses.json", "")
 	s.Write("data/journal.key", "")
-	out, talk, status := s.Do("check")
+	out, stderr, status := s.Do("check")
 	if status != sitetest.ExitNotFine || !strings.Contains(out, "pauses.json does not say") || !strings.Contains(out, "journal.key is empty") {
-		t.Errorf("status %d\n%s%s", status, out, talk)
+		t.Errorf("status %d\n%s%s", status, out, stderr)
 	}
 }

@@ -53,10 +53,10 @@ func TestCostOfOneMessage(t *testing.T) {
 			began := time.Now()
 			r := benched(t, string(stagetest.Must(c.Output())(t)))
 			took, each := time.Since(began).Seconds(), float64(calls())/messages
-			mostAllocations := tc.allocations + allocationsASecond*r.Drain.Seconds/messages
-			mostCalls := tc.calls + callsASecond*took/messages
-			t.Logf("%.2f of %.2f allocations, and %.2f of %.2f calls", r.Drain.Allocs, mostAllocations, each, mostCalls)
-			if r.Drain.Allocs > mostAllocations || each > mostCalls || (each == 0) != (tc.calls == 0) {
+			maxAllocations := tc.allocations + allocationsASecond*r.Drain.Seconds/messages
+			maxCalls := tc.calls + callsASecond*took/messages
+			t.Logf("%.2f of %.2f allocations, and %.2f of %.2f calls", r.Drain.Allocs, maxAllocations, each, maxCalls)
+			if r.Drain.Allocs > maxAllocations || each > maxCalls || (each == 0) != (tc.calls == 0) {
 				t.Error("a message costs more than it may, or its calls were not counted")
 			}
 		})

@@ -56,10 +56,10 @@ func timeDeadCommands(b *testing.B, broker string, letters int, replays bool) ma
 	// run fails unless the command's output has want that often.
 	run := func(name, want string, times int, args ...string) {
 		began := time.Now()
-		out, talk, status := s.Do(append([]string{"dead"}, args...)...)
+		out, stderr, status := s.Do(append([]string{"dead"}, args...)...)
 		took[name] = time.Since(began)
-		if got := strings.Count(out+talk, want); status != 0 || got != times {
-			b.Fatalf("dead %s: status %d, and %q %d times instead of %d\n%s", name, status, want, got, times, talk)
+		if got := strings.Count(out+stderr, want); status != 0 || got != times {
+			b.Fatalf("dead %s: status %d, and %q %d times instead of %d\n%s", name, status, want, got, times, stderr)
 		}
 	}
 	all := fmt.Sprintf(" %d of %[1]d", letters)

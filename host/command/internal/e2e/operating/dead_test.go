@@ -101,8 +101,8 @@ func TestDeadLettersByName(t *testing.T) {
 			}
 		}
 		for _, name := range []string{".", "..", "1"} { // they could be taken for a part of a path, or for an entry
-			if _, talk, status := s.Do("dead", "drop", "q", name); status != sitetest.ExitNotFine || len(s.Dead("q")) != 2 {
-				t.Fatalf("drop %s: status %d, %s", name, status, talk)
+			if _, stderr, status := s.Do("dead", "drop", "q", name); status != sitetest.ExitNotFine || len(s.Dead("q")) != 2 {
+				t.Fatalf("drop %s: status %d, %s", name, status, stderr)
 			}
 		}
 		s.Must("dead", "replay", "q", letters[0].Entry, id) // the same dead letter twice
@@ -116,9 +116,9 @@ func TestDeadLettersByName(t *testing.T) {
 			t.Errorf("left: %+v", left)
 		}
 		for _, verb := range []string{"show", "replay", "drop"} {
-			_, talk, status := s.Do("dead", verb, "q", other)
-			if status != sitetest.ExitNotFine || !strings.Contains(talk, "queue q has no dead letter "+other) {
-				t.Errorf("%s of one that is gone: status %d, %s", verb, status, talk)
+			_, stderr, status := s.Do("dead", verb, "q", other)
+			if status != sitetest.ExitNotFine || !strings.Contains(stderr, "queue q has no dead letter "+other) {
+				t.Errorf("%s of one that is gone: status %d, %s", verb, status, stderr)
 			}
 		}
 		if rows := s.Runs("--id", other); len(rows) != 1 {

@@ -23,8 +23,8 @@ func TestDeploy(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.Dir, "hello.wasm"), hosttest.Puppet(t), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, talk, status := s.Do("deploy", "hello.wasm"); status != sitetest.ExitUnreachable || !strings.Contains(talk, "no host is running here") {
-		t.Errorf("without a host: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("deploy", "hello.wasm"); status != sitetest.ExitUnreachable || !strings.Contains(stderr, "no host is running here") {
+		t.Errorf("without a host: status %d, %s", status, stderr)
 	}
 	s.Start()
 	for range 2 { // the second time, nothing changes
@@ -43,9 +43,9 @@ func TestDeploy(t *testing.T) {
 	}
 	s.Ran(s.SendTo("q", "hello", "0"))
 	s.Write("bad.wasm", "\x00asm\x01\x00\x00\x00")
-	_, talk, status := s.Do("deploy", "bad.wasm", "--job", "hello")
-	if status != sitetest.ExitNotFine || !strings.Contains(talk, "the host refuses hello: ") || !strings.Contains(talk, "keeps serving") {
-		t.Errorf("an empty module: status %d, %s", status, talk)
+	_, stderr, status := s.Do("deploy", "bad.wasm", "--job", "hello")
+	if status != sitetest.ExitNotFine || !strings.Contains(stderr, "the host refuses hello: ") || !strings.Contains(stderr, "keeps serving") {
+		t.Errorf("an empty module: status %d, %s", status, stderr)
 	}
 	s.Ran(s.SendTo("q", "hello", "0"))
 }

@@ -52,12 +52,12 @@ var nextCursor = regexp.MustCompile(`--after (\S+)`)
 func pages(s *sitetest.Site, limit string) (sizes []int) {
 	s.T.Helper()
 	for after := ""; ; {
-		out, talk, status := s.Do("messages", "q", "--json", "-n", limit, "--after", after)
+		out, stderr, status := s.Do("messages", "q", "--json", "-n", limit, "--after", after)
 		if status != 0 {
-			s.T.Fatalf("messages after %q: status %d, %s", after, status, talk)
+			s.T.Fatalf("messages after %q: status %d, %s", after, status, stderr)
 		}
 		sizes = append(sizes, strings.Count(out, "\n"))
-		next := nextCursor.FindStringSubmatch(talk)
+		next := nextCursor.FindStringSubmatch(stderr)
 		if next == nil {
 			return sizes
 		}

@@ -89,8 +89,8 @@ func TestAdminTLS(t *testing.T) {
 	address := drivertest.FreeAddress(t)
 	s := sitetest.New(t, fmt.Sprintf("[brokers.b]\ndriver = \"embedded\"\n[queues.q]\nbroker = \"b\"\nretry = {}\n"+
 		"[admin]\nlisten = %q\ncert = \"cert.pem\"\nkey = \"key.pem\"\n", address))
-	if _, talk, status := s.Do("run"); status != sitetest.ExitConfig || !strings.Contains(talk, "cert.pem") {
-		t.Errorf("run without the files: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("run"); status != sitetest.ExitConfig || !strings.Contains(stderr, "cert.pem") {
+		t.Errorf("run without the files: status %d, %s", status, stderr)
 	}
 	s.Certify(1)
 	p := s.Start()

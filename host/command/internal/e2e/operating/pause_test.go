@@ -139,13 +139,13 @@ func TestPauseRefusals(t *testing.T) {
 		{[]string{"pause", "q", "--for", "soon"}, "soon"},
 		{[]string{"pause", "q", "--for", "-1m"}, "must be more than 0"},
 	} {
-		if _, talk, status := s.Do(tt.args...); status != sitetest.ExitUsage || !strings.Contains(talk, tt.want) {
-			t.Errorf("%v: status %d, %s", tt.args, status, talk)
+		if _, stderr, status := s.Do(tt.args...); status != sitetest.ExitUsage || !strings.Contains(stderr, tt.want) {
+			t.Errorf("%v: status %d, %s", tt.args, status, stderr)
 		}
 	}
 	s.Must("pause", "q")
 	s.Write("data/pauses.json", "{half")
-	if _, talk, status := s.Do("run"); status == 0 || !strings.Contains(talk, "pauses.json does not say which queues are paused") {
-		t.Errorf("run with a broken file: status %d, %s", status, talk)
+	if _, stderr, status := s.Do("run"); status == 0 || !strings.Contains(stderr, "pauses.json does not say which queues are paused") {
+		t.Errorf("run with a broken file: status %d, %s", status, stderr)
 	}
 }

@@ -21,8 +21,8 @@ func TestSendHintWithoutKeys(t *testing.T) {
 		return nil
 	})
 	s := sitetest.New(t, fmt.Sprintf("[brokers.b]\ndriver = \"sqs\"\nregion = \"eu-central-1\"\nurl = %q\n[queues.q]\nbroker = \"b\"\n", sqs.URL))
-	_, talk, status := s.Do("send", "q", "job")
-	if status != sitetest.ExitUnreachable || !strings.Contains(talk, "may run twice") || strings.Contains(talk, "--key") {
-		t.Errorf("status %d: %s", status, talk)
+	_, stderr, status := s.Do("send", "q", "job")
+	if status != sitetest.ExitUnreachable || !strings.Contains(stderr, "may run twice") || strings.Contains(stderr, "--key") {
+		t.Errorf("status %d: %s", status, stderr)
 	}
 }

@@ -28,10 +28,10 @@ listen = "none"
 // problems runs the command status, whose exit status must fit its answer.
 func problems(s *sitetest.Site) []host.Problem {
 	s.T.Helper()
-	out, talk, status := s.Do("status", "--json")
+	out, stderr, status := s.Do("status", "--json")
 	all := sitetest.Lines[host.Problem](s.T, out)
 	if want := min(1, len(all)); status != want {
-		s.T.Fatalf("exit status %d with %d problems: %s", status, len(all), talk)
+		s.T.Fatalf("exit status %d with %d problems: %s", status, len(all), stderr)
 	}
 	return all
 }
@@ -80,10 +80,10 @@ func TestStatus(t *testing.T) {
 
 	counts := map[string]int{}
 	for _, args := range [][]string{{"--limit", "1"}, {}} {
-		out, talk, status := s.Do(append([]string{"dead", "replay", "q", "--json", "--cause", quantity.ID}, args...)...)
+		out, stderr, status := s.Do(append([]string{"dead", "replay", "q", "--json", "--cause", quantity.ID}, args...)...)
 		b := sitetest.Lines[host.Batch](t, out)
 		if len(b) != 1 || b[0].State != host.BatchEnded || b[0].Left != 0 || status != min(1, b[0].Died) {
-			t.Fatalf("exit status %d, %+v\n%s", status, b, talk)
+			t.Fatalf("exit status %d, %+v\n%s", status, b, stderr)
 		}
 		counts["total"] += b[0].Total
 		counts["succeeded"] += b[0].Succeeded
@@ -93,17 +93,17 @@ func TestStatus(t *testing.T) {
 	if counts["succeeded"] != 3 || counts["total"] != 3+counts["died"] || counts["died"] < 2 {
 		t.Errorf("%v", counts)
 	}
-	_, talk, _ := s.Do("dead", "replay", "q", "--cause", quantity.ID)
-	if !strings.Contains(talk, "replayed 2 of 2: 2 died again") {
-		t.Errorf("%s", talk)
+	_, stderr, _ := s.Do("dead", "replay", "q", "--cause", quantity.ID)
+	if !strings.Contains(stderr, "replayed 2 of 2: 2 died again") {
+		t.Errorf("%s", stderr)
 	}
 	hosttest.Eventually(t, sitetest.Patience, "the time of the first death", func() bool { return problems(s)[1].First.Equal(quantity.First) })
-	if _, talk, _ := s.Do("dead", "drop", "q", "--cause", quantity.ID, "--customer", "tea"); !strings.Contains(talk, "dropped 1 of 1") {
-		t.Errorf("%s", talk)
+	if _, stderr, _ := s.Do("dead", "drop", "q", "--cause", quantity.ID, "--customer", "tea"); !strings.Contains(stderr, "dropped 1 of 1") {
+		t.Errorf("%s", stderr)
 	}
 	s.Must("dead", "drop", "q", "--cause", quantity.ID)
-	if _, talk, status := s.Do("dead", "drop", "q", "--cause", quantity.ID); status != sitetest.ExitNotFine || !strings.Contains(talk, "no such dead letters") {
-		t.Errorf("exit status %d, %s", status, talk)
+	if _, stderr, status := s.Do("dead", "drop", "q", "--cause", quantity.ID); status != sitetest.ExitNotFine || !strings.Contains(stderr, "no such dead letters") {
+		t.Errorf("exit status %d, %s", status, stderr)
 	}
 	hosttest.Eventually(t, sitetest.Patience, "the cause to be gone", func() bool { return len(problems(s)) == 2 })
 
@@ -168,8 +168,8 @@ func TestStatusOfAllHosts(t *testing.T) {
 		return a.Client().StopBatch(t.Context(), drop.ID) == nil && len(all) == 1 && all[0].State == host.BatchStopped &&
 			all[0].Begins.Before(drop.Begins)
 	})
-	if _, talk, _ := a.Do("dead", "replay", "q", "--cause", cause.ID); !strings.Contains(talk, "3 of 3: 2 succeeded, 1 died again\n") {
-		t.Errorf("%s", talk)
+	if _, stderr, _ := a.Do("dead", "replay", "q", "--cause", cause.ID); !strings.Contains(stderr, "3 of 3: 2 succeeded, 1 died again\n") {
+		t.Errorf("%s", stderr)
 	}
 	hosttest.Eventually(t, sitetest.Patience, "the other host's history", func() bool {
 		h := answerOf[host.History](a, "/v1/history?by=job")

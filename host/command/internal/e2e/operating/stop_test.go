@@ -173,14 +173,14 @@ func TestRefusalsExitAlikeWithAndWithoutAHost(t *testing.T) {
 	}
 	s.Start()
 	for what, args := range asked {
-		_, talk, status := s.Do(args...)
+		_, stderr, status := s.Do(args...)
 		if status != without[what] || status == 0 || status == sitetest.ExitUnreachable {
-			t.Errorf("%s: status %d with a host, %d without: %s", what, status, without[what], talk)
+			t.Errorf("%s: status %d with a host, %d without: %s", what, status, without[what], stderr)
 		}
 	}
 	// This needs a running host, because the exit status is different without one.
-	if _, talk, status := s.Do("send", "q", "j", "--wait", "--timeout", "1s"); status != sitetest.ExitNotFine {
-		t.Errorf("waiting on no ledger: status %d: %s", status, talk)
+	if _, stderr, status := s.Do("send", "q", "j", "--wait", "--timeout", "1s"); status != sitetest.ExitNotFine {
+		t.Errorf("waiting on no ledger: status %d: %s", status, stderr)
 	}
 	if depth := s.Queue("q").Depth; depth != 0 {
 		t.Errorf("%d messages were sent although the command could not wait for them", depth)

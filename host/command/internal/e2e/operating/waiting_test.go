@@ -114,8 +114,8 @@ func TestWaiting(t *testing.T) {
 			if err != nil || len(list.Items) != 2 {
 				t.Errorf("%s, %v", answer, err)
 			}
-			if _, talk, status := s.Do("runs", "--waiting", "--follow"); status != sitetest.ExitUsage || !strings.Contains(talk, "no outcome yet") {
-				t.Errorf("with --follow: status %d, %s", status, talk)
+			if _, stderr, status := s.Do("runs", "--waiting", "--follow"); status != sitetest.ExitUsage || !strings.Contains(stderr, "no outcome yet") {
+				t.Errorf("with --follow: status %d, %s", status, stderr)
 			}
 			s.Must("cancel", "q", running)
 		})

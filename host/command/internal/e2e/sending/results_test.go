@@ -193,8 +193,8 @@ func TestGeneratedIDIsSentAgain(t *testing.T) {
 func testResultsWithoutStore(t *testing.T, broker, config string) {
 	s := sitetest.New(t, broker+"[queues.q]\nbroker = 'b'\nlease = '10m'\n[admin]\nlisten = 'none'\n"+config)
 	s.Put("alpha.wasm", guest.JavaScript("handler.js", []byte(resultsHandler)))
-	if out, talk, _ := s.Do("check"); !strings.Contains(out+talk, "only on the host that ran") {
-		t.Errorf("check does not say where results are kept:\n%s%s", out, talk)
+	if out, stderr, _ := s.Do("check"); !strings.Contains(out+stderr, "only on the host that ran") {
+		t.Errorf("check does not say where results are kept:\n%s%s", out, stderr)
 	}
 	p := s.Start()
 	if out := s.Must("send", "q", "alpha", "--header", "Guesthand-Id=7", "--payload", "tea", "--wait"); out != "alpha tea" {

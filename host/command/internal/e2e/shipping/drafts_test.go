@@ -112,8 +112,8 @@ func TestTry(t *testing.T) {
 	}
 	s.Says("try loop own.js --plan tight", sitetest.ExitNotFine, "500ms", "own.js:1")
 	hosttest.Eventually(t, sitetest.Patience, "drafts to spend the budget", func() bool {
-		_, talk, _ := s.Do("try", "j"+strings.ToLower(rand.Text()), "own.js", "--plan", "tight", "--customer", "loop") // a new name has no new budget
-		return strings.Contains(talk, "processor time of loop is spent")
+		_, stderr, _ := s.Do("try", "j"+strings.ToLower(rand.Text()), "own.js", "--plan", "tight", "--customer", "loop") // a new name has no new budget
+		return strings.Contains(stderr, "processor time of loop is spent")
 	})
 
 	s.Write("empty.js", "export default () => 'once'")

@@ -33,8 +33,8 @@ func TestToolsFindDeployedVersions(t *testing.T) {
 		"compare next.wasm --job job": "1 of 1 messages differ",
 		"__complete send q j":         "job\n",
 	} {
-		if out, talk, _ := s.Do(strings.Fields(command)...); !strings.Contains(out, want) || strings.Contains(out, "error") {
-			t.Errorf("%s said\n%s%s\nwant %q", command, out, talk, want)
+		if out, stderr, _ := s.Do(strings.Fields(command)...); !strings.Contains(out, want) || strings.Contains(out, "error") {
+			t.Errorf("%s said\n%s%s\nwant %q", command, out, stderr, want)
 		}
 	}
 }

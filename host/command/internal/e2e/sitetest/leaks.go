@@ -16,8 +16,8 @@ func (s *Site) Shown(ids ...string) string {
 	}
 	for _, args := range commands {
 		for _, more := range [][]string{nil, {"--json"}} {
-			out, talk, _ := s.Do(append(slices.Clone(args), more...)...)
-			b.WriteString(out + talk)
+			out, stderr, _ := s.Do(append(slices.Clone(args), more...)...)
+			b.WriteString(out + stderr)
 		}
 	}
 	paths := []string{"/", "/metrics", "/healthz", "/readyz", "/v1/overview", "/v1/setup", "/v1/queues", "/v1/handlers", "/v1/runs", "/v1/queues/q/dead"}

@@ -47,9 +47,9 @@ func (s *Site) AwaitLoaded(job string) {
 
 // SendAndWait returns the result of a message, and what went wrong.
 func (s *Site) SendAndWait(job, payload string) string {
-	out, talk, status := s.Do("send", "q", job, "--payload", payload, "--wait")
+	out, stderr, status := s.Do("send", "q", job, "--payload", payload, "--wait")
 	if status != 0 {
-		return out + talk
+		return out + stderr
 	}
 	return out
 }

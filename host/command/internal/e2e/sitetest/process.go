@@ -37,14 +37,14 @@ type Process struct {
 func (s *Site) StartWith(c *exec.Cmd) *Process {
 	s.T.Helper()
 	p := &Process{t: s.T, Cmd: c, Done: make(chan struct{}), seen: make(chan struct{}, 1), rest: resttest.Of(s.T)}
-	talk, err := p.Cmd.StderrPipe()
+	stderr, err := p.Cmd.StderrPipe()
 	if err != nil {
 		s.T.Fatal(err)
 	}
 	if err := p.Cmd.Start(); err != nil {
 		s.T.Fatal(err)
 	}
-	go p.read(talk)
+	go p.read(stderr)
 	s.T.Cleanup(func() {
 		p.Kill()
 		if s.T.Failed() {
@@ -56,8 +56,8 @@ func (s *Site) StartWith(c *exec.Cmd) *Process {
 	return p
 }
 
-func (p *Process) read(talk io.Reader) {
-	r := bufio.NewScanner(talk)
+func (p *Process) read(stderr io.Reader) {
+	r := bufio.NewScanner(stderr)
 	r.Buffer(nil, 1<<20)
 	for r.Scan() {
 		p.Mu.Lock()
@@ -82,12 +82,12 @@ func (p *Process) Tail() string {
 	return strings.Join(p.Lines[max(0, len(p.Lines)-20):], "\n")
 }
 
-// Find returns the first log lines, at most most, that contain any of the texts.
-func (p *Process) Find(most int, texts ...string) (found []string) {
+// Find returns the first log lines, at most maximum, that contain any of the texts.
+func (p *Process) Find(maximum int, texts ...string) (found []string) {
 	p.Mu.Lock()
 	defer p.Mu.Unlock()
 	for _, l := range p.Lines {
-		if len(found) < most && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(l, text) }) {
+		if len(found) < maximum && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(l, text) }) {
 			found = append(found, l)
 		}
 	}
@@ -217,14 +217,14 @@ func (s *Site) Launch(c *exec.Cmd) *Process {
 	if len(c.Args) > 1 && c.Args[0] == os.Args[0] && c.Args[1] == "run" {
 		p.rest = resttest.Of(s.T)
 	}
-	talk, err := p.Cmd.StderrPipe()
+	stderr, err := p.Cmd.StderrPipe()
 	if err != nil {
 		s.T.Fatal(err)
 	}
 	if err := p.Cmd.Start(); err != nil {
 		s.T.Fatal(err)
 	}
-	go p.read(talk)
+	go p.read(stderr)
 	s.T.Cleanup(p.Kill)
 	if p.rest != nil {
 		s.watch(p)

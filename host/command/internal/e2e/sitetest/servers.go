@@ -55,15 +55,15 @@ func VacantPort(t testing.TB) string {
 // daemon runs a server in the site's folder until the test ends, and waits until it listens.
 func (s *Site) daemon(c *exec.Cmd, port string) {
 	s.T.Helper()
-	var talk bytes.Buffer
-	c.Dir, c.Stdout, c.Stderr = s.Dir, &talk, &talk
+	var output bytes.Buffer
+	c.Dir, c.Stdout, c.Stderr = s.Dir, &output, &output
 	if err := c.Start(); err != nil {
 		s.T.Fatal(err)
 	}
 	s.T.Cleanup(func() {
 		c.Process.Kill() // it may have ended by itself
 		if err := c.Wait(); s.T.Failed() {
-			s.T.Logf("%s: %v\n%s", c.Path, err, &talk)
+			s.T.Logf("%s: %v\n%s", c.Path, err, &output)
 		}
 	})
 	hosttest.Eventually(s.T, Patience, c.Path+" listens", func() bool {

@@ -44,10 +44,10 @@ func (s *Site) TryProject(dialect engine.Dialect) {
 		{payload: "busy.txt", outcome: "retry-after", text: "the greeter is asleep", delay: 30000, status: 1},
 		{payload: "empty.txt", outcome: "permanent", text: "no name", status: 1},
 	} {
-		out, talk, status := s.Do("invoke", "hello/hello.wasm", "--json", "--payload", "@hello/payloads/"+tc.payload)
+		out, stderr, status := s.Do("invoke", "hello/hello.wasm", "--json", "--payload", "@hello/payloads/"+tc.payload)
 		got := Lines[Invocation](s.T, out)
 		if status != tc.status || len(got) != 1 {
-			s.T.Fatalf("%s: status %d, %s%s", tc.payload, status, out, talk)
+			s.T.Fatalf("%s: status %d, %s%s", tc.payload, status, out, stderr)
 		}
 		if g := got[0]; g.Outcome != tc.outcome || !strings.Contains(g.Error, tc.text) || g.Result != tc.result ||
 			g.DelayMS != tc.delay || g.Dialect != string(dialect) {

@@ -83,22 +83,22 @@ func (s *Site) Command(args ...string) *exec.Cmd {
 func (s *Site) Do(args ...string) (stdout, stderr string, status int) {
 	s.T.Helper()
 	c := s.Command(args...)
-	var out, talk bytes.Buffer
-	c.Stdout, c.Stderr = &out, &talk
+	var out, errOut bytes.Buffer
+	c.Stdout, c.Stderr = &out, &errOut
 	err := c.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
 		s.T.Fatal(err)
 	}
-	return out.String(), talk.String(), c.ProcessState.ExitCode()
+	return out.String(), errOut.String(), c.ProcessState.ExitCode()
 }
 
 // Must runs a command that must succeed, and returns its output.
 func (s *Site) Must(args ...string) string {
 	s.T.Helper()
-	out, talk, status := s.Do(args...)
+	out, stderr, status := s.Do(args...)
 	if status != 0 {
-		s.T.Fatalf("guesthand %s: status %d\n%s", strings.Join(args, " "), status, talk)
+		s.T.Fatalf("guesthand %s: status %d\n%s", strings.Join(args, " "), status, stderr)
 	}
 	return out
 }
@@ -162,10 +162,10 @@ func (s *Site) Client() *admin.Client {
 // Says fails the test unless a command ends with this status, and its output has all these parts.
 func (s *Site) Says(command string, status int, parts ...string) {
 	s.T.Helper()
-	out, talk, got := s.Do(strings.Fields(command)...)
+	out, stderr, got := s.Do(strings.Fields(command)...)
 	for _, part := range parts {
-		if got != status || !strings.Contains(out+talk, part) {
-			s.T.Errorf("%s: status %d, want %d and %q in\n%s%s", command, got, status, part, out, talk)
+		if got != status || !strings.Contains(out+stderr, part) {
+			s.T.Errorf("%s: status %d, want %d and %q in\n%s%s", command, got, status, part, out, stderr)
 		}
 	}
 }

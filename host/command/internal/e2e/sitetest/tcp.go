@@ -55,8 +55,8 @@ func (s *Site) TCPHandlers(t *testing.T, source, packages string, jobs ...string
 // ReplaysAlike checks that a job's module repeats its recorded runs.
 func (s *Site) ReplaysAlike(job string, runs int) {
 	s.T.Helper()
-	out, talk, _ := s.Do("compare", s.Plugin(job+".wasm"), "--job", job)
+	out, stderr, _ := s.Do("compare", s.Plugin(job+".wasm"), "--job", job)
 	if out != fmt.Sprintf("0 of %d messages differ\n", runs) {
-		s.T.Errorf("compare %s, %d runs: %.2000s%.2000s", job, runs, out, talk)
+		s.T.Errorf("compare %s, %d runs: %.2000s%.2000s", job, runs, out, stderr)
 	}
 }

@@ -112,9 +112,9 @@ func (c *trio) Kill(i int) {
 // Leader returns the host that leads the queue q, and thereby confirms its messages.
 func (c *trio) Leader() int {
 	c.t.Helper()
-	out, talk, status := c.Any().Do("cluster", "status", "--json", "--wait", "1m")
+	out, stderr, status := c.Any().Do("cluster", "status", "--json", "--wait", "1m")
 	if status != 0 {
-		c.t.Fatalf("the cluster is not complete:\n%s%s", out, talk)
+		c.t.Fatalf("the cluster is not complete:\n%s%s", out, stderr)
 	}
 	for _, m := range Lines[embeddeddriver.Member](c.t, out) {
 		if slices.Contains(m.Leads, "guesthand_q") {

@@ -16,7 +16,7 @@ func (w *world) problemsOf(kind problems.ProblemKind) []problem {
 	return where(read[list[problem]](w.call("GET /v1/problems", nil)).Items, func(p problem) bool { return p.Kind == kind })
 }
 
-// twoBeats is a time in which each host has raised the broker's pulse, or seen that another host has.
+// twoBeats is a time in which each host has raised the broker's restore counter, or seen that another host has.
 const twoBeats = 11 * time.Second
 
 // withRestores takes the broker back to a backup. The manual promises little unless running hosts notice that, so some run,

@@ -102,10 +102,10 @@ func (c *code) jobNames() map[string][]string {
 }
 
 func (c *code) suggestQueues(r *report.Report, served []string) {
-	most := 1
+	maximum := 1
 	for _, m := range c.find(attempts) {
 		n, _ := strconv.Atoi(m.group) // the pattern allows only digits
-		most = max(most, n)
+		maximum = max(maximum, n)
 	}
 	var targets []string
 	for _, q := range c.find(queue) {
@@ -116,7 +116,7 @@ func (c *code) suggestQueues(r *report.Report, served []string) {
 	}
 	for _, name := range slices.Concat(served, targets) {
 		r.Suggest("brokers.local", `driver = "embedded"`)
-		r.Suggest("queues."+name, `broker = "local"`, fmt.Sprintf("retry = { max_attempts = %d }", most))
+		r.Suggest("queues."+name, `broker = "local"`, fmt.Sprintf("retry = { max_attempts = %d }", maximum))
 	}
 	for _, name := range served {
 		r.Suggest("queues."+name, `handler = "$JOB"`, "concurrency = 1")

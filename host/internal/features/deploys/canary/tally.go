@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// A run hangs if it takes hangFactor times as long as the serving version's slow runs, and at least leastPatience.
+	// A run hangs if it takes hangFactor times as long as the serving version's slow runs, and at least minPatience.
 	hangFactor    = 5
-	leastPatience = 10 * time.Second
+	minPatience = 10 * time.Second
 	// newPatience is the least time for a message that the serving version may not know, and may therefore be no measure of.
 	newPatience = time.Minute
 )
@@ -139,7 +139,7 @@ func (c *Canary) EndHangs(slow time.Duration, now time.Time) {
 		patience, why := c.Rules.Patience(), "the canary's patience"
 		r.excusedBy = patience
 		if patience == 0 && slow > 0 {
-			patience = max(hangFactor*slow, leastPatience)
+			patience = max(hangFactor*slow, minPatience)
 			if r.isNew {
 				patience = max(patience, newPatience)
 			}

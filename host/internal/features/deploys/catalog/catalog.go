@@ -5,7 +5,7 @@
 // It leaves a later record alone if that names another key, and withholds the job's messages.
 //
 // The records are spread over 256 values, the shards, so a host reads them all in few requests. Hosts poll only one more value, the
-// bell, which says which shards have changed. The bell needs no seal, because it only makes hosts read.
+// change counters, which say which shards have changed. They need no seal, because they only make hosts read.
 package catalog
 
 import (
@@ -33,7 +33,7 @@ import (
 // BucketName is the name of the bucket.
 const BucketName = "guesthand.handlers"
 
-// requestBudget is how long a read, or a write with its ring of the bell, may take.
+// requestBudget is how long a read, or a write with the bump of its change counter, may take.
 const requestBudget = 5 * time.Second
 
 // Options configures a Catalog. Open itself needs neither Bucket nor Restored.

@@ -123,8 +123,8 @@ func TestConcurrentChangesAreAllMade(t *testing.T) {
 	join(t, store, key).serves("after 40 changes", "job", 40)
 }
 
-// A host that has read the bell just before the write must still find the change.
-func TestAChangeAfterItsBellIsFound(t *testing.T) {
+// A host that has read the change counters just before the write must still find the change.
+func TestAChangeAfterItsCounterIsFound(t *testing.T) {
 	store := &shippingtest.Bucket{}
 	a, b := join(t, store, key), join(t, store, key)
 	store.Hook(func(call, key string) error {
@@ -199,7 +199,7 @@ func TestWrongRecordsAreRepaired(t *testing.T) {
 		want  string
 	}{
 		"an old state": {func(s *shippingtest.Bucket, old map[string][]byte) { s.Restore(old) }, "an older record"},
-		"an old record without the bell": {func(s *shippingtest.Bucket, old map[string][]byte) {
+		"an old record without its change counter": {func(s *shippingtest.Bucket, old map[string][]byte) {
 			overwrite(s, "job", func([]byte) []byte { return old[shardKey("job")] })
 		}, "an older record"},
 		"a lost store": {func(s *shippingtest.Bucket, _ map[string][]byte) { s.Restore(nil) }, "lost the job's record"},

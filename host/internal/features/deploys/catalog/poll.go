@@ -15,26 +15,26 @@ import (
 )
 
 const (
-	bellKey = "bell"
-	// watchFor is how long a shard is read at each poll after its bell has rung. The write follows within requestBudget.
+	countersKey = "bell"
+	// watchFor is how long a shard is read at each poll after its counter has changed. The write follows within requestBudget.
 	watchFor = 2 * requestBudget
-	// sweepEvery is the time between two reads of a shard whose bell has not rung. They find what others have written there.
+	// sweepEvery is the time between two reads of a shard whose counter has not changed. They find what others have written there.
 	sweepEvery = time.Second
 )
 
-// bell has a random text for each shard that was written. Each write changes that text.
-type bell map[shard]string
+// changeCounters has a random text for each shard that was written. Each write replaces that text, so it never repeats after a restore.
+type changeCounters map[shard]string
 
-// lossBell is the place in the bell for ReportLoss. Released hosts drop it.
-const lossBell shard = "loss"
+// lossCounter is the place in the changeCounters for ReportLoss. Released hosts drop it.
+const lossCounter shard = "loss"
 
 // ReportLoss makes all hosts call Options.Lost.
-func (c *Catalog) ReportLoss(ctx context.Context) error { return c.ring(ctx, lossBell) }
+func (c *Catalog) ReportLoss(ctx context.Context) error { return c.bump(ctx, lossCounter) }
 
 // poller remembers what a host has read.
 type poller struct {
-	bell    bell                // nil until all shards were read
-	text    []byte              // of bell
+	counters changeCounters                // nil until all shards were read
+	text    []byte              // of counters
 	watched map[shard]time.Time // until when
 	sums    map[shard][sha256.Size]byte
 	swept   shard
@@ -63,19 +63,19 @@ func (p *poller) taken(v *value) {
 // reader is cas.Read or cas.Peek.
 type reader func(context.Context, drivers.Bucket, []byte) ([]byte, error)
 
-func (c *Catalog) readBell(ctx context.Context, read reader) ([]byte, error) {
+func (c *Catalog) readCounters(ctx context.Context, read reader) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	return read(ctx, c.o.Bucket, []byte(bellKey))
+	return read(ctx, c.o.Bucket, []byte(countersKey))
 }
 
-func decodeBell(text []byte) bell {
-	var all bell
-	if json.Unmarshal(text, &all) != nil { // the next write replaces a damaged bell
+func decodeCounters(text []byte) changeCounters {
+	var all changeCounters
+	if json.Unmarshal(text, &all) != nil { // the next write replaces damaged counters
 		all = nil
 	}
-	b := bell{}
-	for _, s := range append([]shard{lossBell}, allShards...) {
+	b := changeCounters{}
+	for _, s := range append([]shard{lossCounter}, allShards...) {
 		if all[s] != "" {
 			b[s] = all[s]
 		}
@@ -84,15 +84,15 @@ func decodeBell(text []byte) bell {
 }
 
 // ring tells all hosts to watch a shard.
-func (c *Catalog) ring(ctx context.Context, s shard) error {
+func (c *Catalog) bump(ctx context.Context, s shard) error {
 	return cas.Retry(cas.Jitter(ctx), func() error {
-		old, err := c.readBell(ctx, cas.Read)
+		old, err := c.readCounters(ctx, cas.Read)
 		if err != nil {
 			return err
 		}
-		b := decodeBell(old)
+		b := decodeCounters(old)
 		b[s] = rand.Text()[:8]
-		return cas.SwapJSON(ctx, c.o.Bucket, []byte(bellKey), old, b, 0)
+		return cas.SwapJSON(ctx, c.o.Bucket, []byte(countersKey), old, b, 0)
 	})
 }
 
@@ -108,38 +108,38 @@ func (c *Catalog) pollWith(ctx context.Context, read reader, all bool) error {
 		return err
 	}
 	defer unlock()
-	text, err := c.readBell(ctx, read)
+	text, err := c.readCounters(ctx, read)
 	if err != nil {
 		return err
 	}
-	rung := c.poll.bell
-	if rung == nil || !bytes.Equal(text, c.poll.text) {
-		rung = decodeBell(text)
+	current := c.poll.counters
+	if current == nil || !bytes.Equal(text, c.poll.text) {
+		current = decodeCounters(text)
 	}
 	now := time.Now()
-	due := c.due(rung, now)
-	if all || c.poll.bell == nil {
+	due := c.due(current, now)
+	if all || c.poll.counters == nil {
 		due = allShards
 	}
 	if err := c.readShards(ctx, due); err != nil {
 		return err
 	}
-	if loss := rung[lossBell]; c.o.Lost != nil && c.poll.bell != nil && loss != "" && loss != c.poll.bell[lossBell] {
+	if loss := current[lossCounter]; c.o.Lost != nil && c.poll.counters != nil && loss != "" && loss != c.poll.counters[lossCounter] {
 		c.o.Lost()
 	}
-	c.poll.bell, c.poll.text = rung, text
+	c.poll.counters, c.poll.text = current, text
 	maps.DeleteFunc(c.poll.watched, func(_ shard, until time.Time) bool { return now.After(until) }) // that was their last read
 	return nil
 }
 
 // due returns the shards that a poll must read.
-func (c *Catalog) due(rung bell, now time.Time) (due []shard) {
+func (c *Catalog) due(current changeCounters, now time.Time) (due []shard) {
 	p := &c.poll
 	if p.watched == nil {
 		p.watched = map[shard]time.Time{}
 	}
 	for _, s := range allShards {
-		if rung[s] != p.bell[s] {
+		if current[s] != p.counters[s] {
 			p.watched[s] = now.Add(watchFor)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
@@ -19,7 +19,7 @@ func TestRekeyRewritesOnlyWhatHasAnOldKey(t *testing.T) {
 	ctx, store, keys := t.Context(), &shippingtest.Bucket{}, seal.Keys{seal.Key(next), seal.Key(key)}
 	vault := stagetest.Must(seal.Key(key).Vault("old", "owner"))(t)
 	stagetest.OK(t, "Change()", join(t, store, key).Change(ctx, "old", catalog.Operator, func(r *record.Record) error {
-		r.Owner = whose.Owner{ID: "owner", Secrets: map[string][]byte{"A": vault.Encrypt("A", "value")}}
+		r.Owner = ownership.Owner{ID: "owner", Secrets: map[string][]byte{"A": vault.Encrypt("A", "value")}}
 		return nil
 	}))
 	before, _ := join(t, store, key).Get("old")

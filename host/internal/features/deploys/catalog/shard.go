@@ -229,7 +229,7 @@ func (v *value) restore(e entry) {
 	v.restored = append(v.restored, e)
 }
 
-// write stores a shard if it is still as it was read. The bell rings first, so a host that dies in between leaves no change
+// write stores a shard if it is still as it was read. The counter changes first, so a host that dies in between leaves no change
 // that the others miss. The caller holds busy.
 func (c *Catalog) write(ctx context.Context, v *value) error {
 	text, err := json.Marshal(v)
@@ -238,7 +238,7 @@ func (c *Catalog) write(ctx context.Context, v *value) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestBudget)
 	defer cancel()
-	if err := c.ring(ctx, v.shard); err != nil {
+	if err := c.bump(ctx, v.shard); err != nil {
 		return err
 	}
 	err = cas.Swap(ctx, c.o.Bucket, []byte(v.shard.key()), v.text, text, 0)

@@ -30,8 +30,8 @@ const (
 	extension = ".image"
 	// An image may take at most a largestShare of the store. A customer that holds more loses its images first.
 	largestShare = 4
-	// The images leave a tenth of the disk free, or mostReserve if that is less. Messages and the ledger need that room more.
-	mostReserve = 2 << 30
+	// The images leave a tenth of the disk free, or maxReserve if that is less. Messages and the ledger need that room more.
+	maxReserve = 2 << 30
 	sweepEvery  = 15 * time.Second
 )
 
@@ -197,7 +197,7 @@ func (s *Store) spare() int64 {
 	if err != nil { // a write then finds out whether there is room
 		return s.o.Max
 	}
-	return space.Free - min(space.Total/10, mostReserve)
+	return space.Free - min(space.Total/10, maxReserve)
 }
 
 // shrinkLocked deletes images until they take at most bound bytes, and reports whether that was possible.

@@ -8,9 +8,9 @@ import (
 // Pieces end where the content says so, not at fixed distances. A change then touches only the pieces around it, even if it
 // moves all that follows.
 
-// grain says how large pieces become. A piece ends after least bytes, at the first place whose rolling hash has no bit of mask.
+// grain says how large pieces become. A piece ends after minimum bytes, at the first place whose rolling hash has no bit of mask.
 type grain struct {
-	least, most int
+	minimum, maximum int
 	mask        uint64
 }
 
@@ -19,9 +19,9 @@ const maxPiece = 512 << 10
 
 var (
 	// fine is for small sections. These have the scripts, in which two versions differ by a few lines.
-	fine = grain{least: 8 << 10, most: 64 << 10, mask: 0x1fff << 51}
+	fine = grain{minimum: 8 << 10, maximum: 64 << 10, mask: 0x1fff << 51}
 	// coarse is for large sections, such as an interpreter's code. Each piece costs a request to the store.
-	coarse = grain{least: 128 << 10, most: maxPiece, mask: 0x1ffff << 47}
+	coarse = grain{minimum: 128 << 10, maximum: maxPiece, mask: 0x1ffff << 47}
 )
 
 const (
@@ -66,9 +66,9 @@ func cut(content []byte) (all [][]byte) {
 
 // next returns the size of the first piece of the content.
 func (g grain) next(content []byte) int {
-	end := min(len(content), g.most)
+	end := min(len(content), g.maximum)
 	var hash uint64
-	for i := g.least; i < end; i++ {
+	for i := g.minimum; i < end; i++ {
 		hash = hash<<1 + gear[content[i]]
 		if hash&g.mask == 0 {
 			return i + 1

@@ -7,8 +7,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/memo"
 )
 
-// mostKept is how many bytes of pieces stay in memory. Python's interpreter and library fit.
-const mostKept = 32 << 20
+// maxKept is how many bytes of pieces stay in memory. Python's interpreter and library fit.
+const maxKept = 32 << 20
 
 // Known saves work when pieces of Source.Own are read again, as those of an interpreter are for each handler that wakes. Its
 // methods may be called concurrently, and for a nil Known.
@@ -52,7 +52,7 @@ func (k *Known) keep(key string, piece []byte) {
 	k.size += cap(piece) - cap(k.kept[key])
 	k.kept[key] = piece
 	for other, dropped := range k.kept {
-		if k.size <= mostKept {
+		if k.size <= maxKept {
 			break
 		}
 		k.size -= cap(dropped)

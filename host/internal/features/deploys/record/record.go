@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 )
 
 // Format is the format of a Record, and of the other values that hosts store about deploys.
@@ -18,12 +18,12 @@ const Format = 1
 const (
 	// Kept is how many versions a job keeps, apart from the ones that durable messages may need.
 	Kept = 20
-	// Most is how many versions a job keeps, apart from the ones that sleeping messages need.
-	Most = 300
-	// MostAsleep is how many versions a deploy may leave in all. A record must fit into a value of the store.
-	MostAsleep = 1000
-	// A version has at most mostLabels earlier labels, with labelRoom bytes.
-	mostLabels, labelRoom = 20, 1024
+	// Max is how many versions a job keeps, apart from the ones that sleeping messages need.
+	Max = 300
+	// MaxAsleep is how many versions a deploy may leave in all. A record must fit into a value of the store.
+	MaxAsleep = 1000
+	// A version has at most maxLabels earlier labels, with labelRoom bytes.
+	maxLabels, labelRoom = 20, 1024
 )
 
 // Record is the state of one job.
@@ -49,7 +49,7 @@ type Record struct {
 	// UsesFile is true in a shared record if the job has returned to the plug-in directory.
 	UsesFile bool `json:"uses_file,omitempty"`
 	// Owner is zero unless the job was deployed within a plan. After a removal it stays, without its secrets.
-	Owner whose.Owner `json:"owner,omitzero"`
+	Owner ownership.Owner `json:"owner,omitzero"`
 	// Checks say with which settings a module has started, so that a new host need not start it. There are at most two, by the
 	// beginning of the module's digest. Copies of a record share the map.
 	Checks map[string]string `json:"checks,omitempty"`
@@ -106,7 +106,7 @@ func (v *Version) relabel(label string) {
 		if old == "" || old == label {
 			continue
 		}
-		if size += len(old); size > labelRoom || len(earlier) == mostLabels {
+		if size += len(old); size > labelRoom || len(earlier) == maxLabels {
 			break
 		}
 		earlier = append(earlier, old)
@@ -336,13 +336,13 @@ const (
 )
 
 // Trim drops all but the last keep versions. The serving version and a running canary always stay, and so does the previous
-// version unless keep is 0. So do the versions of sleeping messages. Other versions that are needed stay up to Most in all, the
+// version unless keep is 0. So do the versions of sleeping messages. Other versions that are needed stay up to Max in all, the
 // most needed first.
 func (r *Record) Trim(keep int, needOf func(Version) Need) {
 	stays := map[int]bool{}
-	add := func(most int, wanted func(Version) bool) {
+	add := func(maximum int, wanted func(Version) bool) {
 		for _, v := range slices.Backward(r.Versions) {
-			if len(stays) < most && wanted(v) {
+			if len(stays) < maximum && wanted(v) {
 				stays[v.Number] = true
 			}
 		}
@@ -358,13 +358,13 @@ func (r *Record) Trim(keep int, needOf func(Version) Need) {
 		}
 	}
 	add(math.MaxInt, func(v Version) bool { return needOf(v) == Asleep })
-	add(Most, func(v Version) bool { return needOf(v) == ToReplay })
-	add(Most, func(v Version) bool { return needOf(v) == Perhaps })
+	add(Max, func(v Version) bool { return needOf(v) == ToReplay })
+	add(Max, func(v Version) bool { return needOf(v) == Perhaps })
 	r.Versions = slices.DeleteFunc(r.Versions, func(v Version) bool { return !stays[v.Number] })
 }
 
 // CanaryOwner returns the owner with the secrets that the running canary has.
-func (r *Record) CanaryOwner() whose.Owner {
+func (r *Record) CanaryOwner() ownership.Owner {
 	o := r.Owner
 	if len(r.CanarySecrets) > 0 {
 		o.Secrets = maps.Clone(r.CanarySecrets)
@@ -378,7 +378,7 @@ func (r *Record) CanaryOwner() whose.Owner {
 }
 
 // Own gives the job an owner, which may be zero. It drops the versions that were deployed for another.
-func (r *Record) Own(o whose.Owner) {
+func (r *Record) Own(o ownership.Owner) {
 	r.Owner = o
 	r.Versions = slices.DeleteFunc(r.Versions, func(v Version) bool { return v.Owner != o.ID })
 }

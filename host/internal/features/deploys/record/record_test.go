@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
@@ -106,20 +106,20 @@ func TestTrim(t *testing.T) {
 			t.Errorf("%s: Trim() left %v, want %v", c.name, got, c.want)
 		}
 	}
-	many := served(record.Most + 5)
+	many := served(record.Max + 5)
 	many.Trim(record.Kept, func(record.Version) record.Need { return record.Perhaps })
-	if len(many.Versions) != record.Most || many.Versions[0].Number != 6 {
-		t.Errorf("Trim() left %d needed versions from %d, want the last %d", len(many.Versions), many.Versions[0].Number, record.Most)
+	if len(many.Versions) != record.Max || many.Versions[0].Number != 6 {
+		t.Errorf("Trim() left %d needed versions from %d, want the last %d", len(many.Versions), many.Versions[0].Number, record.Max)
 	}
 	for _, need := range []record.Need{record.ToReplay, record.Asleep} {
-		many = served(record.Most + 5)
+		many = served(record.Max + 5)
 		many.Trim(record.Kept, func(v record.Version) record.Need { return max(record.Perhaps, only(1, need)(v)) })
-		if got := numbers(many); len(got) != record.Most || got[0] != 1 || got[1] != 7 {
-			t.Errorf("Trim() left %d versions that begin with %v, want %d with 1, whose need is %d, and 7", len(got), got[:2], record.Most, need)
+		if got := numbers(many); len(got) != record.Max || got[0] != 1 || got[1] != 7 {
+			t.Errorf("Trim() left %d versions that begin with %v, want %d with 1, whose need is %d, and 7", len(got), got[:2], record.Max, need)
 		}
 	}
-	many = served(record.Most + 5)
-	if many.Trim(record.Kept, func(record.Version) record.Need { return record.Asleep }); len(many.Versions) != record.Most+5 {
+	many = served(record.Max + 5)
+	if many.Trim(record.Kept, func(record.Version) record.Need { return record.Asleep }); len(many.Versions) != record.Max+5 {
 		t.Errorf("Trim() left %d versions of sleeping messages, want all", len(many.Versions))
 	}
 }
@@ -202,7 +202,7 @@ func TestANewOwnerGetsNoEarlierVersion(t *testing.T) {
 	r := served(1)
 	r.Add(record.Version{Digest: "own", Owner: "next", Module: "module", Sidecar: "sidecar"})
 	r.Add(record.Version{Digest: "bare", Owner: "next", Module: "other"})
-	r.Own(whose.Owner{ID: "next"})
+	r.Own(ownership.Owner{ID: "next"})
 	if got, want := record.IDs(r.Versions...), []string{"module", "sidecar", "other"}; !slices.Equal(got, want) || r.Owner.ID != "next" {
 		t.Errorf("the owner %q has the contents %q, want %q", r.Owner.ID, got, want)
 	}

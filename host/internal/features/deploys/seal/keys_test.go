@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 )
@@ -51,7 +51,7 @@ func TestReencryptMovesOnlyTheSecretsOfOldKeys(t *testing.T) {
 		}
 		return vault.Encrypt(name, "value of "+name)
 	}
-	before := record.Record{Job: "job", CanarySecrets: map[string][]byte{"D": encrypt(old, "D")}, Owner: whose.Owner{ID: "owner",
+	before := record.Record{Job: "job", CanarySecrets: map[string][]byte{"D": encrypt(old, "D")}, Owner: ownership.Owner{ID: "owner",
 		Secrets: map[string][]byte{"A": encrypt(current, "A"), "B": encrypt(old, "B"), "C": encrypt(foreign, "C")}}}
 	r, keys := before.Clone(), seal.Keys{current, old}
 	if moved, unreadable, err := keys.Reencrypt(&r); moved != 2 || unreadable != 1 || err != nil {

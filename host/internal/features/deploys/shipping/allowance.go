@@ -9,15 +9,15 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 const (
 	// startsInAnHour is the processor time for the starts of a customer that is paused, or whose budget is spent.
 	startsInAnHour = 500 * time.Millisecond
-	// leastCharge bounds the number of trials, because a module can be cheap to start and dear to compile.
-	leastCharge = 10 * time.Millisecond
+	// minCharge bounds the number of trials, because a module can be cheap to start and dear to compile.
+	minCharge = 10 * time.Millisecond
 )
 
 // allowance bounds the starts that such a customer causes with deploys, rollbacks and secrets. It is a budget like any other: the first
@@ -32,7 +32,7 @@ type allowance struct {
 
 // enter refuses the trial of a version if its customer needs the allowance, and has spent it. Otherwise the caller must call charge
 // after the trial.
-func (a *allowance) enter(ctx context.Context, job string, o whose.Owner) (charge func(started bool), err error) {
+func (a *allowance) enter(ctx context.Context, job string, o ownership.Owner) (charge func(started bool), err error) {
 	why := a.neededFor(ctx, job, o)
 	if why == "" {
 		return func(bool) {}, nil
@@ -62,12 +62,12 @@ func (a *allowance) enter(ctx context.Context, job string, o whose.Owner) (charg
 		if started { // each host will start it too
 			starts += max(1, a.hosts())
 		}
-		a.limiter().Charge(job, limits, nil, max(leastCharge, time.Duration(used.Load()*int64(starts))))
+		a.limiter().Charge(job, limits, nil, max(minCharge, time.Duration(used.Load()*int64(starts))))
 	}, nil
 }
 
 // neededFor returns "" if a job's starts need no allowance.
-func (a *allowance) neededFor(ctx context.Context, job string, o whose.Owner) string {
+func (a *allowance) neededFor(ctx context.Context, job string, o ownership.Owner) string {
 	if !o.Exists() || a.limiter() == nil {
 		return ""
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
@@ -37,7 +37,7 @@ func TestAllowanceBoundsStarts(t *testing.T) {
 			for i := range 10 {
 				trying.Go(func() {
 					job := fmt.Sprint("job", i)
-					charge, err := a.enter(t.Context(), job, whose.Owner{ID: "id", Plan: "basic", Customer: customer})
+					charge, err := a.enter(t.Context(), job, ownership.Owner{ID: "id", Plan: "basic", Customer: customer})
 					if err == nil {
 						n.Add(1)
 						time.Sleep(time.Second)

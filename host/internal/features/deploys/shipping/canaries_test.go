@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -124,10 +124,10 @@ func TestADeployNeverDropsTheVersionOfASleeper(t *testing.T) {
 	t.Parallel()
 	h := (&fleet{t: t}).join("[handlers.job]\ndurable = true")
 	r := record.Record{Job: "job"}
-	used := usage.Modules{}
-	for n := range record.MostAsleep {
+	used := runcounts.Modules{}
+	for n := range record.MaxAsleep {
 		r.Serve(r.Add(record.Version{Digest: fmt.Sprint(n)}), time.Now())
-		used.Add(fmt.Sprint(n), usage.Usage{Runs: 1, Wakes: time.Now().Add(time.Hour)})
+		used.Add(fmt.Sprint(n), runcounts.Usage{Runs: 1, Wakes: time.Now().Add(time.Hour)})
 	}
 	h.Usage.GiveBack("job", used)
 	stagetest.OK(t, "a deploy of a kept version", h.CheckVersions(t.Context(), r, record.Version{Digest: "7"}))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
@@ -78,8 +78,8 @@ func (s *Shipper) rollBackFiles(ctx context.Context, r record.Record, v record.V
 	return changeOf(s.history.get(r.Job)), nil
 }
 
-// leastDigest is how many digits of a digest name a version.
-const leastDigest = 6
+// minDigest is how many digits of a digest name a version.
+const minDigest = 6
 
 // find returns the version that a user means.
 func find(r record.Record, name Name) (record.Version, error) {
@@ -105,7 +105,7 @@ func find(r record.Record, name Name) (record.Version, error) {
 	switch len(found) {
 	case 0:
 		return record.Version{}, fail(drivers.ErrNotFound, "%s has no version %.100q; name a number, a label,"+
-			" or at least %[3]d digits of a digest from: guesthand versions %[1]s", r.Job, text, leastDigest)
+			" or at least %[3]d digits of a digest from: guesthand versions %[1]s", r.Job, text, minDigest)
 	case 1:
 		return found[0], nil
 	}
@@ -125,7 +125,7 @@ func (n Name) fits(v record.Version) string {
 		return "number"
 	case v.HasLabel(cmp.Or(n.Label, n.Any)):
 		return "label"
-	case len(n.Any) >= leastDigest && strings.HasPrefix(v.Digest, n.Any):
+	case len(n.Any) >= minDigest && strings.HasPrefix(v.Digest, n.Any):
 		return "digest"
 	}
 	return ""
@@ -216,7 +216,7 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 				next.Canary = nil // its error may quote a message
 			}
 			if how.UseFile {
-				next.Owner = whose.Owner{}
+				next.Owner = ownership.Owner{}
 			}
 		}
 		var err error
@@ -253,7 +253,7 @@ func (s *Shipper) warnOfSchedules(job string, how Removal) string {
 		job, strings.Join(names, ", "))
 }
 
-func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scope whose.Scope) error {
+func (s *Shipper) checkRemoval(r record.Record, deployed bool, how Removal, scope ownership.Scope) error {
 	troubled := s.store != nil && slices.ContainsFunc(s.store.catalog.Troubles(), func(t catalog.Trouble) bool { return t.Job == r.Job })
 	_, configured := s.config().Handlers[r.Job]
 	known := r.Revision != 0 || s.files.has(r.Job) || troubled || (configured && how.Values)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
@@ -64,7 +64,7 @@ type outcome struct {
 
 // start begins a command, which goes on even if its caller leaves. A job has one command at a time on each host.
 // last gets the command's error before the next command can begin.
-func (s *Shipper) start(job string, scope whose.Scope, admit admission, do work, last func(error)) (<-chan outcome, error) {
+func (s *Shipper) start(job string, scope ownership.Scope, admit admission, do work, last func(error)) (<-chan outcome, error) {
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (s *Shipper) start(job string, scope whose.Scope, admit admission, do work,
 	return ended, nil
 }
 
-func (s *Shipper) carryOut(ctx context.Context, job string, scope whose.Scope, admit admission, do work) (Change, error) {
+func (s *Shipper) carryOut(ctx context.Context, job string, scope ownership.Scope, admit admission, do work) (Change, error) {
 	if s.store != nil {
 		if err := s.store.catalog.Read(ctx, job); err != nil {
 			return Change{}, fmt.Errorf("nothing was changed, because the store does not answer: %w", err)

@@ -12,10 +12,10 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -121,7 +121,7 @@ func TestBadInputLeavesTheVersion(t *testing.T) {
 			wantError(t, "a deploy beside a canary", errorOf(h.try('C', u)), shipping.ErrConflict, "runs as a canary")
 		}
 		if !f.shared { // with the store, only the status has the error
-			wantError(t, "DeployLater() beside a canary", h.DeployLater(shipping.Upload{Job: "job"}, whose.Scope{}), shipping.ErrConflict, "runs as a canary")
+			wantError(t, "DeployLater() beside a canary", h.DeployLater(shipping.Upload{Job: "job"}, ownership.Scope{}), shipping.ErrConflict, "runs as a canary")
 		}
 		wantError(t, "another canary's id", errorOf(h.Decide(ctx, "job", "old", true, "")), shipping.ErrConflict, "another one runs")
 		h.await('A')
@@ -169,7 +169,7 @@ func TestTwentyVersionsAreKept(t *testing.T) {
 	inBothModes(t, func(t *testing.T, f *fleet) {
 		h := f.join("[handlers.job]\ndurable = true")
 		sleeper := h.deploy('A')
-		h.Usage.GiveBack("job", usage.Modules{sleeper.Digest: {Runs: 3, Failures: 1, Wakes: time.Now().Add(time.Hour)}})
+		h.Usage.GiveBack("job", runcounts.Modules{sleeper.Digest: {Runs: 3, Failures: 1, Wakes: time.Now().Add(time.Hour)}})
 		for letter := range byte(21) {
 			h.deploy('B' + letter)
 		}

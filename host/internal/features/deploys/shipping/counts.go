@@ -14,13 +14,13 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
 // counts is what the versions of a job have done. All hosts add to it, so it outlives each of them.
 type counts struct {
-	Modules usage.Modules `json:"modules"`
+	Modules runcounts.Modules `json:"modules"`
 	// Canary is the id of the latest canary, and Revision that of a record in which it runs.
 	Canary   string        `json:"canary,omitempty"`
 	Revision int64         `json:"revision,omitempty"`
@@ -37,7 +37,7 @@ type counter struct {
 type counting struct {
 	config  func() *config.Config
 	log     *slog.Logger
-	usage   *usage.Meter
+	usage   *runcounts.Meter
 	records *records
 	gauges  *gauges
 	own     counter  // on the disk
@@ -71,7 +71,7 @@ func (c counter) read(ctx context.Context, job string) (all counts, text []byte,
 		err = nil
 	}
 	if all.Modules == nil {
-		all.Modules = usage.Modules{}
+		all.Modules = runcounts.Modules{}
 	}
 	return all, text, err
 }
@@ -102,7 +102,7 @@ func (cs *counting) storeUsage(ctx context.Context, job string) error {
 	_, err := cs.counter(deployed).change(ctx, job, func(c *counts) bool {
 		c.Modules.AddAll(taken)
 		if len(c.Modules) > len(r.Versions)+record.Kept { // the rest is for modules that only other hosts know yet
-			maps.DeleteFunc(c.Modules, func(digest string, _ usage.Usage) bool {
+			maps.DeleteFunc(c.Modules, func(digest string, _ runcounts.Usage) bool {
 				return !slices.ContainsFunc(r.Versions, func(v record.Version) bool { return v.Digest == digest })
 			})
 		}
@@ -115,7 +115,7 @@ func (cs *counting) storeUsage(ctx context.Context, job string) error {
 }
 
 // storeSomeUsage stores the counts of durable jobs, which say what versions must stay, and of at most so many others, in turns.
-func (cs *counting) storeSomeUsage(ctx context.Context, most int) error {
+func (cs *counting) storeSomeUsage(ctx context.Context, maximum int) error {
 	var durable, others []string
 	for _, job := range cs.usage.Jobs() {
 		if cs.config().Handlers[job].Durable != nil {
@@ -126,7 +126,7 @@ func (cs *counting) storeSomeUsage(ctx context.Context, most int) error {
 	}
 	slices.Sort(others)
 	next, _ := slices.BinarySearch(others, cs.lastCounted+"\x00")
-	others = slices.Concat(others[next:], others[:next])[:min(most, len(others))]
+	others = slices.Concat(others[next:], others[:next])[:min(maximum, len(others))]
 	for _, job := range append(durable, others...) {
 		if err := cs.storing.Acquire(ctx, maxReaders); err != nil {
 			return err
@@ -142,9 +142,9 @@ func (cs *counting) storeSomeUsage(ctx context.Context, most int) error {
 }
 
 // usageOf returns the usage of a job's modules: from the store, from this host's files, and what is not stored yet.
-func (cs *counting) usageOf(ctx context.Context, job string) (usage.Modules, error) {
+func (cs *counting) usageOf(ctx context.Context, job string) (runcounts.Modules, error) {
 	if err := cs.storing.Acquire(ctx, 1); err != nil {
-		return usage.Modules{}, err
+		return runcounts.Modules{}, err
 	}
 	defer cs.storing.Release(1)
 	all, _, err := cs.own.read(ctx, job)
@@ -237,15 +237,15 @@ func (cs *counting) trimAfterDeploy(ctx context.Context, r *record.Record, keep 
 
 // checkVersions refuses a new version if the job's record could only take it by dropping one that sleeping messages need.
 func (cs *counting) checkVersions(ctx context.Context, r record.Record, v record.Version) error {
-	if len(r.Versions) < record.MostAsleep {
+	if len(r.Versions) < record.MaxAsleep {
 		return nil
 	}
 	r = r.Clone()
 	r.Add(v)
-	if cs.trim(ctx, &r, record.Kept); len(r.Versions) <= record.MostAsleep {
+	if cs.trim(ctx, &r, record.Kept); len(r.Versions) <= record.MaxAsleep {
 		return nil
 	}
 	cs.gauges.versions.Refused(1)
 	return fail(ErrRefused, "%s has %d versions, which is the most, and sleeping durable messages need them; "+
-		"guesthand versions %[1]s shows until when, and a rollback still works", r.Job, record.MostAsleep)
+		"guesthand versions %[1]s shows until when, and a rollback still works", r.Job, record.MaxAsleep)
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/pieces"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
@@ -92,7 +92,7 @@ func (s *Shipper) Deploy(ctx context.Context, u Upload) (Change, error) {
 
 // DeployLater is Deploy for a version that takes over at once. It returns when the module has arrived, and the Status of Plugins
 // tells how the deploy ends.
-func (s *Shipper) DeployLater(u Upload, scope whose.Scope) error {
+func (s *Shipper) DeployLater(u Upload, scope ownership.Scope) error {
 	if s.store == nil { // a later module then takes the place of one that is still being loaded
 		if r, _ := s.records.of(u.Job); r.Running() != nil {
 			return checkDeploy(u, r)
@@ -111,7 +111,7 @@ type spooled struct {
 }
 
 // startDeploy begins a deploy. If unattended is true, nothing else tells the deployer of an error, so Status shows each one.
-func (s *Shipper) startDeploy(u Upload, scope whose.Scope, unattended bool) (<-chan outcome, error) {
+func (s *Shipper) startDeploy(u Upload, scope ownership.Scope, unattended bool) (<-chan outcome, error) {
 	if err := u.Validate(); err != nil {
 		return nil, err
 	}
@@ -177,11 +177,11 @@ func (us *uploads) remove(file string) {
 	}
 }
 
-func (s *Shipper) deploy(ctx context.Context, up spooled, scope whose.Scope, r record.Record, deployed bool) (Change, error) {
+func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope, r record.Record, deployed bool) (Change, error) {
 	if up.base != 0 && (up.base != r.Serving || r.Running() != nil) {
 		return Change{}, fail(ErrConflict, "%s has got another version meanwhile, or has a canary; try again when that is settled", r.Job)
 	}
-	owner, err := s.ownership.ownerAfter(up.Upload, r, scope)
+	owner, err := s.planKeeper.ownerAfter(up.Upload, r, scope)
 	if err == nil {
 		err = s.names.check(ctx, r, owner, scope)
 	}
@@ -202,12 +202,12 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope whose.Scope, r r
 	}
 	sidecar, err := s.sidecarFor(ctx, up, owner, r, deployed)
 	if err == nil && owner.Exists() {
-		owner, err = s.ownership.withSecrets(r.Job, owner, SecretChange{Set: up.Secrets})
+		owner, err = s.planKeeper.withSecrets(r.Job, owner, SecretChange{Set: up.Secrets})
 	}
 	if err != nil {
 		return Change{}, err
 	}
-	triesSecrets := up.Canary != nil && !s.ownership.hasSecrets(r.Job, r.Owner, up.Secrets)
+	triesSecrets := up.Canary != nil && !s.planKeeper.hasSecrets(r.Job, r.Owner, up.Secrets)
 	if triesSecrets {
 		if err := s.hosts.checkAnswers(ctx); err != nil {
 			return Change{}, err
@@ -223,7 +223,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope whose.Scope, r r
 		up.Canary = nil
 	}
 	// These checks come before the start, which the customer pays for.
-	if err := cmp.Or(s.ownership.checkCount(r, owner), s.counts.checkVersions(ctx, r, uploaded)); err != nil {
+	if err := cmp.Or(s.planKeeper.checkCount(r, owner), s.counts.checkVersions(ctx, r, uploaded)); err != nil {
 		return Change{}, err
 	}
 	var module []byte
@@ -234,7 +234,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope whose.Scope, r r
 	if err != nil {
 		return Change{}, err
 	}
-	release, err := s.ownership.reserve(r, owner)
+	release, err := s.planKeeper.reserve(r, owner)
 	if err != nil {
 		return Change{}, err
 	}
@@ -282,16 +282,16 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope whose.Scope, r r
 }
 
 // sidecarFor returns the whole sidecar of an upload.
-func (s *Shipper) sidecarFor(ctx context.Context, up spooled, owner whose.Owner, r record.Record, deployed bool) ([]byte, error) {
+func (s *Shipper) sidecarFor(ctx context.Context, up spooled, owner ownership.Owner, r record.Record, deployed bool) ([]byte, error) {
 	if owner.Exists() {
-		return s.ownership.sidecarInPlan(ctx, up.Upload, r, owner)
+		return s.planKeeper.sidecarInPlan(ctx, up.Upload, r, owner)
 	}
 	return s.files.sidecarOf(ctx, up, r, deployed)
 }
 
 // deployDuringCanary takes the two deploys that a pipeline makes during a canary. The same deploy again follows the canary. A deploy
 // of the serving version, as after a revert, rolls the canary back.
-func (s *Shipper) deployDuringCanary(ctx context.Context, up spooled, owner whose.Owner, r record.Record, deployed bool) (Change, error) {
+func (s *Shipper) deployDuringCanary(ctx context.Context, up spooled, owner ownership.Owner, r record.Record, deployed bool) (Change, error) {
 	tried, _ := r.Version(r.Canary.Version)
 	serving, _ := r.Version(r.Serving)
 	conflict := checkDeploy(up.Upload, r)
@@ -305,11 +305,11 @@ func (s *Shipper) deployDuringCanary(ctx context.Context, up spooled, owner whos
 	v := record.Version{Digest: up.digest, Sidecar: sidecarID(sidecar), Owner: owner.ID}
 	namesAll := !slices.ContainsFunc(slices.Collect(maps.Keys(r.CanarySecrets)), func(name string) bool { return up.Secrets[name] == "" })
 	switch {
-	case up.Canary != nil && tried.Same(v) && namesAll && s.ownership.hasSecrets(r.Job, r.CanaryOwner(), up.Secrets):
+	case up.Canary != nil && tried.Same(v) && namesAll && s.planKeeper.hasSecrets(r.Job, r.CanaryOwner(), up.Secrets):
 		c := changeOf(r)
 		c.Warning = "this version runs as a canary already, which goes on with its rules"
 		return c, nil
-	case serving.Same(v) && !tried.Same(v) && s.ownership.hasSecrets(r.Job, r.Owner, up.Secrets):
+	case serving.Same(v) && !tried.Same(v) && s.planKeeper.hasSecrets(r.Job, r.Owner, up.Secrets):
 		c, err := s.judge.decideByHand(ctx, r, deployed, record.Rejected, up.Token)
 		c.Warning = fmt.Sprintf("this version serves already, so the canary of version %d is rolled back", tried.Number)
 		return c, err
@@ -341,7 +341,7 @@ func (r *refusal) Unwrap() error { return ErrRefused }
 
 // try loads and starts a version once. read may be called again if the load makes way for another, but never after try has
 // succeeded. The caller has claimed the job. check is for record.Record.NoteCheck.
-func (s *Shipper) try(ctx context.Context, job, digest string, owner whose.Owner,
+func (s *Shipper) try(ctx context.Context, job, digest string, owner ownership.Owner,
 	read func(context.Context) (module, sidecar []byte, err error)) (check string, err error) {
 	charge, err := s.allowance.enter(ctx, job, owner)
 	if err != nil {

@@ -34,7 +34,7 @@ func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resol
 	if u.Plan == "" && !r.Owner.Exists() { // the advice for a deploy with these would not help
 		asked.Customer, asked.Secrets = "", nil
 	}
-	owner, err := s.ownership.ownerAfter(asked, r, scopeIn(ctx))
+	owner, err := s.planKeeper.ownerAfter(asked, r, scopeIn(ctx))
 	if err != nil {
 		return none, err
 	}
@@ -42,11 +42,11 @@ func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resol
 		return none, fail(ErrRefused, "%s is not a handler of a plan, and the grants of other handlers write at once; "+
 			"name a plan for a new job, or use guesthand invoke", u.Job)
 	}
-	sidecar, err := s.ownership.sidecarInPlan(ctx, u, r, owner)
+	sidecar, err := s.planKeeper.sidecarInPlan(ctx, u, r, owner)
 	if err != nil {
 		return none, err
 	}
-	if owner, err = s.ownership.withSecrets(u.Job, owner, SecretChange{Set: u.Secrets}); err != nil {
+	if owner, err = s.planKeeper.withSecrets(u.Job, owner, SecretChange{Set: u.Secrets}); err != nil {
 		return none, err
 	}
 	resolved, err := resolverOf(u.Job, owner)(s.config(), sidecar)

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
 // OwnedJob is a job of a plan.
 type OwnedJob struct {
 	Job string
-	whose.Owner
+	ownership.Owner
 	Removed bool
 }
 
@@ -31,7 +31,7 @@ type End struct {
 	Job string
 	// At is zero if the same customer takes the name after a removal that was reported.
 	At time.Time
-	// Own is whose.Owner.OwnRemoval.
+	// Own is ownership.Owner.OwnRemoval.
 	Own bool
 }
 
@@ -59,7 +59,7 @@ func (s *Shipper) DeployedBy(job, token string) bool {
 }
 
 // admitNew is admit for a deploy or a draft. These may also take a name that an erasure has freed, unless a webhook still sends to it.
-func (rs *records) admitNew(scope whose.Scope, r record.Record) error {
+func (rs *records) admitNew(scope ownership.Scope, r record.Record) error {
 	seesAll := scope.OnlyCustomer() == "" // such a token would see what the erasure has left in other queues
 	if r.Serving == 0 && r.Owner.Exists() && !config.FeatureSendsTo(rs.config(), r.Job) &&
 		rs.customers.ErasedAfter(r.Job, r.Owner.Customer, r.Changed, seesAll) {

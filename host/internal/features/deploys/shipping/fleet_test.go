@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/pieces"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
@@ -246,7 +246,7 @@ func TestDeployLaterShowsItsEndInTheStatus(t *testing.T) {
 		h := f.join("")
 		ends := func(module []byte) (s plugindir.Status) {
 			hosttest.Eventually(t, patience, "the deploy to begin", func() bool {
-				return h.DeployLater(shipping.Upload{Job: "job", Module: bytes.NewReader(module), Token: "ci"}, whose.Scope{}) == nil
+				return h.DeployLater(shipping.Upload{Job: "job", Module: bytes.NewReader(module), Token: "ci"}, ownership.Scope{}) == nil
 			})
 			hosttest.Eventually(t, patience, "the deploy to end", func() bool { s = h.Plugins.Status()[0]; return !s.Pending })
 			return s

@@ -87,7 +87,7 @@ type running struct {
 	id string
 	*version
 	stage *canary.Canary
-	// slow is usage.Usage.Slow of the serving version, as it was read at slowAt. Only the watcher uses them.
+	// slow is runcounts.Usage.Slow of the serving version, as it was read at slowAt. Only the watcher uses them.
 	slow   time.Duration
 	slowAt time.Time
 	// openAt is when the last review found that the canary must go on. It is nil if that review found anything else.

@@ -52,7 +52,7 @@ func (g *gauges) note(r record.Record, deployed bool) {
 func (g *gauges) measure(context.Context) (drivers.BucketSize, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	fullest := drivers.BucketSize{MaxKeys: record.MostAsleep, MaxBytes: plansRoom}
+	fullest := drivers.BucketSize{MaxKeys: record.MaxAsleep, MaxBytes: plansRoom}
 	rooms := map[string]int64{}
 	for _, size := range g.sizes {
 		rooms[size.value] += int64(size.room)

@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -30,7 +30,7 @@ func TestTwoRoundsWithMixedHosts(t *testing.T) {
 	stagetest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"A": "by a"}}))(t)
 	stagetest.Must(a.try('B', shipping.Upload{Canary: &record.Rules{Percent: 10}, Secrets: config.Secrets{"C": "tried"}}))(t)
 	stagetest.Equal(t, "the hosts", a.settled()+"; "+b.settled(), "ready, ready; ready, ready")
-	a.Usage.GiveBack("job", usage.Modules{a.versions().Versions[1].Digest: {Runs: 7}})
+	a.Usage.GiveBack("job", runcounts.Modules{a.versions().Versions[1].Digest: {Runs: 7}})
 	a.stop()
 
 	stagetest.Equal(t, "Rekey()", f.rekey(), catalog.Census{Jobs: []string{"job"}, OldRecords: 1, OldSecrets: 3})

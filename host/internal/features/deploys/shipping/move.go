@@ -10,7 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
@@ -19,9 +19,9 @@ import (
 // must not be able to hold up its downgrade. A deploy that is under way fails, since the record has changed.
 
 // InPlan returns an owner after a move to a plan. The handlers of one move share its time, so that their order decides nothing.
-func InPlan(c *config.Config, o whose.Owner, plan string, at time.Time) whose.Owner {
+func InPlan(c *config.Config, o ownership.Owner, plan string, at time.Time) ownership.Owner {
 	if o.Plan != plan {
-		o.Plan, o.Moved = plan, whose.Move{At: at.UTC(), Schedules: config.SchedulesOf(c.Plans[plan])}
+		o.Plan, o.Moved = plan, ownership.Move{At: at.UTC(), Schedules: config.SchedulesOf(c.Plans[plan])}
 	}
 	return o
 }
@@ -44,8 +44,8 @@ func loweredBy(c *config.Config, plan, job string, sidecar []byte) (all []string
 
 // CheckRoom refuses to move so many handlers of a customer into a plan.
 func (s *Shipper) CheckRoom(customer, plan string, moving int) error {
-	if most, all := s.config().Plans[plan].MaxHandlers, s.Owners.count(plan, customer)+moving; most > 0 && moving > 0 && all > most {
-		return fail(ErrRefused, "max_handlers: plan %s allows %d, but the customer %s has %d; remove some first", plan, most, customer, all)
+	if maximum, all := s.config().Plans[plan].MaxHandlers, s.Owners.count(plan, customer)+moving; maximum > 0 && moving > 0 && all > maximum {
+		return fail(ErrRefused, "max_handlers: plan %s allows %d, but the customer %s has %d; remove some first", plan, maximum, customer, all)
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (s *Shipper) Move(ctx context.Context, j OwnedJob, plan string, at time.Tim
 }
 
 // carryBudgets comes before a move, so that no crash gives a customer a new budget.
-func (s *Shipper) carryBudgets(ctx context.Context, job string, from, to whose.Owner) error {
+func (s *Shipper) carryBudgets(ctx context.Context, job string, from, to ownership.Owner) error {
 	limiter := s.allowance.limiter()
 	if limiter == nil {
 		return nil
@@ -107,9 +107,9 @@ func (s *Shipper) AwaitHosts(ctx context.Context, job string) (*HostState, error
 func (s *Shipper) Excess() map[string][]string {
 	counts, excess := map[[2]string]int{}, map[string][]string{}
 	for _, j := range s.Owners.All() {
-		if most := s.config().Plans[j.Plan].MaxHandlers; most > 0 && !j.Removed {
+		if maximum := s.config().Plans[j.Plan].MaxHandlers; maximum > 0 && !j.Removed {
 			share := [2]string{j.Plan, j.Customer}
-			if counts[share]++; counts[share] == most+1 {
+			if counts[share]++; counts[share] == maximum+1 {
 				excess[j.Plan] = append(excess[j.Plan], j.Customer)
 			}
 		}

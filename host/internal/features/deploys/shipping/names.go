@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
@@ -89,7 +89,7 @@ func (n *names) announce(ctx context.Context) error {
 }
 
 // check refuses to give the job of a record a new owner if that owner would get the messages of others.
-func (n *names) check(ctx context.Context, r record.Record, owner whose.Owner, scope whose.Scope) error {
+func (n *names) check(ctx context.Context, r record.Record, owner ownership.Owner, scope ownership.Scope) error {
 	if !owner.Exists() || owner.ID == r.Owner.ID {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (n *names) check(ctx context.Context, r record.Record, owner whose.Owner, s
 	case err != nil:
 		return fmt.Errorf("find out whether another host has a job %s: %w", r.Job, err)
 	case host != "" && scope.Limited():
-		return fail(whose.ErrForbidden, "the job %s belongs to others; use another name", r.Job)
+		return fail(ownership.ErrForbidden, "the job %s belongs to others; use another name", r.Job)
 	case host != "":
 		return fail(ErrRefused, "%s is a job without a plan on host %s; use another name, or first remove its file "+
 			"and [handlers.%[1]s] there", r.Job, host)

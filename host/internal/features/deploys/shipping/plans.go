@@ -16,7 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/events"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
@@ -31,7 +31,7 @@ type Owners struct {
 }
 
 type owned struct {
-	whose.Owner
+	ownership.Owner
 	removed bool
 }
 
@@ -45,7 +45,7 @@ func (o *Owners) note(r record.Record) {
 }
 
 // Of returns the owner of a job, which is zero if the job belongs to no plan. A removed job keeps its owner until the next deploy.
-func (o *Owners) Of(job string) whose.Owner {
+func (o *Owners) Of(job string) ownership.Owner {
 	found, _ := o.byJob.Load(job)
 	known, _ := found.(owned)
 	return known.Owner
@@ -71,8 +71,8 @@ func (o *Owners) count(plan, customer string) (n int) {
 	return n
 }
 
-// ownership decides who owns a job after a deploy, and keeps the job within its plan.
-type ownership struct {
+// planKeeper decides who owns a job after a deploy, and keeps the job within its plan.
+type planKeeper struct {
 	config   func() *config.Config
 	owners   *Owners
 	store    *store
@@ -82,65 +82,65 @@ type ownership struct {
 }
 
 // joins reports whether a deploy adds a handler to a plan that has max_handlers.
-func (ow *ownership) joins(r record.Record, o whose.Owner) bool {
+func (pk *planKeeper) joins(r record.Record, o ownership.Owner) bool {
 	member := r.Serving != 0 && r.Owner.Plan == o.Plan
-	return !member && ow.config().Plans[o.Plan].MaxHandlers > 0
+	return !member && pk.config().Plans[o.Plan].MaxHandlers > 0
 }
 
 // checkCount refuses a handler that would join a plan beyond max_handlers.
-func (ow *ownership) checkCount(r record.Record, o whose.Owner) error {
-	if most := ow.config().Plans[o.Plan].MaxHandlers; ow.joins(r, o) && ow.owners.count(o.Plan, o.Customer) >= most {
+func (pk *planKeeper) checkCount(r record.Record, o ownership.Owner) error {
+	if maximum := pk.config().Plans[o.Plan].MaxHandlers; pk.joins(r, o) && pk.owners.count(o.Plan, o.Customer) >= maximum {
 		return fail(ErrRefused, "max_handlers: plan %s allows the customer %s no further handler, because it has %d; remove one first",
-			o.Plan, o.Customer, most)
+			o.Plan, o.Customer, maximum)
 	}
 	return nil
 }
 
 // reserve is checkCount, after which this host adds no other handler to such a plan until release is called. Another host can still
 // do so before it has read this change.
-func (ow *ownership) reserve(r record.Record, o whose.Owner) (release func(), err error) {
-	if !ow.joins(r, o) {
+func (pk *planKeeper) reserve(r record.Record, o ownership.Owner) (release func(), err error) {
+	if !pk.joins(r, o) {
 		return func() {}, nil
 	}
-	ow.joining.Lock()
-	if err := ow.checkCount(r, o); err != nil {
-		ow.joining.Unlock()
+	pk.joining.Lock()
+	if err := pk.checkCount(r, o); err != nil {
+		pk.joining.Unlock()
 		return nil, err
 	}
-	return ow.joining.Unlock, nil
+	return pk.joining.Unlock, nil
 }
 
 // ownerAfter returns the owner that a job has after a deploy, with the secrets that it has now.
-func (ow *ownership) ownerAfter(u Upload, r record.Record, scope whose.Scope) (whose.Owner, error) {
+func (pk *planKeeper) ownerAfter(u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
 	owned := r.Owner.Exists() && r.Serving != 0
 	switch {
 	case u.Plan != "" && len(scope.Plans) > 0 && !slices.Contains(scope.Plans, u.Plan):
-		return whose.Owner{}, fail(whose.ErrForbidden, "token %s is limited to %s, so it cannot use plan %s", scope.Token, planNames(scope), u.Plan)
+		return ownership.Owner{}, fail(ownership.ErrForbidden, "token %s is limited to %s, so it cannot use plan %s", scope.Token, planNames(scope), u.Plan)
 	case owned:
-		return keepOwner(ow.config(), u, r, scope)
+		return keepOwner(pk.config(), u, r, scope)
 	case u.Plan != "":
-		return ow.newOwner(u, r, scope)
+		return pk.newOwner(u, r, scope)
 	case len(scope.Plans) > 0:
-		return whose.Owner{}, fail(whose.ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
+		return ownership.Owner{}, fail(ownership.ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
 			scope.Token, planNames(scope), scope.Plans[0])
 	case r.Owner.Exists() && scope.Limited():
-		return whose.Owner{}, fail(whose.ErrForbidden, "%s was a handler of plan %s, so token %s must name a plan for it", r.Job, r.Owner.Plan, scope.Token)
+		return ownership.Owner{}, fail(ownership.ErrForbidden, "%s was a handler of plan %s, so token %s must name a plan for it", r.Job, r.Owner.Plan, scope.Token)
 	case u.Customer != "" || len(u.Secrets) > 0:
-		return whose.Owner{}, fail(drivers.ErrInvalid, "only a handler of a plan is deployed with a customer or with secrets; "+
+		return ownership.Owner{}, fail(drivers.ErrInvalid, "only a handler of a plan is deployed with a customer or with secrets; "+
 			"name a plan, or set secrets under [handlers.%s] in config.toml", u.Job)
 	}
-	return whose.Owner{}, nil
+	return ownership.Owner{}, nil
 }
 
 // keepOwner is ownerAfter for a job that belongs to a plan already.
-func keepOwner(c *config.Config, u Upload, r record.Record, scope whose.Scope) (whose.Owner, error) {
+func keepOwner(c *config.Config, u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
 	o := InPlan(c, r.Owner, cmp.Or(u.Plan, r.Owner.Plan), time.Now())
 	switch moves := o.Plan != r.Owner.Plan; {
 	case u.Customer != "" && u.Customer != o.Customer:
 		return o, fail(ErrRefused, "%s belongs to another customer than %s, and so do its secrets and values; "+
 			"remove the job first, or use another name", r.Job, u.Customer)
 	case moves && scope.Limited():
-		return o, fail(whose.ErrForbidden, "%s belongs to plan %s, and only a token without a limit can move it alone; "+
+		return o, fail(ownership.ErrForbidden, "%s belongs to plan %s, and only a token without a limit can move it alone; "+
 			"guesthand customers plan moves the whole customer", r.Job, r.Owner.Plan)
 	case moves && u.Canary != nil:
 		return o, fail(ErrRefused, "a canary cannot move %s to another plan, because the plan holds for all its versions; "+
@@ -153,24 +153,24 @@ func keepOwner(c *config.Config, u Upload, r record.Record, scope whose.Scope) (
 const maxPlanJob = 128
 
 // newOwner is ownerAfter for the first deploy of a job within a plan.
-func (ow *ownership) newOwner(u Upload, r record.Record, scope whose.Scope) (whose.Owner, error) {
-	c := ow.config()
+func (pk *planKeeper) newOwner(u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
+	c := pk.config()
 	_, configured := c.Handlers[u.Job]
-	taken := r.Serving != 0 || configured || ow.files.has(u.Job)
+	taken := r.Serving != 0 || configured || pk.files.has(u.Job)
 	switch {
-	case ow.store == nil:
-		return whose.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
+	case pk.store == nil:
+		return ownership.Owner{}, fail(ErrRefused, "plans need the store, which keeps their handlers and secrets; "+
 			"add handlers = true and a key under [store], and [plans.%s]", u.Plan)
 	case len(u.Job) > maxPlanJob:
-		return whose.Owner{}, fail(drivers.ErrInvalid, "the name of a plan's job has at most %d bytes", maxPlanJob)
+		return ownership.Owner{}, fail(drivers.ErrInvalid, "the name of a plan's job has at most %d bytes", maxPlanJob)
 	case scope.Limited() && (taken || awaits(c, u.Job) || (config.FeatureSendsTo(c, u.Job) && scope.Customer != config.AnyCustomer)):
-		return whose.Owner{}, fail(whose.ErrForbidden, "the job %s belongs to others; use another name", u.Job)
+		return ownership.Owner{}, fail(ownership.ErrForbidden, "the job %s belongs to others; use another name", u.Job)
 	case taken:
-		return whose.Owner{}, fail(ErrRefused, "%s is a job without a plan; use another name, or first remove the job, "+
+		return ownership.Owner{}, fail(ErrRefused, "%s is a job without a plan; use another name, or first remove the job, "+
 			"its file, and [handlers.%[1]s] in config.toml", u.Job)
 	}
 	customer, err := customerOfNew(scope, u.Job, u.Customer)
-	o := whose.Owner{Plan: u.Plan, Customer: customer}
+	o := ownership.Owner{Plan: u.Plan, Customer: customer}
 	if r.Owner.Exists() && r.Owner.Customer == customer { // a removal frees the customer neither of a pause nor of a move
 		o = InPlan(c, r.Owner, u.Plan, time.Now())
 	} else if r.Owner.Exists() {
@@ -207,17 +207,17 @@ func awaits(c *config.Config, job string) bool {
 }
 
 // sidecarInPlan returns the sidecar of a new version, and refuses a new one that asks for more than the owner's plan allows.
-func (ow *ownership) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o whose.Owner) (sidecar []byte, err error) {
+func (pk *planKeeper) sidecarInPlan(ctx context.Context, u Upload, r record.Record, o ownership.Owner) (sidecar []byte, err error) {
 	sidecar = u.Sidecar
 	if serving, ok := r.Version(r.Serving); ok && sidecar == nil {
-		if sidecar, err = ow.contents.get(ctx, serving.Sidecar); err != nil {
+		if sidecar, err = pk.contents.get(ctx, serving.Sidecar); err != nil {
 			return nil, err
 		}
 	}
 	if runsWith(r, sidecar) { // it may be older than a bound or a change of the plan, and its customer must still be able to ship a fix
-		_, _, err = ow.config().ResolveInPlan(o.Plan, u.Job, sidecar)
+		_, _, err = pk.config().ResolveInPlan(o.Plan, u.Job, sidecar)
 	} else {
-		err = config.CheckNewInPlan(ow.config(), o.Plan, u.Job, sidecar)
+		err = config.CheckNewInPlan(pk.config(), o.Plan, u.Job, sidecar)
 	}
 	if err != nil {
 		return nil, &refusal{job: u.Job, cause: err}
@@ -235,7 +235,7 @@ func runsWith(r record.Record, sidecar []byte) bool {
 }
 
 // ownedBy tells the plug-in directory whose share of the loads an assignment takes, and returns the assignment.
-func ownedBy(o whose.Owner, a *plugindir.Assignment) *plugindir.Assignment {
+func ownedBy(o ownership.Owner, a *plugindir.Assignment) *plugindir.Assignment {
 	a.DigestIsProved = true // see contents.module and uploads.spool
 	a.Customer = o.Customer
 	return a
@@ -246,7 +246,7 @@ type resolver = func(*config.Config, []byte) (config.Resolved, error)
 
 // resolverOf returns what gives the versions of a job their settings, or nil if the job belongs to no plan. A plan may have been
 // lowered since a version was deployed. That version then gets what the plan still allows.
-func resolverOf(job string, o whose.Owner) resolver {
+func resolverOf(job string, o ownership.Owner) resolver {
 	if !o.Exists() {
 		return nil
 	}
@@ -276,7 +276,7 @@ func resolverOf(job string, o whose.Owner) resolver {
 
 // ownLimits gives the limits of a handler groups of its own. They are named by the job, and an earlier customer may have spent their
 // budgets. The owner's ID cannot tell them apart, because a customer gets a new one by removing its handler.
-func ownLimits(job string, o whose.Owner, limits []limit.Limit) []limit.Limit {
+func ownLimits(job string, o ownership.Owner, limits []limit.Limit) []limit.Limit {
 	if o.Earlier == "" {
 		return limits
 	}
@@ -288,13 +288,13 @@ func ownLimits(job string, o whose.Owner, limits []limit.Limit) []limit.Limit {
 }
 
 // limitsInPlan returns the limits that a plan sets for a handler, and those for its customer.
-func limitsInPlan(c *config.Config, job string, o whose.Owner) (own, shared []limit.Limit) {
+func limitsInPlan(c *config.Config, job string, o ownership.Owner) (own, shared []limit.Limit) {
 	return ownLimits(job, o, c.Plans[o.Plan].Handler.Limits), config.LimitsOfCustomer(c.Plans[o.Plan], o.Customer)
 }
 
 // terms is what the settings of a version depend on, apart from its sidecar. It is zero for a job without a plan.
 type terms struct {
-	owner whose.Owner
+	owner ownership.Owner
 	// edition counts the reloads that have changed the owner's plan.
 	edition int
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
@@ -16,7 +16,7 @@ func TestNextOwnerOfANameHasLimitsOfItsOwn(t *testing.T) {
 	env := func(string) (string, bool) { return "sixteen or more characters", true }
 	c := stagetest.Must(config.Parse("config.toml", []byte(text), env, []*drivers.Kind{{Name: "store", Values: true}}))(t)
 	poolOf := func(job, id, earlier string, since int64) string {
-		o := whose.Owner{ID: id, Plan: "basic", Customer: "acme", Earlier: earlier, Since: time.Unix(since, 0)}
+		o := ownership.Owner{ID: id, Plan: "basic", Customer: "acme", Earlier: earlier, Since: time.Unix(since, 0)}
 		return stagetest.Must(resolverOf(job, o)(c, nil))(t).Handler.Limits[0].Pool
 	}
 	taken := poolOf("sync", "a", "eve", 1)

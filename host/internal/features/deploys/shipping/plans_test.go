@@ -12,7 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -146,21 +146,21 @@ func TestTheNextHandlerOfANameInheritsNothing(t *testing.T) {
 func TestScopeOfAToken(t *testing.T) {
 	f := planning(t)
 	a := f.join("on_dead = 'bury'\nevents = 'q'\n[handlers.configured]")
-	acme := whose.Scope{Token: "ci", Plans: []string{"basic", "gold"}, Customer: "acme"}
-	deploy := func(s whose.Scope, u shipping.Upload) error {
+	acme := ownership.Scope{Token: "ci", Plans: []string{"basic", "gold"}, Customer: "acme"}
+	deploy := func(s ownership.Scope, u shipping.Upload) error {
 		u.Module = bytes.NewReader(lettered(t, 'A'))
 		return errorOf(a.Deploy(shipping.Within(t.Context(), s), u))
 	}
 	a.drop('A')
-	stagetest.OK(t, "a deploy without a plan", deploy(whose.Scope{}, shipping.Upload{Job: "plain"}))
-	stagetest.OK(t, "a deploy for globex", deploy(whose.Scope{}, shipping.Upload{Job: "theirs", Plan: "basic", Customer: "globex"}))
+	stagetest.OK(t, "a deploy without a plan", deploy(ownership.Scope{}, shipping.Upload{Job: "plain"}))
+	stagetest.OK(t, "a deploy for globex", deploy(ownership.Scope{}, shipping.Upload{Job: "theirs", Plan: "basic", Customer: "globex"}))
 	stagetest.OK(t, "a deploy for acme", deploy(acme, shipping.Upload{Job: "mine", Plan: "basic"}))
-	stagetest.OK(t, "a deploy for a token", deploy(whose.Scope{Token: "shop"}, shipping.Upload{Job: "named", Plan: "basic"}))
+	stagetest.OK(t, "a deploy for a token", deploy(ownership.Scope{Token: "shop"}, shipping.Upload{Job: "named", Plan: "basic"}))
 	stagetest.Equal(t, "the customers", a.Owners.CustomerOf("mine")+" "+a.Owners.CustomerOf("named"), "acme shop")
 	for _, u := range []shipping.Upload{{Job: "new"}, {Job: "new", Plan: "other"}, {Job: "new", Plan: "basic", Customer: "globex"},
 		{Job: "mine", Plan: "gold"}, {Job: "theirs"}, {Job: "plain", Plan: "basic"}, {Job: "job", Plan: "basic"},
 		{Job: "configured", Plan: "basic"}, {Job: "bury", Plan: "basic"}, {Job: "dead-lettered", Plan: "basic"}} {
-		wantError(t, fmt.Sprintf("Deploy(%+v)", u), deploy(acme, u), whose.ErrForbidden, "")
+		wantError(t, fmt.Sprintf("Deploy(%+v)", u), deploy(acme, u), ownership.ErrForbidden, "")
 	}
 	ctx := shipping.Within(t.Context(), acme)
 	for _, job := range []string{"theirs", "plain", "job"} {
@@ -169,11 +169,11 @@ func TestScopeOfAToken(t *testing.T) {
 			"Decide": errorOf(a.Decide(ctx, job, "", true, "ci")), "Remove": errorOf(a.Remove(ctx, job, shipping.Removal{})),
 			"ChangeSecrets": errorOf(a.ChangeSecrets(ctx, job, shipping.SecretChange{Delete: []string{"A"}})),
 		} {
-			wantError(t, what+" of "+job, err, whose.ErrForbidden, "belongs to others")
+			wantError(t, what+" of "+job, err, ownership.ErrForbidden, "belongs to others")
 		}
 	}
-	wantError(t, "a plan for a job without one", deploy(whose.Scope{}, shipping.Upload{Job: "plain", Plan: "basic"}), shipping.ErrRefused, "first remove")
-	stagetest.OK(t, "a change of the plan without a limit", deploy(whose.Scope{}, shipping.Upload{Job: "mine", Plan: "gold"}))
+	wantError(t, "a plan for a job without one", deploy(ownership.Scope{}, shipping.Upload{Job: "plain", Plan: "basic"}), shipping.ErrRefused, "first remove")
+	stagetest.OK(t, "a change of the plan without a limit", deploy(ownership.Scope{}, shipping.Upload{Job: "mine", Plan: "gold"}))
 	stagetest.Equal(t, "the plan", a.Owners.Of("mine").Plan, "gold")
 
 	second := shipping.Upload{Job: "second", Plan: "gold"}
@@ -189,11 +189,11 @@ func TestScopeOfAToken(t *testing.T) {
 	stagetest.Must(a.Remove(ctx, "mine", shipping.Removal{}))(t)
 	stagetest.OK(t, "a second handler after the removal", deploy(acme, second))
 	wantError(t, "a return to the file", errorOf(a.Remove(ctx, "mine", shipping.Removal{UseFile: true})), shipping.ErrRefused, "without a limit")
-	wantError(t, "the removal of others' values", errorOf(a.Remove(ctx, "configured", shipping.Removal{Values: true})), whose.ErrForbidden, "")
+	wantError(t, "the removal of others' values", errorOf(a.Remove(ctx, "configured", shipping.Removal{Values: true})), ownership.ErrForbidden, "")
 
 	// A command that waits for the store would keep the owner's commands out.
 	f.board.Hook(func(string, string) error { return drivers.ErrClosed })
-	wantError(t, "a rollback while the store is down", errorOf(a.Rollback(ctx, "theirs", shipping.Name{}, "ci")), whose.ErrForbidden, "belongs to others")
+	wantError(t, "a rollback while the store is down", errorOf(a.Rollback(ctx, "theirs", shipping.Name{}, "ci")), ownership.ErrForbidden, "belongs to others")
 	f.board.Hook(nil)
 
 	alone := (&fleet{t: t}).join("")

@@ -5,7 +5,7 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
@@ -44,7 +44,7 @@ func (rs *records) hasHandler(job string) bool {
 
 // admitKnown refuses a job that this host knows to be outside a scope. A command for it must not get in the way of the owner's
 // commands, or show in the job's status. carryOut checks again, with the newest record.
-func (rs *records) admitKnown(job string, scope whose.Scope, admit admission) error {
+func (rs *records) admitKnown(job string, scope ownership.Scope, admit admission) error {
 	if !scope.Limited() {
 		return nil
 	}

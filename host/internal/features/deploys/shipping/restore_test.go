@@ -9,7 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -134,8 +134,8 @@ func TestDownload(t *testing.T) {
 		stagetest.Equal(t, "the sidecar", string(stagetest.Must(a.Sidecar(t.Context(), "job", "1"))(t)), "timeout = '3s'")
 		stagetest.Equal(t, "no sidecar", len(stagetest.Must(a.Sidecar(t.Context(), "job", "2"))(t)), 0)
 		wantError(t, "another version", errorOf(a.Module(t.Context(), "job", "3")), drivers.ErrNotFound, "has no version")
-		limited := shipping.Within(t.Context(), whose.Scope{Token: "ci", Plans: []string{"basic"}})
-		wantError(t, "a token for plans", errorOf(a.Module(limited, "job", "1")), whose.ErrForbidden, "belongs to others")
+		limited := shipping.Within(t.Context(), ownership.Scope{Token: "ci", Plans: []string{"basic"}})
+		wantError(t, "a token for plans", errorOf(a.Module(limited, "job", "1")), ownership.ErrForbidden, "belongs to others")
 	})
 }
 

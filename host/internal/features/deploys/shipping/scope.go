@@ -5,41 +5,41 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 )
 
 type scopeKey struct{}
 
 // Within returns a context under which Versions and all commands keep to a scope.
-func Within(ctx context.Context, s whose.Scope) context.Context {
+func Within(ctx context.Context, s ownership.Scope) context.Context {
 	return context.WithValue(ctx, scopeKey{}, s)
 }
 
-func scopeIn(ctx context.Context) whose.Scope {
-	s, _ := ctx.Value(scopeKey{}).(whose.Scope)
+func scopeIn(ctx context.Context) ownership.Scope {
+	s, _ := ctx.Value(scopeKey{}).(ownership.Scope)
 	return s
 }
 
 // admission is the type of admit.
-type admission func(whose.Scope, record.Record) error
+type admission func(ownership.Scope, record.Record) error
 
 // admit refuses a job outside the scope. That includes a removed job, because its runs and messages are still kept under its name.
-func admit(s whose.Scope, r record.Record) error {
+func admit(s ownership.Scope, r record.Record) error {
 	if r.Revision == 0 || s.Covers(r.Owner) {
 		return nil
 	}
 	return outside(s, r.Job)
 }
 
-func outside(s whose.Scope, job string) error {
-	return fail(whose.ErrForbidden, "the job %s belongs to others; token %s is limited to handlers of %s", job, s.Token, planNames(s))
+func outside(s ownership.Scope, job string) error {
+	return fail(ownership.ErrForbidden, "the job %s belongs to others; token %s is limited to handlers of %s", job, s.Token, planNames(s))
 }
 
-func planNames(s whose.Scope) string { return "plan " + strings.Join(s.Plans, " or ") }
+func planNames(s ownership.Scope) string { return "plan " + strings.Join(s.Plans, " or ") }
 
 // customerOfNew returns the customer of a new handler. asked is the one that the deploy names, or "".
-func customerOfNew(s whose.Scope, job, asked string) (string, error) {
+func customerOfNew(s ownership.Scope, job, asked string) (string, error) {
 	own := s.Customer
 	switch free := !s.Limited() || own == config.AnyCustomer; {
 	case free && asked != "":
@@ -50,7 +50,7 @@ func customerOfNew(s whose.Scope, job, asked string) (string, error) {
 		own = s.Token
 	}
 	if asked != "" && asked != own {
-		return "", fail(whose.ErrForbidden, "token %s deploys for the customer %s, and cannot name another; "+
+		return "", fail(ownership.ErrForbidden, "token %s deploys for the customer %s, and cannot name another; "+
 			`to allow that, set plans and customer = "*" under [admin.tokens.%[1]s]`, s.Token, own)
 	}
 	return own, nil

@@ -11,7 +11,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/whose"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
@@ -67,7 +67,7 @@ func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange)
 		}
 		next := r.Clone()
 		var err error
-		if next.Owner, err = s.ownership.withSecrets(job, r.CanaryOwner(), c); err != nil { // the canary has the most secrets
+		if next.Owner, err = s.planKeeper.withSecrets(job, r.CanaryOwner(), c); err != nil { // the canary has the most secrets
 			return Change{}, err
 		}
 		keepApart(&next, r.Owner, c)
@@ -83,7 +83,7 @@ func (s *Shipper) ChangeSecrets(ctx context.Context, job string, c SecretChange)
 }
 
 // keepApart takes the secrets of the canary out of next.Owner again, unless a change has replaced or deleted them.
-func keepApart(next *record.Record, before whose.Owner, c SecretChange) {
+func keepApart(next *record.Record, before ownership.Owner, c SecretChange) {
 	next.CanarySecrets = maps.Clone(next.CanarySecrets)
 	for name := range next.CanarySecrets {
 		switch {
@@ -98,11 +98,11 @@ func keepApart(next *record.Record, before whose.Owner, c SecretChange) {
 }
 
 // hasSecrets reports whether an owner has these secrets already.
-func (ow *ownership) hasSecrets(job string, o whose.Owner, secrets config.Secrets) bool {
+func (pk *planKeeper) hasSecrets(job string, o ownership.Owner, secrets config.Secrets) bool {
 	if len(secrets) == 0 {
 		return true
 	}
-	known, err := decrypt(ow.store.keys, job, o)
+	known, err := decrypt(pk.store.keys, job, o)
 	for name, value := range secrets {
 		if err != nil || known[name] != value {
 			return false
@@ -112,8 +112,8 @@ func (ow *ownership) hasSecrets(job string, o whose.Owner, secrets config.Secret
 }
 
 // withSecrets returns an owner after a change of its secrets.
-func (ow *ownership) withSecrets(job string, o whose.Owner, c SecretChange) (whose.Owner, error) {
-	vault, err := ow.store.keys[0].Vault(job, o.ID)
+func (pk *planKeeper) withSecrets(job string, o ownership.Owner, c SecretChange) (ownership.Owner, error) {
+	vault, err := pk.store.keys[0].Vault(job, o.ID)
 	if err != nil {
 		return o, err
 	}
@@ -141,7 +141,7 @@ func (ow *ownership) withSecrets(job string, o whose.Owner, c SecretChange) (who
 }
 
 // decrypt returns the secrets of a job, or nil if it has none.
-func decrypt(keys seal.Keys, job string, o whose.Owner) (config.Secrets, error) {
+func decrypt(keys seal.Keys, job string, o ownership.Owner) (config.Secrets, error) {
 	if len(o.Secrets) == 0 {
 		return nil, nil
 	}

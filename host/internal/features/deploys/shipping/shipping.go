@@ -25,7 +25,7 @@
 //	pluginFiles  files.go     changes the files in the plug-in directory, and keeps their versions
 //	reporter     hosts.go     tells the other hosts how far this one has come, and reads their reports
 //	names        names.go     refuses a name under which a customer would get the messages of others
-//	ownership    plans.go     gives a job in the store its plan, its customer and its secrets (secrets.go)
+//	planKeeper   plans.go     gives a job in the store its plan, its customer and its secrets (secrets.go)
 //	allowance    allowance.go bounds the starts of a customer that is paused, or whose budget is spent
 //	judge        judge.go     ends canaries
 //	watcher      watch.go     the loop that follows, reports and judges
@@ -57,7 +57,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/filebucket"
@@ -119,7 +119,7 @@ type Shipper struct {
 	Engine  *engine.Engine
 	// Canaries and Usage are for the stages.
 	Canaries canary.Table
-	Usage    usage.Meter
+	Usage    runcounts.Meter
 	// Owners is for the stages and the API.
 	Owners Owners
 
@@ -142,7 +142,7 @@ type Shipper struct {
 	jobs      following
 	files     pluginFiles
 	hosts     reporter
-	ownership ownership
+	planKeeper planKeeper
 	allowance allowance
 	judge     judge
 	watcher   watcher
@@ -233,7 +233,7 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 		counts: &s.counts}
 	s.hosts = reporter{id: o.ID, name: o.Name, keys: seal.KeysOf(c), peers: o.Peers, store: s.store, records: &s.records, jobs: &s.jobs}
 	s.names = names{config: s.config, dir: o.Plugins.Dir, store: s.store, hosts: &s.hosts, owners: &s.Owners, leftover: o.Leftover}
-	s.ownership = ownership{config: s.config, owners: &s.Owners, store: s.store, contents: s.contents, files: &s.files}
+	s.planKeeper = planKeeper{config: s.config, owners: &s.Owners, store: s.store, contents: s.contents, files: &s.files}
 	s.judge = judge{log: s.log, store: s.store, claims: &s.claims, records: &s.records, counts: &s.counts, files: &s.files, jobs: &s.jobs,
 		hosts: &s.hosts}
 	s.watcher = watcher{log: s.log, jobs: &s.jobs, hosts: &s.hosts, judge: &s.judge}

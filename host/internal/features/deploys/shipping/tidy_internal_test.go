@@ -10,7 +10,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/usage"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
@@ -30,7 +30,7 @@ func TestJobsTakeTurnsInStoringTheirCounts(t *testing.T) {
 	s := idleShipper(t)
 	for _, want := range []string{"cde", "abe", "bcd"} {
 		for job := range strings.SplitSeq("abcdez", "") {
-			s.Usage.GiveBack(job, usage.Modules{"digest": {Runs: 1}})
+			s.Usage.GiveBack(job, runcounts.Modules{"digest": {Runs: 1}})
 		}
 		stagetest.OK(t, "storing the counts", s.counts.storeSomeUsage(t.Context(), 2))
 		stagetest.Equal(t, "the jobs that are left", strings.Join(slices.Sorted(slices.Values(s.Usage.Jobs())), ""), want)

@@ -16,7 +16,7 @@ import (
 
 // connections is a pool that is made when it is first needed, because its URL may name files that are not there yet.
 type connections struct {
-	most int32
+	maximum int32
 	mu   sync.Mutex
 	pool *pgxpool.Pool
 }
@@ -67,7 +67,7 @@ func (c *connections) open(o Options) (*pgxpool.Pool, error) {
 	}
 	// No statement is prepared, so each plan is made for its values and partitions.
 	config.ConnConfig.DefaultQueryExecMode, config.ConnConfig.DescriptionCacheCapacity = pgx.QueryExecModeCacheDescribe, 256
-	config.MaxConns = c.most
+	config.MaxConns = c.maximum
 	// Only new connections learn that their database or role was made read-only.
 	config.MaxConnIdleTime, config.MaxConnLifetime = time.Minute, min(config.MaxConnLifetime, time.Minute)
 	c.pool, err = pgxpool.NewWithConfig(context.Background(), config)

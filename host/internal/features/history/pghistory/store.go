@@ -35,7 +35,7 @@ type Options struct {
 	Max   int64
 	Gauge *fill.Gauge
 	// Texts, if it is not nil, says how many bytes of texts the customer of a run may add in an hour.
-	Texts func(*ledger.Row) (most int64, limited bool)
+	Texts func(*ledger.Row) (maximum int64, limited bool)
 	// Source, if it is not nil, has the url and the password for each new connection.
 	Source drivers.Source
 }
@@ -83,7 +83,7 @@ type outage struct {
 
 // New returns a Store. It does no I/O yet.
 func New(o Options) *Store {
-	return &Store{o: o, reading: connections{most: readers}, writing: connections{most: writers}, turns: make(chan struct{}, readers)}
+	return &Store{o: o, reading: connections{maximum: readers}, writing: connections{maximum: writers}, turns: make(chan struct{}, readers)}
 }
 
 // Close does nothing for a nil Store.

@@ -112,7 +112,7 @@ type account struct {
 
 type limitedRun struct {
 	*ledger.Row
-	bytes, most int64
+	bytes, maximum int64
 }
 
 // limitTexts takes the texts out of the rows that are beyond Options.Texts.
@@ -153,7 +153,7 @@ func (s *Store) accountsOf(rows []ledger.Row) (all []*account, err error) {
 	known := map[key]*account{}
 	for i := 0; i < len(rows) && s.o.Texts != nil; i++ {
 		r := &rows[i]
-		most, limited := s.o.Texts(r)
+		maximum, limited := s.o.Texts(r)
 		if !limited {
 			continue
 		}
@@ -167,7 +167,7 @@ func (s *Store) accountsOf(rows []ledger.Row) (all []*account, err error) {
 				known[k] = &account{Hour: k.hour, Customer: k.customer}
 				all = append(all, known[k])
 			}
-			known[k].runs = append(known[k].runs, limitedRun{r, bytes, most})
+			known[k].runs = append(known[k].runs, limitedRun{r, bytes, maximum})
 		}
 	}
 	return all, nil
@@ -176,7 +176,7 @@ func (s *Store) accountsOf(rows []ledger.Row) (all []*account, err error) {
 func (a *account) spend(used int64) {
 	a.Bytes = used
 	for _, r := range a.runs {
-		if a.Bytes+r.bytes <= r.most {
+		if a.Bytes+r.bytes <= r.maximum {
 			a.Bytes += r.bytes
 			continue
 		}

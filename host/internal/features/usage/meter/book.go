@@ -36,7 +36,7 @@ type Options struct {
 	Process string // unique
 	Host    string // for people
 	Dir     Dir
-	Stores  []Shelf
+	Stores  []Storage
 	Logger  *slog.Logger
 }
 
@@ -45,7 +45,7 @@ type Book struct {
 	o Options
 
 	mu     sync.Mutex
-	recent map[entry]*Use // what no sheet has yet
+	recent map[entry]*Use // what the totals do not have yet
 	since  time.Time      // when recent was begun; all of it counts for that hour
 	// last is the entry of the previous use, and lastSum its value in recent, or nil. On a busy host, most runs repeat it.
 	last    entry
@@ -64,31 +64,31 @@ type entry struct {
 	bySender bool
 }
 
-// outlet has the parts that a shelf has not got yet.
+// outlet has the parts that a storage has not got yet.
 type outlet struct {
-	shelf   Shelf
+	storage   Storage
 	owed    map[part][]byte
 	failing bool // the log has a warning
 
-	// head is the last head that the shelf has confirmed, and headData its content, or nil.
+	// head is the last head that the storage has confirmed, and headData its content, or nil.
 	head     part
 	headData []byte
 }
 
-// wentBack reports whether the shelf has lost the last head, as it does when its broker is restored or emptied.
+// wentBack reports whether the storage has lost the last head, as it does when its broker is restored or emptied.
 func (o *outlet) wentBack(ctx context.Context) bool {
 	if o.headData == nil {
 		return false
 	}
-	data, err := o.shelf.get(ctx, o.head)
+	data, err := o.storage.get(ctx, o.head)
 	return errors.Is(err, drivers.ErrNotFound) || (err == nil && !bytes.Equal(data, o.headData))
 }
 
-// put stores what the shelf is owed.
+// put stores what the storage is owed.
 func (o *outlet) put(ctx context.Context) error {
 	heads := maps.Clone(o.owed)
 	maps.DeleteFunc(heads, func(p part, _ []byte) bool { return p.name != headPart })
-	err := putAll(ctx, o.shelf, o.owed)
+	err := putAll(ctx, o.storage, o.owed)
 	for p, data := range heads {
 		if o.owed[p] == nil {
 			o.head, o.headData = p, data
@@ -100,8 +100,8 @@ func (o *outlet) put(ctx context.Context) error {
 // NewBook returns an empty book. It does no I/O yet.
 func NewBook(o Options) *Book {
 	b := &Book{o: o, recent: map[entry]*Use{}, since: time.Now()}
-	for _, s := range slices.Concat([]Shelf{o.Dir}, o.Stores) {
-		b.outlets = append(b.outlets, &outlet{shelf: s, owed: map[part][]byte{}})
+	for _, s := range slices.Concat([]Storage{o.Dir}, o.Stores) {
+		b.outlets = append(b.outlets, &outlet{storage: s, owed: map[part][]byte{}})
 	}
 	return b
 }
@@ -174,17 +174,17 @@ func (b *Book) write(ctx context.Context, last bool) error {
 		}
 		err := o.put(ctx)
 		if err != nil && !o.failing && !errors.Is(err, context.Canceled) {
-			b.o.Logger.Warn("could not store the usage of processor time, trying again", "at", o.shelf.String(), logkey.Error, err)
+			b.o.Logger.Warn("could not store the usage of processor time, trying again", "at", o.storage.String(), logkey.Error, err)
 		}
 		o.failing = err != nil
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", o.shelf, err))
+			errs = append(errs, fmt.Errorf("%s: %w", o.storage, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// takeChanges enters the recent uses in the sheets, and returns the parts that have changed.
+// takeChanges enters the recent uses in the totals, and returns the parts that have changed.
 func (b *Book) takeChanges(last bool) (map[part][]byte, error) {
 	now := time.Now()
 	b.mu.Lock()
@@ -196,14 +196,14 @@ func (b *Book) takeChanges(last bool) (map[part][]byte, error) {
 	b.mu.Unlock()
 
 	if len(recent) > 0 && b.draft == nil {
-		b.draft = &draft{record: record{dayOf(since), rand.Text()[:16]}, sheets: map[string]*sheet{daySheet: newSheet()},
+		b.draft = &draft{record: record{dayOf(since), rand.Text()[:16]}, totals: map[string]*totals{wholeDay: newTotals()},
 			head: head{Process: b.o.Process, Host: b.o.Host, Pages: map[string]int{}}, customers: map[string]int{}}
 	}
 	d := b.draft
 	if d == nil {
 		return nil, nil
 	}
-	d.setHour(hourSheet(since))
+	d.setHour(hourName(since))
 	for e, u := range recent {
 		d.add(e, *u)
 	}
@@ -216,7 +216,7 @@ func (b *Book) takeChanges(last bool) (map[part][]byte, error) {
 }
 
 // putAll stores parts, and removes them from the map. Heads come last.
-func putAll(ctx context.Context, s Shelf, parts map[part][]byte) error {
+func putAll(ctx context.Context, s Storage, parts map[part][]byte) error {
 	for _, heads := range []bool{false, true} {
 		for p, data := range parts {
 			if (p.name == headPart) != heads {
@@ -233,7 +233,7 @@ func putAll(ctx context.Context, s Shelf, parts map[part][]byte) error {
 
 // tend makes room in the stores, brings them what they have missed or lost, and deletes old files once a day, until ctx ends.
 func (b *Book) tend(ctx context.Context) {
-	var behind []Shelf
+	var behind []Storage
 	var tidied, compared time.Time
 	for {
 		if b.restored.Swap(false) || time.Since(compared) >= catchUpEvery {
@@ -251,7 +251,7 @@ func (b *Book) tend(ctx context.Context) {
 				b.o.Logger.Warn("could not keep room for the usage of processor time, trying again", "at", s.String(), logkey.Error, err)
 			}
 		}
-		behind = slices.DeleteFunc(behind, func(s Shelf) bool {
+		behind = slices.DeleteFunc(behind, func(s Storage) bool {
 			err := b.catchUp(ctx, s)
 			if err != nil && ctx.Err() == nil {
 				b.o.Logger.Warn("could not copy earlier usage of processor time, trying again", "to", s.String(), logkey.Error, err)
@@ -265,7 +265,7 @@ func (b *Book) tend(ctx context.Context) {
 }
 
 // catchUp copies the directory's records to a store, if it lacks them or has an older state of them.
-func (b *Book) catchUp(ctx context.Context, to Shelf) error {
+func (b *Book) catchUp(ctx context.Context, to Storage) error {
 	parts, err := b.o.Dir.parts(time.Now().Add(-catchUpFor))
 	errs := []error{err}
 	records := map[record][]part{}
@@ -285,7 +285,7 @@ func (b *Book) catchUp(ctx context.Context, to Shelf) error {
 	return errors.Join(errs...)
 }
 
-func (b *Book) copyRecord(ctx context.Context, to Shelf, ours head, parts []part) error {
+func (b *Book) copyRecord(ctx context.Context, to Storage, ours head, parts []part) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	parts, err := b.lacking(ctx, to, ours, parts)
@@ -311,7 +311,7 @@ func (b *Book) copyRecord(ctx context.Context, to Shelf, ours head, parts []part
 }
 
 // lacking returns the parts of a record that a store does not have, or has in an older state.
-func (b *Book) lacking(ctx context.Context, s Shelf, ours head, parts []part) (missing []part, err error) {
+func (b *Book) lacking(ctx context.Context, s Storage, ours head, parts []part) (missing []part, err error) {
 	r := parts[0].record
 	listed, err := s.records(ctx, r.day)
 	if errors.Is(err, errDropped) {

@@ -17,15 +17,15 @@ import (
 
 var errAway = errors.New("no answer")
 
-// spy is a shelf that notes its calls, such as "put head". A call fails if fault returns an error for it.
+// spy is a storage that notes its calls, such as "put head". A call fails if fault returns an error for it.
 type spy struct {
-	Shelf
+	Storage
 	calls chan string
 	fault func(call string) error
 }
 
-func spyOn(s Shelf, failing ...string) *spy {
-	return &spy{Shelf: s, calls: make(chan string, 1000), fault: func(call string) error {
+func spyOn(s Storage, failing ...string) *spy {
+	return &spy{Storage: s, calls: make(chan string, 1000), fault: func(call string) error {
 		if slices.Contains(failing, call) {
 			return errAway
 		}
@@ -52,21 +52,21 @@ func (s *spy) records(ctx context.Context, day time.Time) ([]string, error) {
 	if err := s.note("records"); err != nil {
 		return nil, err
 	}
-	return s.Shelf.records(ctx, day)
+	return s.Storage.records(ctx, day)
 }
 
 func (s *spy) get(ctx context.Context, p part) ([]byte, error) {
 	if err := s.note("get " + p.name); err != nil {
 		return nil, err
 	}
-	return s.Shelf.get(ctx, p)
+	return s.Storage.get(ctx, p)
 }
 
 func (s *spy) put(ctx context.Context, p part, data []byte) error {
 	if err := s.note("put " + p.name); err != nil {
 		return err
 	}
-	return s.Shelf.put(ctx, p, data)
+	return s.Storage.put(ctx, p, data)
 }
 
 func (s *spy) tidy(context.Context, time.Time) error { return s.note("tidy") }
@@ -79,12 +79,12 @@ func logged(b *Book) *stagetest.Log {
 
 func TestRoundWritesChangedPagesAndThenTheHead(t *testing.T) {
 	withStore(t, func(t *testing.T, store *flakyStore) {
-		shelf := spyOn(store)
-		b := newBook("a", t.TempDir(), shelf)
+		storage := spyOn(store)
+		b := newBook("a", t.TempDir(), storage)
 		round := func(want ...string) {
 			t.Helper()
 			must(t, b.Write(t.Context()))
-			got := shelf.took("")
+			got := storage.took("")
 			if len(got) > 0 {
 				slices.Sort(got[:len(got)-1])
 			}
@@ -118,15 +118,15 @@ func TestRoundWritesChangedPagesAndThenTheHead(t *testing.T) {
 
 func TestFailedWritesAreLoggedOnceAndRepeated(t *testing.T) {
 	withStore(t, func(t *testing.T, store *flakyStore) {
-		shelf := spyOn(store)
-		b := newBook("a", t.TempDir(), shelf)
+		storage := spyOn(store)
+		b := newBook("a", t.TempDir(), storage)
 		log := logged(b)
 		const warning = `could not store the usage of processor time, trying again" at="broker b"`
 		for _, step := range []struct {
 			err  error
 			logs string
 		}{{errAway, warning}, {errAway, ""}, {nil, ""}, {context.Canceled, ""}, {nil, ""}, {errAway, warning}, {nil, ""}} {
-			shelf.fault = func(string) error { return step.err }
+			storage.fault = func(string) error { return step.err }
 			b.ran("mail", "", 1)
 			if err := b.Write(t.Context()); !errors.Is(err, step.err) || (err != nil && err.Error() != "broker b: "+step.err.Error()) {
 				t.Errorf("Write() = %v, want %v with the broker's name", err, step.err)
@@ -172,11 +172,11 @@ func TestSendersCannotNameCustomersWithoutEnd(t *testing.T) {
 		[]int64{runs(Others), runs("0"), b.recent[owner].Runs},
 		[]int64{2, 2, 1})
 
-	d := &draft{sheets: map[string]*sheet{daySheet: newSheet()}, customers: map[string]int{}, named: maxCustomers - 1}
+	d := &draft{totals: map[string]*totals{wholeDay: newTotals()}, customers: map[string]int{}, named: maxCustomers - 1}
 	for _, job := range []string{"a", "b"} {
 		d.add(entry{Account{"q", job, "acme", ""}, true}, Use{Runs: 1})
 	}
-	stagetest.Equal(t, "the lines of a full day", d.sheets[daySheet].lines,
+	stagetest.Equal(t, "the lines of a full day", d.totals[wholeDay].lines,
 		[]line{{Account{"q", "a", "acme", ""}, Use{Runs: 1}}, {Account{"q", "b", Others, ""}, Use{Runs: 1}}})
 }
 
@@ -188,7 +188,7 @@ func TestWhatAHostCopiesToAStore(t *testing.T) {
 		book  *Book // has written r
 		r     record
 	}
-	lose := func(s scene) { must(s.T, s.store.Bucket.Delete(s.Context(), s.r.page(daySheet, 0).key())) }
+	lose := func(s scene) { must(s.T, s.store.Bucket.Delete(s.Context(), s.r.page(wholeDay, 0).key())) }
 	unlist := func(s scene) { must(s.T, s.store.Bucket.Delete(s.Context(), dayKey(s.r.day))) }
 	headWith := func(writes int) func(scene) {
 		return func(s scene) {
@@ -244,7 +244,7 @@ func TestWhatAHostCopiesToAStore(t *testing.T) {
 	}
 }
 
-func TestHostTendsItsShelves(t *testing.T) {
+func TestHostTendsItsStorages(t *testing.T) {
 	withStore(t, func(t *testing.T, store *flakyStore) {
 		dir := Dir(t.TempDir())
 		earlier := newBook("earlier", string(dir), store)

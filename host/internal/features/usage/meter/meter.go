@@ -1,7 +1,7 @@
 // Package meter adds up the processor time of handlers by job and customer, exactly enough to bill by.
 //
-// Each host adds up in memory (book.go), on one sheet for the day and one for the hour (record.go). Every few seconds it
-// writes the changed pages of those sheets to its data directory and to the store (shelf.go). Only one process ever writes a
+// Each host adds up in memory (book.go), in totals for the day and for the hour (record.go). Every few seconds it
+// writes the changed pages of those totals to its data directory and to the store (storage.go). Only one process ever writes a
 // page, and a page has totals, so writing it again does no harm. A report reads the pages of all hosts, including the hosts
 // that no longer exist (report.go).
 package meter

@@ -63,8 +63,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func newBook(host, dir string, store Shelf) *Book {
-	return NewBook(Options{Process: host, Host: host, Dir: Dir(dir), Stores: []Shelf{store}, Logger: slog.New(slog.DiscardHandler)})
+func newBook(host, dir string, store Storage) *Book {
+	return NewBook(Options{Process: host, Host: host, Dir: Dir(dir), Stores: []Storage{store}, Logger: slog.New(slog.DiscardHandler)})
 }
 
 func (b *Book) ran(job, customer string, ms time.Duration) {
@@ -72,9 +72,9 @@ func (b *Book) ran(job, customer string, ms time.Duration) {
 }
 
 // expect compares a report with lines such as "mail acme 2 30": the names, the runs and the milliseconds.
-func expect(t *testing.T, q Query, want string, shelves ...Shelf) Report {
+func expect(t *testing.T, q Query, want string, storages ...Storage) Report {
 	t.Helper()
-	r, err := Read(t.Context(), Sources{Shelves: shelves}, q)
+	r, err := Read(t.Context(), Sources{Storages: storages}, q)
 	must(t, err)
 	var lines []string
 	for _, i := range r.Items {
@@ -212,7 +212,7 @@ func TestFullStoreDropsTheOldestDays(t *testing.T) {
 		if r := expect(t, Query{Since: "2000-01-13"}, "mail 10 10", store); len(r.Silent) > 0 {
 			t.Errorf("the report for the last days misses %q, want nothing", r.Silent)
 		}
-		r, err := Read(t.Context(), Sources{Shelves: []Shelf{store}}, Query{})
+		r, err := Read(t.Context(), Sources{Storages: []Storage{store}}, Query{})
 		must(t, err)
 		if n := len(r.Silent); n == 0 || n+int(r.Total.Runs) != 22 || !strings.HasPrefix(r.Silent[0], "2000-01-01 at broker b (dropped early") {
 			t.Errorf("the month has %d runs and misses %q, want each of 22 days counted or named, the oldest among these", r.Total.Runs, r.Silent)
@@ -228,7 +228,7 @@ func TestLostPageIsNamed(t *testing.T) {
 		b := newBook("host-1", t.TempDir(), store)
 		b.ran("mail", "", 1)
 		must(t, b.Write(t.Context()))
-		must(t, store.Bucket.Delete(t.Context(), b.draft.page(daySheet, 0).key()))
+		must(t, store.Bucket.Delete(t.Context(), b.draft.page(wholeDay, 0).key()))
 		if r := expect(t, Query{}, "", store); len(r.Silent) != 1 || !strings.HasPrefix(r.Silent[0], "host-1") {
 			t.Errorf("Silent = %q, want the host whose page is lost", r.Silent)
 		}

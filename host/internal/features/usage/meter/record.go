@@ -23,13 +23,13 @@ const (
 	maxPage = 16 << 20
 
 	headPart = "head"
-	daySheet = "day"
+	wholeDay = "day"
 )
 
-// hourSheet returns the name of the sheet for the hour that contains t.
-func hourSheet(t time.Time) string { return t.UTC().Format("15") }
+// hourName returns the name of the totals for the hour that contains t.
+func hourName(t time.Time) string { return t.UTC().Format("15") }
 
-// record identifies what one process has used on one day. Its parts are a head, and the pages of its sheets.
+// record identifies what one process has used on one day. Its parts are a head, and the pages of its totals.
 type record struct {
 	day time.Time
 	id  string
@@ -42,11 +42,11 @@ type part struct {
 }
 
 func (r record) head() part                    { return part{r, headPart} }
-func (r record) page(sheet string, n int) part { return part{r, fmt.Sprintf("%s-%d", sheet, n)} }
+func (r record) page(name string, n int) part { return part{r, fmt.Sprintf("%s-%d", name, n)} }
 
 // keep returns how long the part is kept after the end of its day.
 func (p part) keep() time.Duration {
-	if p.name == headPart || strings.HasPrefix(p.name, daySheet) {
+	if p.name == headPart || strings.HasPrefix(p.name, wholeDay) {
 		return keepDays
 	}
 	return keepHours
@@ -59,10 +59,10 @@ type head struct {
 	Writes  int            `json:"writes"` // tells the newer of two copies
 	Written time.Time      `json:"written"`
 	Final   bool           `json:"final,omitempty"` // the process has stopped, or its day is over
-	Pages   map[string]int `json:"pages"`           // by sheet
+	Pages   map[string]int `json:"pages"`           // by the name of their totals
 }
 
-// line is one account's total on a sheet.
+// line is one account's part of the totals.
 type line struct {
 	Account
 	Use
@@ -72,16 +72,16 @@ type page struct {
 	Lines []line `json:"lines"`
 }
 
-// sheet has the totals of an hour or a day. A line stays on its page, so that few pages change.
-type sheet struct {
+// totals has the sums of an hour or a day. A line stays on its page, so that few pages change.
+type totals struct {
 	lines   []line
 	index   map[Account]int
 	changed map[int]bool // the numbers of pages
 }
 
-func newSheet() *sheet { return &sheet{index: map[Account]int{}, changed: map[int]bool{}} }
+func newTotals() *totals { return &totals{index: map[Account]int{}, changed: map[int]bool{}} }
 
-func (s *sheet) add(a Account, u Use) {
+func (s *totals) add(a Account, u Use) {
 	at, known := s.index[a]
 	if !known {
 		at = len(s.lines)
@@ -97,22 +97,22 @@ type draft struct {
 	record
 	head      head
 	hour      string
-	sheets    map[string]*sheet // of the day, and of hour
+	totals    map[string]*totals // of the day, and of hour
 	customers map[string]int    // how many lines with a sender's customer the day has, by job
 	named     int               // the same for all jobs
 }
 
-// setHour begins the sheet of a later hour. The changes of the previous hour must have been taken.
+// setHour begins the totals of a later hour. The changes of the previous hour must have been taken.
 func (d *draft) setHour(hour string) {
 	if hour > d.hour {
-		delete(d.sheets, d.hour)
+		delete(d.totals, d.hour)
 		d.hour = hour
-		d.sheets[hour] = newSheet()
+		d.totals[hour] = newTotals()
 	}
 }
 
 func (d *draft) add(e entry, u Use) {
-	if _, known := d.sheets[daySheet].index[e.Account]; e.bySender && !known {
+	if _, known := d.totals[wholeDay].index[e.Account]; e.bySender && !known {
 		if d.named < maxCustomers && d.customers[e.Job] < maxCustomersOfJob {
 			d.named++
 			d.customers[e.Job]++
@@ -120,7 +120,7 @@ func (d *draft) add(e entry, u Use) {
 			e.Customer = Others
 		}
 	}
-	for _, s := range d.sheets {
+	for _, s := range d.totals {
 		s.add(e.Account, u)
 	}
 }
@@ -134,7 +134,7 @@ func (d *draft) takeChanges(now time.Time) (map[part][]byte, error) {
 		parts[p] = data
 		errs = append(errs, err)
 	}
-	for name, s := range d.sheets {
+	for name, s := range d.totals {
 		for n := range s.changed {
 			add(d.page(name, n), page{s.lines[n*pageLines : min((n+1)*pageLines, len(s.lines))]})
 			d.head.Pages[name] = max(d.head.Pages[name], n+1)

@@ -87,7 +87,7 @@ func (s exactSum) sum() Sum {
 
 // Sources is what a report is made from.
 type Sources struct {
-	Shelves []Shelf
+	Storages []Storage
 	// Running has the processes that are known to run. They have just written their books, or Silent names them.
 	Running []string
 	Silent  []string
@@ -104,11 +104,11 @@ type reading struct {
 	groups   map[Group]*exactSum
 	total    exactSum
 	tooMany  bool
-	troubles map[string]error // the first one of each host or shelf
+	troubles map[string]error // the first one of each host or storage
 	cutShort []CutShort
 }
 
-// Read adds up the records on the shelves. A record that several shelves have counts once.
+// Read adds up the records in the storages. A record that several storages have counts once.
 func Read(ctx context.Context, from Sources, q Query) (Report, error) {
 	if err := q.Validate(); err != nil {
 		return Report{}, fmt.Errorf("%w: %w", drivers.ErrInvalid, err)
@@ -136,20 +136,20 @@ func Read(ctx context.Context, from Sources, q Query) (Report, error) {
 	return r.report(), nil
 }
 
-// recordCopy is a record on one shelf.
+// recordCopy is a record in one storage.
 type recordCopy struct {
-	shelf Shelf
+	storage Storage
 	head  head
 }
 
 func (r *reading) readDay(ctx context.Context, date time.Time) {
 	newest := map[string]recordCopy{}
-	for _, s := range r.Shelves {
+	for _, s := range r.Storages {
 		if r.hasFailed(s) {
 			continue
 		}
 		ids, err := s.records(ctx, date)
-		if errors.Is(err, errDropped) { // the shelf's other days can be read
+		if errors.Is(err, errDropped) { // the storage's other days can be read
 			r.note(date.Format(time.DateOnly)+" at "+s.String(), err)
 			continue
 		}
@@ -173,15 +173,15 @@ func (r *reading) readRecord(ctx context.Context, of record, c recordCopy) error
 		r.cutShort = append(r.cutShort, CutShort{c.head.Host, c.head.Written})
 		r.mu.Unlock()
 	}
-	for _, sheet := range r.sheetsOf(of.day) {
-		for n := range c.head.Pages[sheet] {
+	for _, name := range r.totalsNames(of.day) {
+		for n := range c.head.Pages[name] {
 			var p page
-			data, err := c.shelf.get(ctx, of.page(sheet, n))
+			data, err := c.storage.get(ctx, of.page(name, n))
 			if err == nil {
 				err = decode(data, &p)
 			}
 			if err != nil {
-				return fmt.Errorf("its usage of %s at %s: %w", of.day.Format(time.DateOnly), c.shelf, err)
+				return fmt.Errorf("its usage of %s at %s: %w", of.day.Format(time.DateOnly), c.storage, err)
 			}
 			r.count(of.day, p.Lines)
 		}
@@ -189,17 +189,17 @@ func (r *reading) readRecord(ctx context.Context, of record, c recordCopy) error
 	return nil
 }
 
-// sheetsOf returns the sheets that cover the period's part of a day.
-func (r *reading) sheetsOf(date time.Time) (sheets []string) {
+// totalsNames returns the names of the totals that cover the period's part of a day.
+func (r *reading) totalsNames(date time.Time) (names []string) {
 	for hour := date; hour.Before(date.Add(day)); hour = hour.Add(time.Hour) {
 		if !hour.Before(r.since) && hour.Before(r.until) {
-			sheets = append(sheets, hourSheet(hour))
+			names = append(names, hourName(hour))
 		}
 	}
-	if len(sheets) == int(day/time.Hour) {
-		return []string{daySheet}
+	if len(names) == int(day/time.Hour) {
+		return []string{wholeDay}
 	}
-	return sheets
+	return names
 }
 
 func (r *reading) count(date time.Time, lines []line) {
@@ -228,7 +228,7 @@ func (r *reading) count(date time.Time, lines []line) {
 	}
 }
 
-// note remembers that the part of a host or a shelf is missing, unless err is nil.
+// note remembers that the part of a host or a storage is missing, unless err is nil.
 func (r *reading) note(name string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -238,7 +238,7 @@ func (r *reading) note(name string, err error) {
 }
 
 // hasFailed saves the other days from waiting for a broker that is away.
-func (r *reading) hasFailed(s Shelf) bool {
+func (r *reading) hasFailed(s Storage) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.troubles[s.String()] != nil

@@ -12,12 +12,12 @@ import (
 )
 
 // shelve stores a record of today with one page.
-func shelve(t *testing.T, s Shelf, id string, h head, lines ...line) {
+func shelve(t *testing.T, s Storage, id string, h head, lines ...line) {
 	t.Helper()
 	r := record{dayOf(time.Now()), id}
-	h.Pages = map[string]int{daySheet: 1}
+	h.Pages = map[string]int{wholeDay: 1}
 	must(t, putAll(t.Context(), s,
-		map[part][]byte{r.head(): stagetest.Must(encode(h))(t), r.page(daySheet, 0): stagetest.Must(encode(page{lines}))(t)}))
+		map[part][]byte{r.head(): stagetest.Must(encode(h))(t), r.page(wholeDay, 0): stagetest.Must(encode(page{lines}))(t)}))
 }
 
 func oneRun(queue, job, customer string, ms time.Duration) line {
@@ -60,7 +60,7 @@ func TestReportNamesHostsThatWereCutShort(t *testing.T) {
 			h.Writes, h.Host, h.Process = 1, name, "process "+name
 			shelve(t, store, name, h)
 		}
-		from := Sources{Shelves: []Shelf{store}, Running: []string{"process runs"}, Silent: []string{"z", "a"}}
+		from := Sources{Storages: []Storage{store}, Running: []string{"process runs"}, Silent: []string{"z", "a"}}
 		r := stagetest.Must(Read(t.Context(), from, Query{Since: "2000-01-01", Until: "2000-01-01T04:00:00Z"}))(t)
 		stagetest.Equal(t, "CutShort", r.CutShort, []CutShort{{"first", at(1)}, {"second", at(2)}, {"third", at(3)}})
 		stagetest.Equal(t, "Silent", r.Silent, []string{"a", "z"})
@@ -78,14 +78,14 @@ func TestReportTakesTheNewestCopyOfARecord(t *testing.T) {
 	})
 }
 
-func TestReportAsksAFailedShelfNoFurther(t *testing.T) {
+func TestReportAsksAFailedStorageNoFurther(t *testing.T) {
 	withStore(t, func(t *testing.T, store *flakyStore) {
 		dir, away := Dir(t.TempDir()), spyOn(store, "records")
 		shelve(t, dir, "1", head{Writes: 1}, oneRun("q", "mail", "", 1))
 		time.Sleep(30 * day)
 		stagetest.Equal(t, "Silent", expect(t, Query{}, "mail 1 1", away, dir).Silent, []string{"broker b (no answer)"})
 		if asked := len(away.took("records")); asked > daysAtOnce {
-			t.Errorf("a shelf that fails was asked for %d days, want at most %d", asked, daysAtOnce)
+			t.Errorf("a storage that fails was asked for %d days, want at most %d", asked, daysAtOnce)
 		}
 	})
 }
@@ -98,9 +98,9 @@ func TestReportReadsTomorrowForAClockThatIsAhead(t *testing.T) {
 			days int
 		}{{0, Query{}, 1}, {1, Query{}, 2}, {0, Query{Since: "1999-12-30", Until: "2000-01-01"}, 2}} {
 			time.Sleep(c.wait)
-			shelf := spyOn(store)
-			expect(t, c.q, "", shelf)
-			stagetest.Equal(t, fmt.Sprintf("the days of %+v", c), len(shelf.took("records")), c.days)
+			storage := spyOn(store)
+			expect(t, c.q, "", storage)
+			stagetest.Equal(t, fmt.Sprintf("the days of %+v", c), len(storage.took("records")), c.days)
 		}
 	})
 }
@@ -112,7 +112,7 @@ func TestReportRefusesTooManyGroups(t *testing.T) {
 			lines[i].Job = strconv.Itoa(i)
 		}
 		shelve(t, dir, "1", head{Writes: 1}, lines...)
-		if _, err := Read(t.Context(), Sources{Shelves: []Shelf{dir}}, Query{}); !errors.Is(err, drivers.ErrInvalid) {
+		if _, err := Read(t.Context(), Sources{Storages: []Storage{dir}}, Query{}); !errors.Is(err, drivers.ErrInvalid) {
 			t.Errorf("Read() of %d groups = %v, want ErrInvalid", len(lines), err)
 		}
 	})

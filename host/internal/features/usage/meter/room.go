@@ -61,9 +61,9 @@ func (s Store) dropDay(ctx context.Context, date time.Time, ids []string) error 
 			return err
 		}
 		heads = append(heads, r.head())
-		for sheet, count := range h.Pages {
+		for name, count := range h.Pages {
 			for n := range count {
-				pages = append(pages, r.page(sheet, n))
+				pages = append(pages, r.page(name, n))
 			}
 		}
 	}

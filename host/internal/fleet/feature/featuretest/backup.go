@@ -7,7 +7,7 @@ import (
 )
 
 // Backup copies the messages, dead letters and buckets of the broker "b". Each call of restore puts that copy back under the running
-// hosts. They notice a restore only if one of them has raised the pulse since the backup, which takes up to five seconds. The errors
+// hosts. They notice a restore only if one of them has raised the restore counter since the backup, which takes up to five seconds. The errors
 // that they log then are expected.
 func (s *Site) Backup() (restore func()) {
 	s.T.Helper()

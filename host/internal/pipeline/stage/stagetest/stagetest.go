@@ -245,10 +245,10 @@ func Equal[T any](t *testing.T, what string, got, want T) {
 }
 
 // Between checks that a duration is within a range.
-func Between(t *testing.T, what string, got, least, most time.Duration) {
+func Between(t *testing.T, what string, got, minimum, maximum time.Duration) {
 	t.Helper()
-	if got < least || got > most {
-		t.Errorf("%s = %s, want %s to %s", what, got, least, most)
+	if got < minimum || got > maximum {
+		t.Errorf("%s = %s, want %s to %s", what, got, minimum, maximum)
 	}
 }
 
@@ -261,12 +261,12 @@ func GoesOn(t *testing.T, what string, got *stage.Answer) {
 }
 
 // PutsBack checks that an answer puts the message back, with a delay within a range.
-func PutsBack(t *testing.T, what string, got *stage.Answer, least, most time.Duration) {
+func PutsBack(t *testing.T, what string, got *stage.Answer, minimum, maximum time.Duration) {
 	t.Helper()
 	if got == nil || got.End != nil {
 		t.Fatalf("%s = %+v, want that the message is put back", what, got)
 	}
-	Between(t, "the delay of "+what, got.Delay, least, most)
+	Between(t, "the delay of "+what, got.Delay, minimum, maximum)
 }
 
 // Returned returns the end of a run whose handler has returned an outcome of this kind.

@@ -62,7 +62,7 @@ type Grant struct {
 type session struct {
 	kind   *capability.Kind
 	run    capability.Run
-	most   int64
+	maximum   int64
 	warned bool
 	// planned counts the changes that follow the verdict, and held is the memory that they take.
 	planned, held int
@@ -71,7 +71,7 @@ type session struct {
 
 func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 	g, _ := grant.(Grant)
-	return &session{kind: k, run: r, most: g.MaxBytes, mayPlan: cmp.Or(g.MaxPlanned, maxPlanned)}
+	return &session{kind: k, run: r, maximum: g.MaxBytes, mayPlan: cmp.Or(g.MaxPlanned, maxPlanned)}
 }
 
 // Admit implements capability.Session.
@@ -89,7 +89,7 @@ func (s *session) Admit(x *capability.Exchange) (err error) {
 		return fmt.Errorf("%w: the handler has no kv", capability.ErrNotGranted)
 	case len(key) == 0 || len(key) > drivers.MaxKey:
 		return fmt.Errorf("%w: a key has 1 to %d bytes", capability.ErrMalformed, drivers.MaxKey)
-	case s.most > 0 && int64(len(x.Target)+len(x.Body)) > s.most && (x.Op == put || x.Op == create):
+	case s.maximum > 0 && int64(len(x.Target)+len(x.Body)) > s.maximum && (x.Op == put || x.Op == create):
 		return drivers.ErrQuota
 	}
 	return nil

@@ -197,10 +197,10 @@ func (c *client) addSync() {
 	c.add(item{sync: true})
 }
 
-func (c *client) query(text string, most int) error {
-	all, ok := statement.Split(text, most/entrySize)
+func (c *client) query(text string, maximum int) error {
+	all, ok := statement.Split(text, maximum/entrySize)
 	if !ok {
-		return fmt.Errorf("%w: a query of over %d statements", errTooLarge, most/entrySize)
+		return fmt.Errorf("%w: a query of over %d statements", errTooLarge, maximum/entrySize)
 	}
 	if len(all) == 0 {
 		all = []string{""}

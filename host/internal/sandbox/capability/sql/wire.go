@@ -16,9 +16,9 @@ var errIncomplete = errors.New("incomplete")
 // the first byte of their length is always 0.
 const handshakeKind = 0
 
-// cut splits off the first protocol message of b. It returns errTooLarge if the message's body has more than most
+// cut splits off the first protocol message of b. It returns errTooLarge if the message's body has more than maximum
 // bytes.
-func cut(b []byte, most int) (kind byte, body, rest []byte, err error) {
+func cut(b []byte, maximum int) (kind byte, body, rest []byte, err error) {
 	if len(b) < 5 {
 		return 0, nil, b, errIncomplete
 	}
@@ -33,7 +33,7 @@ func cut(b []byte, most int) (kind byte, body, rest []byte, err error) {
 	switch {
 	case size < 0 || kind == handshakeKind && size < 4:
 		return 0, nil, b, fmt.Errorf("a message cannot have %d bytes", size+4)
-	case size > int64(most):
+	case size > int64(maximum):
 		return 0, nil, b, fmt.Errorf("%w: a message of %d bytes", errTooLarge, size)
 	case int64(len(b)-head) < size:
 		return 0, nil, b, errIncomplete

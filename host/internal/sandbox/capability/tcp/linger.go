@@ -15,8 +15,8 @@ const (
 	quietTime, lingerTime = 3 * time.Second, 30 * time.Second
 	// maxLingering is how many connections of a handler may linger although no run waits for their bytes.
 	maxLingering = 256
-	// leastDiscard is how many bytes the host discards, in addition to twice those that were written.
-	leastDiscard = 1 << 20
+	// minDiscard is how many bytes the host discards, in addition to twice those that were written.
+	minDiscard = 1 << 20
 )
 
 // close ends the connection for the guest, whose calls then fail with cause. It does not wait.
@@ -56,7 +56,7 @@ func (c *connection) linger(ctx context.Context) {
 	c.stream.CloseWrite() // these fail if the server is gone, which the reads notice
 	c.socket.CloseWrite()
 	buffer := make([]byte, firstPiece)
-	left := leastDiscard + 2*c.socket.written.Load()
+	left := minDiscard + 2*c.socket.written.Load()
 	for end := time.Now().Add(lingerTime); left > 0; {
 		waits, lost := c.underWay()
 		if waits {

@@ -164,8 +164,8 @@ func (s *session) doPiece(ctx context.Context, x *capability.Exchange) (answer [
 		over = len(answer) == 0
 	case readRest:
 		x.Copied()
-		_, most := s.limits()
-		answer, err = x.Own.(*download).rest(ctx, most, x.Reserve)
+		_, maximum := s.limits()
+		answer, err = x.Own.(*download).rest(ctx, maximum, x.Reserve)
 	}
 	if over || err != nil {
 		s.bodies.close(x.Target)

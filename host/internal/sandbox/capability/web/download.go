@@ -62,8 +62,8 @@ func (s *session) receive(ctx context.Context, x *capability.Exchange, a *capabi
 	} else if len(a.Body) == 0 && (o.early || a.Header["Content-Length"] == nil) {
 		select {
 		case <-d.ended:
-			_, most := s.limits()
-			if d.err == io.EOF && d.held == 0 && len(d.buffer) <= most { //nolint:errorlint // it is never wrapped
+			_, maximum := s.limits()
+			if d.err == io.EOF && d.held == 0 && len(d.buffer) <= maximum { //nolint:errorlint // it is never wrapped
 				a.Body = d.buffer
 				return nil
 			}
@@ -88,9 +88,9 @@ const timedRecordWait = 20 * time.Millisecond
 
 // gather reads a body into the answer, for as long as a record can have it and wait for it.
 func (d *download) gather(ctx context.Context, a *capability.Answer, reserve func(int) bool, o *options) (whole bool, _ error) {
-	_, most := d.s.limits()
-	most = min(most, capability.MaxRecord)
-	if stated, err := strconv.Atoi(a.Header.Get("Content-Length")); err == nil && stated > most {
+	_, maximum := d.s.limits()
+	maximum = min(maximum, capability.MaxRecord)
+	if stated, err := strconv.Atoi(a.Header.Get("Content-Length")); err == nil && stated > maximum {
 		return false, nil
 	}
 	wait := recordWait
@@ -102,7 +102,7 @@ func (d *download) gather(ctx context.Context, a *capability.Answer, reserve fun
 	}
 	patience, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for len(a.Body) <= most && d.ready(patience) {
+	for len(a.Body) <= maximum && d.ready(patience) {
 		piece, err := d.next(ctx)
 		if err != nil && o.early { // the guest gets the error when it reads the body
 			break
@@ -110,7 +110,7 @@ func (d *download) gather(ctx context.Context, a *capability.Answer, reserve fun
 		if len(piece) == 0 {
 			return err == nil, err
 		}
-		if a.Body, err = appendReserved(a.Body, piece, most, reserve); err != nil {
+		if a.Body, err = appendReserved(a.Body, piece, maximum, reserve); err != nil {
 			return false, err
 		}
 	}
@@ -229,9 +229,9 @@ func (d *download) next(ctx context.Context) ([]byte, error) {
 }
 
 // rest returns all that is left of a body of at most that many bytes.
-func (d *download) rest(ctx context.Context, most int, reserve func(int) bool) (all []byte, err error) {
+func (d *download) rest(ctx context.Context, maximum int, reserve func(int) bool) (all []byte, err error) {
 	d.mu.Lock()
-	left := int64(most) - d.total
+	left := int64(maximum) - d.total
 	d.mu.Unlock()
 	for {
 		piece, err := d.next(ctx)
@@ -239,20 +239,20 @@ func (d *download) rest(ctx context.Context, most int, reserve func(int) bool) (
 		switch {
 		case int64(size) > left:
 			return nil, fmt.Errorf("%w: the response is over %d bytes (http.response); read a larger one as a stream",
-				capability.ErrTooLarge, most)
+				capability.ErrTooLarge, maximum)
 		case len(piece) == 0:
 			return all, err
 		}
-		if all, err = appendReserved(all, piece, most, reserve); err != nil {
+		if all, err = appendReserved(all, piece, maximum, reserve); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// appendReserved is append that asks for its memory first. It leaves no spare room beyond most.
-func appendReserved(all, piece []byte, most int, reserve func(int) bool) ([]byte, error) {
+// appendReserved is append that asks for its memory first. It leaves no spare room beyond maximum.
+func appendReserved(all, piece []byte, maximum int, reserve func(int) bool) ([]byte, error) {
 	if size := len(all) + len(piece); size > cap(all) {
-		size = max(size, min(2*len(all), most))
+		size = max(size, min(2*len(all), maximum))
 		if size > freeBuffer && !reserve(size) { // the old buffer stays until the next garbage collection
 			return nil, capability.ErrNoMemory
 		}

@@ -80,7 +80,7 @@ func (s *session) beginUpload(x *capability.Exchange) (number []byte, err error)
 
 // admit precedes the write of n bytes. It starts the request if the body has become too large to collect.
 func (u *upload) admit(n int) error {
-	most, _ := u.s.limits()
+	maximum, _ := u.s.limits()
 	written := u.written + int64(n)
 	size, all := max(written, u.length), u.s.bodies.collected.Load()
 	switch {
@@ -92,14 +92,14 @@ func (u *upload) admit(n int) error {
 		return u.wrongLength()
 	case u.stream != nil:
 	case u.how.run != nil:
-		if size > int64(min(most, usualLimit)) || all > abi.MaxOpenRequests*usualLimit {
+		if size > int64(min(maximum, usualLimit)) || all > abi.MaxOpenRequests*usualLimit {
 			if err := u.start(); err != nil {
 				return err
 			}
 		}
-	case size > int64(most):
-		return u.s.whyWhole(fmt.Errorf("%w: the body is over %d bytes (http.request)", capability.ErrTooLarge, most))
-	case all > abi.MaxOpenRequests*int64(most):
+	case size > int64(maximum):
+		return u.s.whyWhole(fmt.Errorf("%w: the body is over %d bytes (http.request)", capability.ErrTooLarge, maximum))
+	case all > abi.MaxOpenRequests*int64(maximum):
 		return u.s.whyWhole(fmt.Errorf("%w: the open uploads take over %d times http.request",
 			capability.ErrTooLarge, abi.MaxOpenRequests))
 	}
@@ -162,8 +162,8 @@ func (u *upload) take(x *capability.Exchange) ([]byte, error) {
 	}
 	need := len(u.buffer) + len(x.Body)
 	if need > u.held {
-		most, _ := u.s.limits()
-		size := max(need, min(2*len(u.buffer), most))
+		maximum, _ := u.s.limits()
+		size := max(need, min(2*len(u.buffer), maximum))
 		if err := x.Keep(size - u.held); err != nil {
 			return nil, err
 		}

@@ -114,7 +114,7 @@ func TestComponentRefusals(t *testing.T) {
 // bounded returns components with n of each thing that has a bound.
 var bounded = []struct {
 	name string
-	most int
+	maximum int
 	make func(n int) []byte
 }{
 	{"core modules", 1000, func(n int) []byte {
@@ -133,12 +133,12 @@ var bounded = []struct {
 
 func TestComponentBounds(t *testing.T) {
 	for _, test := range bounded {
-		if got := notesOf(t, flatten(t, test.make(test.most)), "_start"); !slices.Equal(got, []uint32{900}) {
-			t.Errorf("%d %s: got %v", test.most, test.name, got)
+		if got := notesOf(t, flatten(t, test.make(test.maximum)), "_start"); !slices.Equal(got, []uint32{900}) {
+			t.Errorf("%d %s: got %v", test.maximum, test.name, got)
 		}
-		_, err := rewrite.Flatten(test.make(test.most+1), testAdapter(t))
-		if err == nil || !strings.Contains(rewrite.Explain(err), fmt.Sprint("may have ", test.most, " ", test.name)) {
-			t.Errorf("one more than %d %s: got %v", test.most, test.name, err)
+		_, err := rewrite.Flatten(test.make(test.maximum+1), testAdapter(t))
+		if err == nil || !strings.Contains(rewrite.Explain(err), fmt.Sprint("may have ", test.maximum, " ", test.name)) {
+			t.Errorf("one more than %d %s: got %v", test.maximum, test.name, err)
 		}
 	}
 }

@@ -2,7 +2,7 @@ package rewrite
 
 // An interpreter's loop has a few long cases, and mostly runs short ones. If each round paid for the longest case,
 // the guest would yield every few bytecodes. So a round pays for about shortPath instructions, and a longer path
-// pays a toll on its way.
+// pays the rest of its cost on its way.
 const (
 	shortPath      = 128
 	largeSwitch    = 40 // bytes of a br_table
@@ -11,9 +11,9 @@ const (
 	tailBytes      = 100
 )
 
-// toll is a charge before the instruction at an offset. It pays for that instruction and for the path that leads to
+// pathCost is a charge before the instruction at an offset. It pays for that instruction and for the path that leads to
 // it.
-type toll struct{ at, cost int }
+type pathCost struct{ at, cost int }
 
 // paths follows the branches of one function, to find the longest path through each of its regions. A branch goes either
 // forward or to the head of a loop, which is charged again. So one pass over the instructions is enough.
@@ -23,7 +23,7 @@ type paths struct {
 	tail   int   // the offset up to which the code is shared by many cases
 }
 
-// isLong reports whether the path to an offset must pay a toll. Short cases should not pay for the long ones that they
+// isLong reports whether the path to an offset must pay a pathCost. Short cases should not pay for the long ones that they
 // join, so a tail that many share may be longer.
 func (p *paths) isLong(region, at int) bool {
 	return p.length[region] > 2*shortPath || p.length[region] > shortPath && at >= p.tail
@@ -53,7 +53,7 @@ func (m *Module) measure(i int) {
 		in := m.m.instr(r, f.locals)
 		p.length[n] += m.cost(in)
 		if s := &m.shapes[i]; s.switches && n > 0 && regions[n].calls && p.isLong(n, start) {
-			s.tolls = append(s.tolls, toll{start, p.length[n]})
+			s.pathCosts = append(s.pathCosts, pathCost{start, p.length[n]})
 			p.length[n] = 0
 		}
 		regions[n].cost = max(regions[n].cost, p.length[n])

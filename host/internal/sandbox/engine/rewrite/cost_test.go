@@ -94,8 +94,8 @@ func TestCallersPayForShortFunctions(t *testing.T) {
 		for range 100 {
 			must(m.ExportedFunction("f").Call(t.Context()))
 		}
-		if least := 10 * test.shorts; h.yields < least-1 || h.yields > least*3/2 {
-			t.Errorf("%s: %d charges a round, want a little over %d", name, h.yields, least)
+		if minimum := 10 * test.shorts; h.yields < minimum-1 || h.yields > minimum*3/2 {
+			t.Errorf("%s: %d charges a round, want a little over %d", name, h.yields, minimum)
 		}
 	}
 }

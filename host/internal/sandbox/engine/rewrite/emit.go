@@ -78,13 +78,13 @@ func (e *emitter) instructions(f *function) {
 	r := f.code.reader()
 	r.pos = f.instrs
 	loop, copied := 0, r.pos
-	tolls := e.shape.tolls
+	pathCosts := e.shape.pathCosts
 	for r.more() {
 		start := r.pos
-		if len(tolls) > 0 && tolls[0].at == start {
+		if len(pathCosts) > 0 && pathCosts[0].at == start {
 			e.d = append(e.d, r.b[copied:start]...)
-			e.charge(tolls[0].cost, false)
-			copied, tolls = start, tolls[1:]
+			e.charge(pathCosts[0].cost, false)
+			copied, pathCosts = start, pathCosts[1:]
 		}
 		in := e.p.m.instr(r, f.locals)
 		switch {

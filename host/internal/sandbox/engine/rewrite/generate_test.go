@@ -50,8 +50,8 @@ func (g *generator) pick(n int) int {
 
 func (g *generator) typ() byte { return numbers[g.pick(len(numbers))] }
 
-func (g *generator) typeList(most int) []byte {
-	list := make([]byte, g.pick(most+1))
+func (g *generator) typeList(maximum int) []byte {
+	list := make([]byte, g.pick(maximum+1))
 	for i := range list {
 		list[i] = g.typ()
 	}

@@ -14,8 +14,8 @@ type entries struct {
 // lazyEntries returns the entries of the module's table if they can be filled at their first call, and nil otherwise.
 // They can if nothing but call_indirect sees the table, and one segment at a constant offset fills it. Compilers of Go, C
 // and Rust write such modules.
-func (m *module) lazyEntries(least int) *entries {
-	if least <= 0 || len(m.tables) != 1 || m.tables[0].typ != typeFuncref || m.elems != 1 || len(m.funcs) == 0 ||
+func (m *module) lazyEntries(minimum int) *entries {
+	if minimum <= 0 || len(m.tables) != 1 || m.tables[0].typ != typeFuncref || m.elems != 1 || len(m.funcs) == 0 ||
 		m.effects.alters || m.effects.readsTable || m.sharesTable() {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (m *module) lazyEntries(least int) *entries {
 		return nil
 	}
 	n := r.count(1)
-	if n < least || n > maxLazy || uint64(e.offset)+uint64(n) > uint64(m.tables[0].min) {
+	if n < minimum || n > maxLazy || uint64(e.offset)+uint64(n) > uint64(m.tables[0].min) {
 		return nil
 	}
 	for range n {

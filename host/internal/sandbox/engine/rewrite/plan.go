@@ -40,9 +40,9 @@ type shape struct {
 	imports  []uint32 // the imports that it calls
 	indirect bool     // calls through a table
 	bulk     bool     // has bulk instructions
-	// switches is true if the function has a br_table as large as that of an interpreter. Only then it has tolls.
+	// switches is true if the function has a br_table as large as that of an interpreter. Only then it has pathCosts.
 	switches   bool
-	tolls      []toll
+	pathCosts      []pathCost
 	remainders bool // has rem_s or rem_u
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/pipeline/durable"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/transaction"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
@@ -115,7 +115,7 @@ func (m *merger) ask(ctx context.Context, a *stage.Attempt, settings *config.Mer
 	queue := a.Queue.Config()
 	message := merge.Message{Delivery: a.Delivery, Queue: a.Queue.Name, Handler: a.Job, Starts: starts, Once: visit.Key,
 		Unseen: inbox.Asked, Routed: queue.Handler != "" || len(queue.Jobs) > 0, Tree: tree.Root(a.Queue.Name, a.Delivery)}
-	if ref, ok := kept.RefOf(a.Queue.Name, a.Delivery); ok {
+	if ref, ok := resultstore.RefOf(a.Queue.Name, a.Delivery); ok {
 		message.Ticket = ref.Ticket
 	}
 	if settings.Key == "" {

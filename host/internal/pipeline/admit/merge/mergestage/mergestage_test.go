@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge/mergestage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/durable"
-	"github.com/guesthand/guesthand/host/internal/pipeline/kept"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/transaction"
@@ -54,7 +54,7 @@ func newRig(t *testing.T) *rig {
 // receive sends messages with these ids and one payload, and returns their attempts.
 func (r *rig) receive(job, payload string, ids ...string) (all []*stage.Attempt) {
 	for _, id := range ids {
-		m := stagetest.Must(kept.Stamp(drivers.Message{ID: id, Job: job, Payload: []byte(payload)}))(r.T)
+		m := stagetest.Must(resultstore.Stamp(drivers.Message{ID: id, Job: job, Payload: []byte(payload)}))(r.T)
 		stagetest.OK(r.T, "Send", r.Queues["q"].Send(r.T.Context(), []drivers.Message{m})[0].Err)
 	}
 	for _, d := range r.Receive("q", len(ids)) {

@@ -24,7 +24,7 @@ func TestAskLimits(t *testing.T) {
 		l, err := pool.AskLimits(t.Context(), tc.url+"&pool_max_conns=7", tc.user, "")
 		var got []string
 		for _, limit := range l.Connections {
-			got = append(got, fmt.Sprint(limit.Setting, " ", limit.Most))
+			got = append(got, fmt.Sprint(limit.Setting, " ", limit.Max))
 		}
 		if err != nil || strings.Join(got, ", ") != tc.want || l.Timeouts["idle_session_timeout"] != tc.idle || l.DriverPool != 7 {
 			t.Errorf("%s as %q has %+v, %v; want %q", tc.url, tc.user, l, err, tc.want)

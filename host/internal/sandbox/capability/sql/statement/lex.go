@@ -252,8 +252,8 @@ func isLetter(c byte) bool   { return 'a' <= c|0x20 && c|0x20 <= 'z' || c == '_'
 func isOperator(c byte) bool { return strings.IndexByte("+-*/<>=~!@#%^&|`?", c) >= 0 }
 
 // Split returns the statements of a text, without the empty ones. ok is false if the text has more statements than the
-// limit most.
-func Split(s string, most int) (all []string, ok bool) {
+// limit maximum.
+func Split(s string, maximum int) (all []string, ok bool) {
 	l := lexer{s}
 	from := 0
 	var first, last token
@@ -266,7 +266,7 @@ func Split(s string, most int) (all []string, ok bool) {
 			to := len(s) - len(l.rest)
 			if first.kind != end {
 				all = append(all, s[from:to-len(t.text)])
-				if len(all) > most {
+				if len(all) > maximum {
 					return nil, false
 				}
 			}

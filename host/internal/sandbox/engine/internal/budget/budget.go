@@ -30,8 +30,8 @@ const (
 // rest of the process. Measuring alone would notice a shortage too late, because a guest uses its memory
 // only when it writes to it.
 type Budget struct {
-	// Most is the memory for one run, which may exceed the limit if it is the only one.
-	Most uint64
+	// Max is the memory for one run, which may exceed the limit if it is the only one.
+	Max uint64
 
 	limit  uint64
 	crowd  uint64 // the most reservations at a time
@@ -56,7 +56,7 @@ type Budget struct {
 // New makes a budget with the given limit. If that is 0, it takes the default of sysmem.Limit.
 func New(limit uint64, logger *slog.Logger) *Budget {
 	safe := sysmem.Limit(0)
-	return &Budget{limit: cmp.Or(limit, safe), Most: max(limit, safe), crowd: max(1, sysmem.Mappings()/mappingsEach),
+	return &Budget{limit: cmp.Or(limit, safe), Max: max(limit, safe), crowd: max(1, sysmem.Mappings()/mappingsEach),
 		logger: logger}
 }
 

@@ -31,16 +31,16 @@ func TestImageCounts(t *testing.T) {
 
 // However small instances are, they leave mappings for the rest of the process. Existing instances may still grow.
 func TestMappingsAreLeft(t *testing.T) {
-	most := sysmem.Mappings()
-	if most > 1<<24 {
+	maximum := sysmem.Mappings()
+	if maximum > 1<<24 {
 		t.Skip("the system has no low limit on mappings")
 	}
 	b, n := budget.New(share, slog.New(slog.DiscardHandler)), uint64(0)
-	for n < most && b.Take(1, 0) {
+	for n < maximum && b.Take(1, 0) {
 		n++
 	}
-	if n < most/8 || n > most/5 || !b.Take(1, 1) {
-		t.Fatalf("room for %d instances in %d mappings, or none to grow", n, most)
+	if n < maximum/8 || n > maximum/5 || !b.Take(1, 1) {
+		t.Fatalf("room for %d instances in %d mappings, or none to grow", n, maximum)
 	}
 	if b.GiveBack(2); !b.Take(1, 0) || b.Take(1, 0) {
 		t.Error("the end of an instance did not make room for exactly one")

@@ -23,14 +23,14 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }
 
 type counting struct {
-	yields, held, most int
+	yields, held, maximum int
 	aside              time.Duration
 }
 
 func (c *counting) Aside(wait func() time.Duration) { c.aside += wait() }
 
 func (c *counting) Yield()         { c.yields++ }
-func (c *counting) Hold(total int) { c.held, c.most = total, max(c.most, total) }
+func (c *counting) Hold(total int) { c.held, c.maximum = total, max(c.maximum, total) }
 
 func worker(t *testing.T, limit int) (*Worker, *counting) {
 	run := new(counting)
@@ -140,8 +140,8 @@ func TestBounds(t *testing.T) {
 	for id := 0; err == nil && id < 100; id++ {
 		_, err = w.Do(fmt.Appendf(nil, "inflate_open %d gzip ", id), nil)
 	}
-	if err == nil || run.most != limit {
-		t.Errorf("100 streams: %v, %d bytes", err, run.most)
+	if err == nil || run.maximum != limit {
+		t.Errorf("100 streams: %v, %d bytes", err, run.maximum)
 	}
 }
 

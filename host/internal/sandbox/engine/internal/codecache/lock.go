@@ -13,13 +13,13 @@ import (
 const lockDir = "locks"
 
 // Lock waits until no other process works on the module of a key, because the result will serve this process too. The lock
-// only saves work. So Lock goes on without it after the time most, if the other process stands still, or if the file system has
+// only saves work. So Lock goes on without it after the time maximum, if the other process stands still, or if the file system has
 // no locks. The only error is that of ctx.
-func (c *Cache) Lock(ctx context.Context, key string, most time.Duration) (unlock func(), err error) {
+func (c *Cache) Lock(ctx context.Context, key string, maximum time.Duration) (unlock func(), err error) {
 	if c.dir == "" {
 		return func() {}, nil
 	}
-	limited, cancel := context.WithTimeout(ctx, most)
+	limited, cancel := context.WithTimeout(ctx, maximum)
 	defer cancel()
 	unlock, err = filelock.Acquire(limited, filepath.Join(c.dir, lockDir, key))
 	if err == nil {

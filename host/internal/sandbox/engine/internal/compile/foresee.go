@@ -38,8 +38,8 @@ func sizeExplains(s rewrite.Sizes, cfg Settings) bool {
 	return memory > cfg.CompileMemory || cpu > cfg.CompileTime
 }
 
-// leastMemory is what the copies of a module and its machine code take in any case.
-func leastMemory(s rewrite.Sizes, level rewrite.Level) uint64 {
+// minMemory is what the copies of a module and its machine code take in any case.
+func minMemory(s rewrite.Sizes, level rewrite.Level) uint64 {
 	if level == rewrite.GoCode {
 		return 2*s.Core + 16*s.Code
 	}
@@ -52,7 +52,7 @@ func (o order) foresee(core []byte, load Loader) reply {
 	sizes := rewrite.SizesOf(core)
 	memory, cpu := Enough(sizes)
 	o.Dir = "" // nobody needs the code of the parts
-	if leastMemory(sizes, o.Level) > o.CompileMemory {
+	if minMemory(sizes, o.Level) > o.CompileMemory {
 		return overMemory
 	}
 	if cpu > o.CompileTime && o.projectTime(core, load) > o.CompileTime*3/2 {

@@ -20,24 +20,24 @@ type compiler struct {
 	in     io.WriteCloser
 	orders *gob.Encoder // writes to in
 	out    io.Reader
-	talk   talk
+	stderr   firstBytes
 	dir    string      // where the process leaves compiled code; "" if the cache cannot be written to
 	idle   *time.Timer // ends the process if no other module comes; nil before the first module is done
 
 	cache *codecache.Cache // the cache of this process
 }
 
-// talk keeps the first 4 KiB that a process writes to its standard error, where Go explains a crash.
-type talk struct{ bytes.Buffer }
+// firstBytes keeps the first 4 KiB that a process writes to its standard error, where Go explains a crash.
+type firstBytes struct{ bytes.Buffer }
 
-func (t *talk) Write(b []byte) (int, error) {
+func (t *firstBytes) Write(b []byte) (int, error) {
 	t.Buffer.Write(b[:min(len(b), max(0, 4096-t.Len()))])
 	return len(b), nil
 }
 
 func startCompiler(cmd *exec.Cmd, cache *codecache.Cache) (*compiler, error) {
 	p := &compiler{cmd: cmd, dir: cache.TempDir(), cache: cache}
-	cmd.Stderr = &p.talk
+	cmd.Stderr = &p.stderr
 	var err error
 	if p.in, err = cmd.StdinPipe(); err == nil {
 		p.out, err = cmd.StdoutPipe()
@@ -72,7 +72,7 @@ func (p *compiler) load(ctx context.Context, o order, core []byte) (reply, error
 	if err == nil {
 		return got, nil
 	}
-	if why := firstLine(p.talk.String()); why != "" {
+	if why := firstLine(p.stderr.String()); why != "" {
 		return 0, errors.New(why)
 	}
 	return 0, fmt.Errorf("its process ended with %s", p.cmd.ProcessState)

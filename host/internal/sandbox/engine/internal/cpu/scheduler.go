@@ -217,15 +217,15 @@ func (s *Scheduler) dispatch() {
 }
 
 // next returns the waiting job that has computed least, among the jobs that may have another processor. It may return nil.
-func (s *Scheduler) next(now time.Time) (least *job) {
+func (s *Scheduler) next(now time.Time) (minimum *job) {
 	keepFree := now.Sub(s.othersAt) < othersFor && s.heldByLoops() >= max(1, s.processors-1)
 	for _, j := range s.jobs {
 		eligible := len(j.line) > 0 && !(keepFree && j.loops())
-		if eligible && (least == nil || j.used < least.used) {
-			least = j
+		if eligible && (minimum == nil || j.used < minimum.used) {
+			minimum = j
 		}
 	}
-	return least
+	return minimum
 }
 
 func (s *Scheduler) heldByLoops() (n int) {

@@ -18,8 +18,8 @@ type original struct {
 }
 
 // newUnshared makes an image that its instances copy, for the given reason.
-func newUnshared(memory []byte, most uint64, why error) (*Image, error) {
-	i := outline(memory, most, allPages(memory))
+func newUnshared(memory []byte, maximum uint64, why error) (*Image, error) {
+	i := outline(memory, maximum, allPages(memory))
 	i.view, i.unshared = memory, why
 	own, err := i.copyTo(space.New(i.size, false))
 	if err != nil {
@@ -29,7 +29,7 @@ func newUnshared(memory []byte, most uint64, why error) (*Image, error) {
 	return i, nil
 }
 
-func (o original) newSpace() (Space, error) { return o.image.copyTo(space.New(o.image.most, false)) }
+func (o original) newSpace() (Space, error) { return o.image.copyTo(space.New(o.image.maximum, false)) }
 func (o original) free()                    { o.bytes.Free() }
 
 // copyTo takes over an empty space.

@@ -14,24 +14,24 @@ const pageSize = rewrite.PageSize
 
 // Windows has its memories on the heap, where they move when they grow.
 func TestCopyIsRestoredExactly(t *testing.T) {
-	const size, most = 4 * pageSize, 20 * pageSize
+	const size, maximum = 4 * pageSize, 20 * pageSize
 	r := rand.New(rand.NewPCG(1, 2))
 	scribble := func(b []byte) {
 		for range 20 {
 			b[r.IntN(len(b))]++
 		}
 	}
-	want := make([]byte, most)
+	want := make([]byte, maximum)
 	scribble(want[:size])
 	started := bytes.Clone(want[:size])
-	i, err := newUnshared(started, most, errors.ErrUnsupported)
+	i, err := newUnshared(started, maximum, errors.ErrUnsupported)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer i.Free()
 	clear(started)
 	for _, onHeap := range []bool{false, true} {
-		s, err := i.copyTo(space.New(most, onHeap))
+		s, err := i.copyTo(space.New(maximum, onHeap))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func TestCopyIsRestoredExactly(t *testing.T) {
 				t.Fatalf("Restore() = %v, and counts %d of %d bytes", err, s.Written(), len(b))
 			}
 		}
-		s.Resize(most)
+		s.Resize(maximum)
 		if err := s.Restore(); !errors.Is(err, errGrown) {
 			t.Errorf("Restore() after a large run = %v, want %v", err, errGrown)
 		}

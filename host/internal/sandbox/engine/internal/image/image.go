@@ -24,7 +24,7 @@ type Image struct {
 	blank []bool // marks the system's pages that hold only zeros
 	kept  int    // the number of pages that are not blank
 
-	most     uint64 // the size to which an instance's memory may grow
+	maximum     uint64 // the size to which an instance's memory may grow
 	unshared error
 	borrowed *borrowing // nil unless the image is a layer
 }
@@ -49,14 +49,15 @@ type Space interface {
 	Mirrored() uint64
 }
 
-// New copies memory, whose size is whole pages. Instances made from it may grow to most bytes.
-func New(memory []byte, most uint64) (*Image, error) {
-	return newImage(memory, most, writtenPages)
+// New copies memory, whose size is whole pages. Instances made from it may grow to maximum bytes.
+func New(memory []byte, maximum uint64) (*Image, error) {
+	return newImage(memory, maximum, writtenPages)
 }
 
-// Derive is New for the memory of one of the image's spaces.
+// Derive makes a new image of an instance that began with this image. Where this image has data, it copies the page even if the
+// instance has never written it.
 func (i *Image) Derive(memory []byte) (*Image, error) {
-	return newImage(memory, i.most, func(memory []byte) []span {
+	return newImage(memory, i.maximum, func(memory []byte) []span {
 		used := writtenPages(memory)
 		for p, blank := range i.blank {
 			if !blank {
@@ -67,10 +68,10 @@ func (i *Image) Derive(memory []byte) (*Image, error) {
 	})
 }
 
-func newImage(memory []byte, most uint64, written func([]byte) []span) (*Image, error) {
-	i := outline(memory, most, written(memory))
+func newImage(memory []byte, maximum uint64, written func([]byte) []span) (*Image, error) {
+	i := outline(memory, maximum, written(memory))
 	if err := i.share(memory); err != nil {
-		return newUnshared(memory, most, err)
+		return newUnshared(memory, maximum, err)
 	}
 	return i, nil
 }
@@ -83,9 +84,9 @@ func allPages(memory []byte) []span { return []span{{0, len(memory)}} }
 func pageOf(memory []byte, p int) []byte { return memory[p*osPage:][:osPage] }
 
 // outline returns an image without its bytes. It reads only the written parts of memory.
-func outline(memory []byte, most uint64, written []span) *Image {
+func outline(memory []byte, maximum uint64, written []span) *Image {
 	size := uint64(len(memory))
-	i := &Image{size: size, most: max(most, size), blank: slices.Repeat([]bool{true}, len(memory)/osPage)}
+	i := &Image{size: size, maximum: max(maximum, size), blank: slices.Repeat([]bool{true}, len(memory)/osPage)}
 	for _, w := range written {
 		for p := w.at / osPage; p < (w.at+w.size)/osPage; p++ {
 			if i.blank[p] && !bytes.Equal(pageOf(memory, p), blankPage) {

@@ -80,7 +80,7 @@ func (f memfd) fill(write func(memfd) error) (err error) {
 
 func (f memfd) newSpace() (Space, error) {
 	i := f.image
-	b, err := unix.Mmap(-1, 0, int(i.most), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
+	b, err := unix.Mmap(-1, 0, int(i.maximum), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("reserve memory: %w", err)
 	}
@@ -185,8 +185,8 @@ func (s *mapped) Restore() error {
 			return err
 		}
 	}
-	most := max(manyPages, fewRuns*min(s.first, s.former)) // one large run does not count
-	if s.copied+s.held >= most && s.steady() {
+	maximum := max(manyPages, fewRuns*min(s.first, s.former)) // one large run does not count
+	if s.copied+s.held >= maximum && s.steady() {
 		s.copied = 0
 	}
 	n, err := s.putBack(s.high)
@@ -197,7 +197,7 @@ func (s *mapped) Restore() error {
 	s.held = n
 	s.first = cmp.Or(s.first, min(n, manyPages))
 	s.copied += n
-	if s.copied >= most {
+	if s.copied >= maximum {
 		return s.drop()
 	}
 	return nil

@@ -23,10 +23,10 @@ func TestRestoreIsExact(t *testing.T) {
 	t.Run("mirror", func(t *testing.T) { restoreIsExact(t, true) })
 }
 
-// spaceOf returns a space with an image of memory, which may grow to most bytes.
-func spaceOf(t *testing.T, memory []byte, most uint64) *mapped {
+// spaceOf returns a space with an image of memory, which may grow to maximum bytes.
+func spaceOf(t *testing.T, memory []byte, maximum uint64) *mapped {
 	t.Helper()
-	i, err := New(memory, most)
+	i, err := New(memory, maximum)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,10 +44,10 @@ type borrowing struct {
 // Layer is New for the memory of one of the image's spaces. The image must outlive the result, and is only read.
 func (i *Image) Layer(memory []byte, account Account) (*Image, error) {
 	if i.unshared != nil {
-		return newImage(memory, i.most, allPages)
+		return newImage(memory, i.maximum, allPages)
 	}
 	written := writtenPages(memory)
-	layer := outline(memory, i.most, written)
+	layer := outline(memory, i.maximum, written)
 	changed := make([]bool, len(i.blank))
 	for _, w := range written {
 		for p := w.at / osPage; p < min((w.at+w.size)/osPage, len(changed)); p++ {
@@ -62,7 +62,7 @@ func (i *Image) Layer(memory []byte, account Account) (*Image, error) {
 	}
 	layer.borrowed = i.lend(changed, account)
 	if err := layer.share(memory); err != nil {
-		return newUnshared(memory, i.most, err)
+		return newUnshared(memory, i.maximum, err)
 	}
 	return layer, nil
 }

@@ -55,8 +55,8 @@ func TestLayersAreApart(t *testing.T) {
 	one, wantOne := layerOf(t, base, &account, 0xaa, 0, 21, 40, 42, 127)
 	two, wantTwo := layerOf(t, base, new(tally), 0xbb, 64)
 	cost := one.Cost()
-	if most := uint64(8 * osPage); cost > most {
-		t.Errorf("a layer with 7 changed pages costs %d bytes, want at most %d", cost, most)
+	if maximum := uint64(8 * osPage); cost > maximum {
+		t.Errorf("a layer with 7 changed pages costs %d bytes, want at most %d", cost, maximum)
 	}
 	r := rand.New(rand.NewPCG(3, 4))
 	var open []Space
@@ -119,13 +119,13 @@ func TestLayerIsReadAsItWasWritten(t *testing.T) {
 	if n, err := layer.WriteTo(&pages); err != nil || n != size || uint64(n) != layer.Cost() {
 		t.Fatalf("WriteTo() = %d, %v; Layout says %d, and Cost %d", n, err, size, layer.Cost())
 	}
-	if _, err := Read(layout, bytes.NewReader(pages.Bytes()[:size-1]), layer.most, base, new(tally)); err == nil {
+	if _, err := Read(layout, bytes.NewReader(pages.Bytes()[:size-1]), layer.maximum, base, new(tally)); err == nil {
 		t.Error("Read accepts too few bytes")
 	}
-	if _, err := Read(layout, bytes.NewReader(pages.Bytes()), layer.most, nil, new(tally)); err == nil {
+	if _, err := Read(layout, bytes.NewReader(pages.Bytes()), layer.maximum, nil, new(tally)); err == nil {
 		t.Error("Read accepts a layer without its base")
 	}
-	read, err := Read(layout, &pages, layer.most, base, new(tally))
+	read, err := Read(layout, &pages, layer.maximum, base, new(tally))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,11 +12,11 @@ import (
 const readBuffer = 128 << 10
 
 // Read makes an image from the results of Layout and WriteTo. The pages are copied, so the image does not depend on a file.
-// Instances may grow to most bytes. base is nil unless the image was a layer. It must have the same content as the base of that
+// Instances may grow to maximum bytes. base is nil unless the image was a layer. It must have the same content as the base of that
 // layer, and must outlive the result.
-func Read(l Layout, pages io.Reader, most uint64, base *Image, account Account) (*Image, error) {
-	i := &Image{size: l.Size, most: most, blank: l.Blank}
-	if l.Size == 0 || l.Size > most || uint64(len(l.Blank))*uint64(osPage) != l.Size {
+func Read(l Layout, pages io.Reader, maximum uint64, base *Image, account Account) (*Image, error) {
+	i := &Image{size: l.Size, maximum: maximum, blank: l.Blank}
+	if l.Size == 0 || l.Size > maximum || uint64(len(l.Blank))*uint64(osPage) != l.Size {
 		return nil, errors.New("the image's size does not fit")
 	}
 	for _, blank := range i.blank {

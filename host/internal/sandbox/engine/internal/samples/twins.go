@@ -20,7 +20,7 @@ type Trace struct {
 	// Stack returns the script's calls in progress, innermost first. It is nil unless the caller wants the places of differences.
 	Stack func() []profile.Frame
 
-	deeds   []deed
+	effects   []effect
 	size    int
 	sites   map[string]drawn
 	excused int // the part of Drawn that is Shared
@@ -29,8 +29,8 @@ type Trace struct {
 // Question identifies a call that is capability.Role.Aside.
 type Question struct{ Name, Target, Body string }
 
-// deed is a call, or a part of how a run has ended. Only its name, its place and the names of its headers may be shown.
-type deed struct {
+// effect is a call, or a part of how a run has ended. Only its name, its place and the names of its headers may be shown.
+type effect struct {
 	name, text string
 	context    string // see capability.Role
 	header     string // a line for each
@@ -39,7 +39,7 @@ type deed struct {
 	digested   bool // the text has only the digest of the body
 }
 
-// maxText is the length from which only the digest of a deed is kept, and maxTrace the size of a trace that is Full.
+// maxText is the length from which only the digest of an effect is kept, and maxTrace the size of a trace that is Full.
 const maxText, maxTrace = 64 << 10, 8 << 20
 
 // Full reports whether the run must end, because its trace takes too much memory.
@@ -52,13 +52,13 @@ func (t *Trace) Add(name, head string, body []byte) {
 	if digested {
 		body = fmt.Appendf(nil, "%x", sha256.Sum256(body))
 	}
-	t.deeds = append(t.deeds, deed{name: name, text: head + "\n" + string(body), digested: digested})
+	t.effects = append(t.effects, effect{name: name, text: head + "\n" + string(body), digested: digested})
 	t.size += overhead + len(name) + len(head) + len(body)
 }
 
 // Call notes a call.
 func (t *Trace) Call(c *capability.Call, role capability.Role) {
-	last := len(t.deeds) - 1
+	last := len(t.effects) - 1
 	switch {
 	case role.Aside:
 		if t.Asides == nil {
@@ -67,12 +67,12 @@ func (t *Trace) Call(c *capability.Call, role capability.Role) {
 		const premiseSize = 4 << 10 // about
 		t.Asides[Question{c.Name, c.Target, string(c.Body)}] = role.Premise
 		t.size += premiseSize + len(c.Target) + len(c.Body)
-	case role.Closes && last >= 0 && t.deeds[last].opens:
-		t.deeds = t.deeds[:last]
+	case role.Closes && last >= 0 && t.effects[last].opens:
+		t.effects = t.effects[:last]
 	default:
 		header := capability.HeaderLines(c.Header)
 		t.Add("the call "+c.Name+" "+role.Target, fmt.Sprintln(c.Name, role.Target, c.TTL, header), c.Body)
-		d := &t.deeds[last+1]
+		d := &t.effects[last+1]
 		d.opens, d.context = role.Opens, role.Context
 		if t.Stack != nil {
 			d.header, d.place = header, madeBy(t.Stack())
@@ -87,7 +87,7 @@ const maxSeeds = 16
 // Compare returns how a warm run differs from a cold one, or "". twins makes both with the seed of the given number.
 func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
 	var kept, setting string
-	difference, err = compareDeeds(func(seed int) (cold, warm *Trace, err error) {
+	difference, err = compareEffects(func(seed int) (cold, warm *Trace, err error) {
 		if cold, warm, err = twins(seed); err == nil && kept == "" {
 			kept, setting = keptDraws(cold, warm)
 		}
@@ -104,22 +104,22 @@ func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference st
 	return kept, nil
 }
 
-// compareDeeds is Compare for what the outside can see.
+// compareEffects is Compare for what the outside can see.
 //
 // Go's maps use up numbers of math/rand, so the same seed may give a warm run other numbers. Therefore a part of a word may
 // differ if it changes with the seed in both runs.
-func compareDeeds(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
+func compareEffects(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
 	var colds, warms pattern
-	var firstCold, firstWarm []deed
+	var firstCold, firstWarm []effect
 	for seed := range maxSeeds {
 		cold, warm, err := twins(seed)
 		if err != nil {
 			return "", err
 		}
-		if name, differs := extraDeed(cold, warm); differs {
+		if name, differs := extraEffect(cold, warm); differs {
 			return name, nil
 		}
-		if seed == 0 && slices.Equal(cold.deeds, warm.deeds) {
+		if seed == 0 && slices.Equal(cold.effects, warm.effects) {
 			return "", nil
 		}
 		if name, differs := otherContext(cold, warm); differs {
@@ -136,20 +136,20 @@ func compareDeeds(twins func(seed int) (cold, warm *Trace, err error)) (differen
 			return "", nil
 		}
 		if seed == 0 {
-			firstCold, firstWarm = cold.deeds, warm.deeds
+			firstCold, firstWarm = cold.effects, warm.effects
 		}
-		header := otherHeader([2]deed{firstCold[i], cold.deeds[i]}, [2]deed{firstWarm[i], warm.deeds[i]})
-		difference = "changes " + cold.deeds[i].name + header + cold.deeds[i].place
+		header := otherHeader([2]effect{firstCold[i], cold.effects[i]}, [2]effect{firstWarm[i], warm.effects[i]})
+		difference = "changes " + cold.effects[i].name + header + cold.effects[i].place
 	}
 	return difference, nil
 }
 
 // otherHeader names a header in which a cold and a warm call differ, or returns "". It has each call with two seeds, and passes
 // over a header that is random in both.
-func otherHeader(cold, warm [2]deed) string {
+func otherHeader(cold, warm [2]effect) string {
 	for line := range strings.Lines(cold[1].header + warm[1].header) {
 		name, _, _ := strings.Cut(line, ": ")
-		value := func(d deed) string {
+		value := func(d effect) string {
 			_, rest, _ := strings.Cut("\n"+d.header, "\n"+name+": ")
 			rest, _, _ = strings.Cut(rest, "\n")
 			return rest
@@ -161,9 +161,9 @@ func otherHeader(cold, warm [2]deed) string {
 	return ""
 }
 
-// extraDeed describes the first deed that only one of the runs has, if their numbers differ.
-func extraDeed(cold, warm *Trace) (string, bool) {
-	verb, more, fewer := "leaves out ", cold.deeds, warm.deeds
+// extraEffect describes the first effect that only one of the runs has, if their numbers differ.
+func extraEffect(cold, warm *Trace) (string, bool) {
+	verb, more, fewer := "leaves out ", cold.effects, warm.effects
 	if len(more) == len(fewer) {
 		return "", false
 	}
@@ -179,8 +179,8 @@ func extraDeed(cold, warm *Trace) (string, bool) {
 
 // otherContext names the first call that is the same in both runs, but has another context.
 func otherContext(cold, warm *Trace) (string, bool) {
-	for i, d := range cold.deeds {
-		if d.name == warm.deeds[i].name && d.context != warm.deeds[i].context {
+	for i, d := range cold.effects {
+		if d.name == warm.effects[i].name && d.context != warm.effects[i].context {
 			return d.name, true
 		}
 	}
@@ -189,16 +189,16 @@ func otherContext(cold, warm *Trace) (string, bool) {
 
 // otherDigest names the first large body that differs. One random byte changes all of a digest, and would excuse the rest.
 func otherDigest(cold, warm *Trace) (string, bool) {
-	digest := func(d deed) string { return d.text[strings.LastIndexByte(d.text, '\n'):] }
-	for i, d := range cold.deeds {
-		if (d.digested || warm.deeds[i].digested) && digest(d) != digest(warm.deeds[i]) {
+	digest := func(d effect) string { return d.text[strings.LastIndexByte(d.text, '\n'):] }
+	for i, d := range cold.effects {
+		if (d.digested || warm.effects[i].digested) && digest(d) != digest(warm.effects[i]) {
 			return d.name, true
 		}
 	}
 	return "", false
 }
 
-// pattern has the words of each deed.
+// pattern has the words of each effect.
 type pattern [][]ends
 
 // ends are the beginning and the end of a word, as far as all seeds agree. A key such as NAME_RANDOM is one word.
@@ -225,7 +225,7 @@ var word = lazy.Regexp(`\w+|\W+`)
 // add reports whether the trace has the shape of the earlier ones.
 func (p *pattern) add(t *Trace) bool {
 	var next pattern
-	for _, d := range t.deeds {
+	for _, d := range t.effects {
 		var words []ends
 		for _, w := range word.FindAllString(d.text, -1) {
 			words = append(words, ends{head: w, tail: w})
@@ -246,7 +246,7 @@ func (p *pattern) add(t *Trace) bool {
 	return true
 }
 
-// firstUnlike returns the index of the first deed that differs, or -1. Both have as many.
+// firstUnlike returns the index of the first effect that differs, or -1. Both have as many.
 func (p pattern) firstUnlike(other pattern) int {
 	for i := range p {
 		if !slices.Equal(p[i], other[i]) {

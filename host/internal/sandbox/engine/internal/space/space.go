@@ -12,13 +12,13 @@ type Space interface {
 // heap is memory on the Go heap. It at least doubles when it grows, so that a guest that grows page by
 // page does not copy its memory each time.
 type heap struct {
-	most uint64
+	maximum uint64
 	b    []byte
 }
 
 func (h *heap) Resize(size uint64) []byte {
 	if size > uint64(cap(h.b)) {
-		b := make([]byte, size, min(h.most, max(size, 2*uint64(cap(h.b)))))
+		b := make([]byte, size, min(h.maximum, max(size, 2*uint64(cap(h.b)))))
 		copy(b, h.b)
 		h.b = b
 	}

@@ -2,4 +2,4 @@
 
 package space
 
-func New(most uint64, _ bool) Space { return &heap{most: most} }
+func New(maximum uint64, _ bool) Space { return &heap{maximum: maximum} }

@@ -6,16 +6,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// New reserves address space for most bytes. The system provides zeroed pages when they are first touched.
+// New reserves address space for maximum bytes. The system provides zeroed pages when they are first touched.
 // For a fresh instance with a 1 MiB stack that costs a tenth of clearing Go memory. Growing copies nothing, and
 // the garbage collector never sees the memory.
-func New(most uint64, onHeap bool) Space {
-	if onHeap || most == 0 {
-		return &heap{most: most}
+func New(maximum uint64, onHeap bool) Space {
+	if onHeap || maximum == 0 {
+		return &heap{maximum: maximum}
 	}
-	b, err := unix.Mmap(-1, 0, int(most), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	b, err := unix.Mmap(-1, 0, int(maximum), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
-		return &heap{most: most} // no address space left: the heap is slower but works
+		return &heap{maximum: maximum} // no address space left: the heap is slower but works
 	}
 	return &mapped{b: b}
 }

@@ -75,8 +75,8 @@ func (t *Tracker) After(all []holding.Holding) (v Verdict) {
 // slack is how much an instance may hold beyond its start, and still count as new. A limit that is above any count of files
 // or connections is in bytes, and every instance grows by some of those.
 func slack(h holding.Holding, start uint64) uint64 {
-	const mostCounted = 1 << 16
-	if h.Limit <= mostCounted {
+	const maxCounted = 1 << 16
+	if h.Limit <= maxCounted {
 		return 0
 	}
 	return (h.Limit - min(start, h.Limit)) / 32
