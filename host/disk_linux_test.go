@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // mayMount reports whether the test runs in a namespace in which it can mount a disk. If not, it runs the test again in one.
@@ -38,7 +38,7 @@ func mayMount(t *testing.T) bool {
 // fillUp writes files of one size into a folder, until its disk takes no more.
 func fillUp(t *testing.T, dir string, size int) {
 	t.Helper()
-	stagetest.OK(t, "MkdirAll()", os.MkdirAll(dir, 0o700))
+	checktest.OK(t, "MkdirAll()", os.MkdirAll(dir, 0o700))
 	var err error
 	for i := 0; err == nil; i++ {
 		err = os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), make([]byte, size), 0o600)
@@ -61,11 +61,11 @@ func TestFullDisk(t *testing.T) {
 			if err := syscall.Mount("tmpfs", data, "tmpfs", 0, "size=16m,nr_inodes=200,mode=700"); err != nil {
 				t.Skip(err)
 			}
-			t.Cleanup(func() { stagetest.OK(t, "Unmount()", syscall.Unmount(data, syscall.MNT_DETACH)) })
+			t.Cleanup(func() { checktest.OK(t, "Unmount()", syscall.Unmount(data, syscall.MNT_DETACH)) })
 			r.install("job")
 			h, filler := r.start(), filepath.Join(data, "filler")
 			reported := func() (text string) {
-				for _, p := range stagetest.Must(h.Problems(t.Context()))(t) {
+				for _, p := range checktest.Must(h.Problems(t.Context()))(t) {
 					text += fmt.Sprintf("%s: %s", p.Kind, p.Text)
 				}
 				return text
@@ -79,14 +79,14 @@ func TestFullDisk(t *testing.T) {
 				h.send("job", "")
 				hosttest.Eventually(t, patience, "the ledger's problem", func() bool { return strings.Contains(reported(), "ledger cannot write") })
 			}
-			stagetest.OK(t, "RemoveAll()", os.RemoveAll(filler))
+			checktest.OK(t, "RemoveAll()", os.RemoveAll(filler))
 			hosttest.Eventually(t, patience, "the end of the problem", func() bool { return !strings.Contains(reported(), "disk") })
 			h.stop()
 
 			fillUp(t, filepath.Join(data, "cache", "metered"), size)
 			r.start().stop()
 
-			stagetest.OK(t, "RemoveAll()", os.RemoveAll(filepath.Join(data, "cache")))
+			checktest.OK(t, "RemoveAll()", os.RemoveAll(filepath.Join(data, "cache")))
 			fillUp(t, filler, size)
 			if _, err := host.New(t.Context(), host.Options{Config: r.parse()}); !strings.Contains(fmt.Sprint(err), "the disk of "+data+" is full") {
 				t.Errorf("New() without a cache = %v, want the full disk", err)

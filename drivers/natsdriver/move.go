@@ -321,7 +321,7 @@ func (m *mover) dead(_ context.Context, s *storedMessage) (*nats.Msg, error) {
 	return out, nil
 }
 
-// value is the form for the values of a bucket. It leaves out values that have expired, been deleted or been replaced.
+// value returns the copy of a bucket's value for the new stream, or nil if the value has expired, been deleted or been replaced.
 func (m *mover) value(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 	expires := expiry(s.Header)
 	left := time.Until(time.UnixMilli(expires))

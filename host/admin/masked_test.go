@@ -9,12 +9,12 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const customerTokens = `
@@ -41,7 +41,7 @@ func TestOnlyACustomersTokenGetsAliases(t *testing.T) {
 		if !strings.HasPrefix(alias, "host-") {
 			t.Errorf("the customer sees the worker %q, want an alias", alias)
 		}
-		stagetest.Equal(t, "the workers for the backend, and for the customer on another host",
+		checktest.Equal(t, "the workers for the backend, and for the customer on another host",
 			[]string{worker(a.As("BACKEND")), worker(s.Start("web-13").As("ACME"))}, []string{"web-12", alias})
 		a.As("ACME").Call("GET /v1/runs?limit=x", nil).Refused(http.StatusBadRequest, "is not a positive number")
 	})
@@ -67,7 +67,7 @@ func TestCustomersFailuresHaveASummary(t *testing.T) {
 			}
 			return fmt.Sprint(kinds)
 		}
-		stagetest.Equal(t, "the problems and their summary", list(a.Client, ""), "map[customers:1 dead:4]")
+		checktest.Equal(t, "the problems and their summary", list(a.Client, ""), "map[customers:1 dead:4]")
 		type page struct {
 			Items []host.Problem
 			Total int
@@ -80,22 +80,22 @@ func TestCustomersFailuresHaveASummary(t *testing.T) {
 			owners = append(owners, p.Owner)
 		}
 		slices.Sort(owners)
-		stagetest.Equal(t, "the owners on two pages", owners, []string{"", "", "acme", "acme", "beta"})
-		stagetest.Equal(t, "the totals", []int{first.Total, second.Total}, []int{5, 5})
-		stagetest.Equal(t, "all problems", list(a.Client, "?all=true"), "map[dead:4]")
-		stagetest.Equal(t, "those of a customer", list(a.Client, "?customer=acme"), "map[dead:2]")
-		stagetest.Equal(t, "those of a job", list(a.Client, "?job=b1"), "map[dead:1]")
-		stagetest.Equal(t, "those for a customer's token", list(a.As("ACME"), ""), "map[dead:2]")
+		checktest.Equal(t, "the owners on two pages", owners, []string{"", "", "acme", "acme", "beta"})
+		checktest.Equal(t, "the totals", []int{first.Total, second.Total}, []int{5, 5})
+		checktest.Equal(t, "all problems", list(a.Client, "?all=true"), "map[dead:4]")
+		checktest.Equal(t, "those of a customer", list(a.Client, "?customer=acme"), "map[dead:2]")
+		checktest.Equal(t, "those of a job", list(a.Client, "?job=b1"), "map[dead:1]")
+		checktest.Equal(t, "those for a customer's token", list(a.As("ACME"), ""), "map[dead:2]")
 		o := featuretest.Read[host.Overview](a.Call("GET /v1/overview", nil))
-		stagetest.Equal(t, "the overview's count and list", []int{o.ProblemCount, len(o.Problems)}, []int{2, 5})
+		checktest.Equal(t, "the overview's count and list", []int{o.ProblemCount, len(o.Problems)}, []int{2, 5})
 
 		broken := func(query string) bool { return strings.Contains(list(a.Client, query), "handler:3") }
 		reload := func(text string) { t.Logf("the errors of the reload: %v", a.TryConfigure(text)) }
 		resttest.Of(t).ExpectError("plugin refused", "could not apply a change")
 		reload(`plans.basic.memory = "64KiB"`)
 		s.Until("the modules are refused", func() bool { return broken("?all=true") })
-		stagetest.Equal(t, "the problems with modules that cannot start", list(a.Client, ""), "map[customers:1 dead:4 handler:3]")
-		stagetest.Equal(t, "the overview's count", featuretest.Read[host.Overview](a.Call("GET /v1/overview", nil)).ProblemCount, 2)
+		checktest.Equal(t, "the problems with modules that cannot start", list(a.Client, ""), "map[customers:1 dead:4 handler:3]")
+		checktest.Equal(t, "the overview's count", featuretest.Read[host.Overview](a.Call("GET /v1/overview", nil)).ProblemCount, 2)
 		reload("plans = false\nadmin.tokens = false")
 		s.Until("the operator sees that the plan is gone", func() bool {
 			return slices.ContainsFunc(featuretest.Read[page](a.Call("GET /v1/problems", nil)).Items, func(p host.Problem) bool {

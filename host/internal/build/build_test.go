@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
@@ -63,13 +64,6 @@ func (b *fakeBuilder) DryRun(context.Context, engine.Config) (report.Report, err
 	return b.dryRun, b.dryRunErr
 }
 
-func equal(t *testing.T, call string, got, want any) {
-	t.Helper()
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("%s = %q, want %q", call, fmt.Sprint(got), fmt.Sprint(want))
-	}
-}
-
 func withHint(err error) string {
 	if failure, ok := errors.AsType[*Error](err); ok {
 		return fmt.Sprintf("%v [%s]", err, failure.Hint)
@@ -99,7 +93,7 @@ func TestChoose(t *testing.T) {
 			File: "h.a", Include: []string{"i"}},
 	} {
 		language, err := Choose(languages, r)
-		equal(t, "Choose("+r.File+")", fmt.Sprint(language.Extensions, " ", withHint(err)), want)
+		checktest.Prints(t, "Choose("+r.File+")", fmt.Sprint(language.Extensions, " ", withHint(err)), want)
 	}
 	if _, err := Choose(languages, Request{File: "gone.a"}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Choose(gone.a) = %v, want an error for the missing file", err)
@@ -120,9 +114,9 @@ func TestCollectAndLink(t *testing.T) {
 	} {
 		progress := &Progress{}
 		wasm, findings, err := Run(t.Context(), b.language(), Request{File: "h", Handler: "src.app.main", SkipStart: true, Progress: progress})
-		equal(t, "Run()", fmt.Sprintf("%v %q %d %v", b.calls, wasm, len(findings.Jobs), err), want)
-		equal(t, "the builder's Handler", b.request.Handler, "main")
-		equal(t, "the step", *progress.step.Load(), "compiling h and what it imports")
+		checktest.Prints(t, "Run()", fmt.Sprintf("%v %q %d %v", b.calls, wasm, len(findings.Jobs), err), want)
+		checktest.Prints(t, "the builder's Handler", b.request.Handler, "main")
+		checktest.Prints(t, "the step", *progress.step.Load(), "compiling h and what it imports")
 	}
 }
 
@@ -135,7 +129,7 @@ func TestProgress(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		p.Stop()
 		time.Sleep(time.Minute)
-		equal(t, "the progress lines", lines, []string{"3s ", "6s compiling"})
+		checktest.Prints(t, "the progress lines", lines, []string{"3s ", "6s compiling"})
 	})
 }
 
@@ -149,15 +143,15 @@ func TestStopWaitsForALine(t *testing.T) {
 		})
 		time.Sleep(4 * time.Second)
 		p.Stop()
-		equal(t, "whether the line is complete after Stop()", shown, true)
+		checktest.Prints(t, "whether the line is complete after Stop()", shown, true)
 	})
 }
 
 func TestReplaceFile(t *testing.T) {
 	writeFiles(t, "h.wasm", "folder/file")
-	equal(t, "ReplaceFile()", ReplaceFile("h.wasm", []byte("new")), nil)
+	checktest.Prints(t, "ReplaceFile()", ReplaceFile("h.wasm", []byte("new")), nil)
 	text, err := os.ReadFile("h.wasm")
-	equal(t, "the file", []any{string(text), err}, "[new <nil>]")
+	checktest.Prints(t, "the file", []any{string(text), err}, "[new <nil>]")
 	if info, err := os.Stat("h.wasm"); err != nil || info.Mode().Perm()&0o044 != 0o044 {
 		t.Errorf("Stat() = %v, %v; want a file that the host's user can read", info, err)
 	}
@@ -167,5 +161,5 @@ func TestReplaceFile(t *testing.T) {
 		}
 	}
 	left, err := filepath.Glob(".guesthand-*")
-	equal(t, "the temporary files", []any{left, err}, "[[] <nil>]")
+	checktest.Prints(t, "the temporary files", []any{left, err}, "[[] <nil>]")
 }

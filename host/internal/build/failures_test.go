@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -26,7 +27,7 @@ func TestWordsInAnErrorDecideNothing(t *testing.T) {
 		for _, o := range built.Report.Obstacles {
 			got = append(got, o.Where+" "+o.What)
 		}
-		buildtest.Equal(t, "the obstacles", got, []string{"h.py:2 ValueError: bad setting " + word, "h.py:3 ModuleNotFoundError: No module named 'numpy'"})
+		checktest.Prints(t, "the obstacles", got, []string{"h.py:2 ValueError: bad setting " + word, "h.py:3 ModuleNotFoundError: No module named 'numpy'"})
 	}
 
 	// The script would start with more time, so a build that raised the limits would blame the limits.
@@ -98,6 +99,6 @@ func TestProbe(t *testing.T) {
 		var answer []any
 		cfg := engine.Config{Instances: engine.Worker, Memory: 16 << 20, Result: 1, Timeout: 1, StartTimeout: 1}
 		_, err := build.Probe(t.Context(), w.Engine, build.Module{Wasm: wasm, ForLambda: true}, cfg, &answer)
-		buildtest.Equal(t, "Probe() of "+script, fmt.Sprint(answer, " ", err), want)
+		checktest.Prints(t, "Probe() of "+script, fmt.Sprint(answer, " ", err), want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
@@ -66,7 +67,7 @@ func (r *filesRig) checkModes(payloadFormat string) {
 		r.must(err)
 		modes = append(modes, fmt.Sprintf("%s=%o", entry.Name(), info.Mode().Perm()))
 	}
-	buildtest.Equal(r, "the modes on the disk", strings.Join(modes, " "), want)
+	checktest.Prints(r, "the modes on the disk", strings.Join(modes, " "), want)
 }
 
 func TestModesInJavaScript(t *testing.T) { newFilesRig(t, "handler.mjs").checkModes("%s") }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
 
@@ -33,20 +34,20 @@ func TestCopyRoot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "the copy's name", filepath.Base(root.dir), "up")
-	equal(t, "leftOut", root.leftOut, "[outer pipe]")
+	checktest.Prints(t, "the copy's name", filepath.Base(root.dir), "up")
+	checktest.Prints(t, "leftOut", root.leftOut, "[outer pipe]")
 	names, err := fs.Glob(os.DirFS(root.dir), "*")
-	equal(t, "the copy's entries", []any{names, err}, "[[data h.py inner] <nil>]")
+	checktest.Prints(t, "the copy's entries", []any{names, err}, "[[data h.py inner] <nil>]")
 	text, err := os.ReadFile(filepath.Join(root.dir, "inner"))
-	equal(t, "the text behind the link", []any{string(text), err}, "[up/data/a <nil>]")
+	checktest.Prints(t, "the text behind the link", []any{string(text), err}, "[up/data/a <nil>]")
 	for path, want := range map[string]string{
 		"up": "up <nil>", "up/h.py": "up/h.py <nil>", "up/inner": "up/inner <nil>",
 		"up/outer": " up/outer is not inside --root up/", "up/gone": " up/gone is not inside --root up/", "into": " into is not inside --root up/",
 	} {
 		located, err := root.locateNamed(path)
-		equal(t, "locateNamed("+path+")", fmt.Sprint(root.withOriginalPaths(located), " ", err), want)
+		checktest.Prints(t, "locateNamed("+path+")", fmt.Sprint(root.withOriginalPaths(located), " ", err), want)
 	}
-	equal(t, "remove()", root.remove(), nil)
+	checktest.Prints(t, "remove()", root.remove(), nil)
 	if _, err := os.Stat(filepath.Dir(root.dir)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Stat() after remove = %v, want a missing folder", err)
 	}
@@ -69,7 +70,7 @@ func TestBoundsOfACopy(t *testing.T) {
 		"the folder has more than 4 GiB":        {bytesLeft: info.Size() - 1},
 	} {
 		r.dir = t.TempDir()
-		equal(t, "copy()", r.copy(from, "h.py", fs.FileInfoToDirEntry(info)), want)
+		checktest.Prints(t, "copy()", r.copy(from, "h.py", fs.FileInfoToDirEntry(info)), want)
 	}
 
 	temp := t.TempDir()
@@ -77,9 +78,9 @@ func TestBoundsOfACopy(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	_, err = copyRoot(stopped, "up")
-	equal(t, "copyRoot() after a stop", err, context.Canceled)
+	checktest.Prints(t, "copyRoot() after a stop", err, context.Canceled)
 	left, err := os.ReadDir(temp)
-	equal(t, "the temporary files", []any{left, err}, "[[] <nil>]")
+	checktest.Prints(t, "the temporary files", []any{left, err}, "[[] <nil>]")
 	if _, err := copyRoot(t.Context(), temp); !strings.Contains(fmt.Sprint(err), "where build copies it") {
 		t.Errorf("copyRoot() of the temporary folder = %v, want a refusal", err)
 	}
@@ -102,9 +103,9 @@ func TestRunWithRoot(t *testing.T) {
 		return b
 	}}
 	_, _, err := Run(t.Context(), language, r)
-	equal(t, "the builder's error", err, "up up/h.py [up/data]")
+	checktest.Prints(t, "the builder's error", err, "up up/h.py [up/data]")
 	copied := b.request.Root
-	equal(t, "the builder's paths", []any{b.request.File, b.request.Include}, []any{copied + "/h.py", []string{copied + "/data"}})
+	checktest.Prints(t, "the builder's paths", []any{b.request.File, b.request.Include}, []any{copied + "/h.py", []string{copied + "/data"}})
 	if _, err := os.Stat(copied); !filepath.IsAbs(copied) || err == nil {
 		t.Errorf("the builder got the root %s, want a copy that is gone after the build", copied)
 	}
@@ -136,7 +137,7 @@ func TestNoWarningForACompleteCopy(t *testing.T) {
 		return &fakeBuilder{collectErr: err, module: Module{Wasm: []byte("wasm")}}
 	}}
 	wasm, _, err := Run(t.Context(), language, r)
-	equal(t, "Run()", fmt.Sprint(string(wasm), " ", err), "wasm <nil>")
-	equal(t, "the copy of a file with the name .git", string(copied), "up/worktree/.git")
-	equal(t, "the log", &log, "")
+	checktest.Prints(t, "Run()", fmt.Sprint(string(wasm), " ", err), "wasm <nil>")
+	checktest.Prints(t, "the copy of a file with the name .git", string(copied), "up/worktree/.git")
+	checktest.Prints(t, "the log", &log, "")
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -83,8 +84,8 @@ func (tc trialCase) check(t *testing.T) {
 			got += " +" + part[0]
 		}
 	}
-	equal(t, "the calls", strings.Join(b.calls, ", "), tc.calls)
-	equal(t, "the result", got, tc.want)
+	checktest.Prints(t, "the calls", strings.Join(b.calls, ", "), tc.calls)
+	checktest.Prints(t, "the result", got, tc.want)
 }
 
 func withValue(cfg *engine.Config)  { cfg.Values = map[string]string{"B": "b"} }
@@ -169,10 +170,10 @@ func TestFailedDryRun(t *testing.T) {
 
 func TestWithDatabase(t *testing.T) {
 	own := engine.Config{Grants: map[string]drivers.Settings{"kv": {}}}
-	equal(t, "the grants", withDatabase(own).Grants, "map[kv:map[] sql:map[answer:1MiB]]")
-	equal(t, "the caller's grants", own.Grants, "map[kv:map[]]")
+	checktest.Prints(t, "the grants", withDatabase(own).Grants, "map[kv:map[] sql:map[answer:1MiB]]")
+	checktest.Prints(t, "the caller's grants", own.Grants, "map[kv:map[]]")
 	own.Grants["sql"] = drivers.Settings{"database": "main"}
-	equal(t, "the grants with a database", withDatabase(own).Grants["sql"], "map[database:main]")
+	checktest.Prints(t, "the grants with a database", withDatabase(own).Grants["sql"], "map[database:main]")
 }
 
 func TestStepsOfATrial(t *testing.T) {
@@ -184,9 +185,9 @@ func TestStepsOfATrial(t *testing.T) {
 		return nil, overLimit{startfail.Memory}
 	}
 	_, err := (&trial{Request: Request{File: "h", Progress: progress}, start: start}).run(t.Context())
-	equal(t, "run()", err, "h: limit")
-	equal(t, "the steps", strings.Join(steps, ", "), "starting the module, starting the module with higher limits")
-	equal(t, "the cause, through the wrapping errors", engine.CauseOf(err), startfail.Memory)
+	checktest.Prints(t, "run()", err, "h: limit")
+	checktest.Prints(t, "the steps", strings.Join(steps, ", "), "starting the module, starting the module with higher limits")
+	checktest.Prints(t, "the cause, through the wrapping errors", engine.CauseOf(err), startfail.Memory)
 }
 
 func TestStoppedDryRunIsSilent(t *testing.T) {
@@ -197,8 +198,8 @@ func TestStoppedDryRunIsSilent(t *testing.T) {
 	succeed := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) { return nil, nil }
 	tr := &trial{Request: Request{Log: slog.New(slog.NewTextHandler(&log, nil))}, builder: b, module: Module{NeedsDryRun: true}, start: succeed}
 	_, _, err := startAndReport(stopped, tr, report.Report{})
-	equal(t, "startAndReport()", err, "the module cannot be built: cgo")
-	equal(t, "the log", &log, "")
+	checktest.Prints(t, "startAndReport()", err, "the module cannot be built: cgo")
+	checktest.Prints(t, "the log", &log, "")
 }
 
 // failed returns an error with a cause.

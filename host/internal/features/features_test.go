@@ -23,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	public "github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
@@ -31,7 +32,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -116,7 +116,7 @@ admin.tokens.other = { token = "env:other", roles = ["read"], queues = ["other"]
 }
 
 func TestTheSettingsOfAFeature(t *testing.T) {
-	schema := string(stagetest.Must(public.Schema(kinds))(t))
+	schema := string(checktest.Must(public.Schema(kinds))(t))
 	if !strings.Contains(schema, `"description": "Too many."`) {
 		t.Error("the schema lacks the feature's setting")
 	}
@@ -127,14 +127,14 @@ func TestTheSettingsOfAFeature(t *testing.T) {
 			t.Errorf("Parse() with %s = %v, want an error with %q", more, err, want)
 		}
 	}
-	usual, changed := stagetest.Must(parse("", ""))(t), stagetest.Must(parse("", "tally.most = 1"))(t)
-	stagetest.Equal(t, "the default", config.Own[tallySettings](usual, "tally").maximum, 100)
+	usual, changed := checktest.Must(parse("", ""))(t), checktest.Must(parse("", "tally.most = 1"))(t)
+	checktest.Equal(t, "the default", config.Own[tallySettings](usual, "tally").maximum, 100)
 	_, restart := public.Diff(usual, changed)
-	stagetest.Equal(t, "the keys that need a restart", restart, []string{"tally"})
+	checktest.Equal(t, "the keys that need a restart", restart, []string{"tally"})
 }
 
 func TestASecondStageWithWorkIsRefused(t *testing.T) {
-	c := stagetest.Must(parse(t.TempDir(), "tally.most = 0"))(t)
+	c := checktest.Must(parse(t.TempDir(), "tally.most = 0"))(t)
 	_, err := host.New(t.Context(), host.Options{Config: c, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil || !strings.Contains(err.Error(), "two stages have the function Work") {
 		t.Errorf("New() = %v, want it to refuse the stage", err)
@@ -142,11 +142,11 @@ func TestASecondStageWithWorkIsRefused(t *testing.T) {
 }
 
 func TestAFeatureInAHost(t *testing.T) {
-	dir, log := t.TempDir(), &stagetest.Log{}
-	c := stagetest.Must(parse(dir, "tally.most = 1"))(t)
+	dir, log := t.TempDir(), &checktest.Log{}
+	c := checktest.Must(parse(dir, "tally.most = 1"))(t)
 	hosttest.Install(t, dir, "job", hosttest.Puppet(t))
-	h := stagetest.Must(host.New(t.Context(), host.Options{Config: c, Logger: log.Logger()}))(t)
-	listener := stagetest.Must(new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0"))(t)
+	h := checktest.Must(host.New(t.Context(), host.Options{Config: c, Logger: log.Logger()}))(t)
+	listener := checktest.Must(new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0"))(t)
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error, 2)
 	go func() { stopped <- h.Run(ctx) }()
@@ -154,22 +154,22 @@ func TestAFeatureInAHost(t *testing.T) {
 	resttest.Of(t).Watch(resttest.Host{Name: "with the tally", Service: resttest.Until(ctx, h), Log: log.String})
 	expect := func(token, path string, status int, text string) {
 		t.Helper()
-		r := stagetest.Must(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listener.Addr().String()+path, nil))(t)
+		r := checktest.Must(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listener.Addr().String()+path, nil))(t)
 		r.Header.Set("Authorization", "Bearer "+token)
 		r.Close = true
-		res := stagetest.Must(http.DefaultClient.Do(r))(t)
+		res := checktest.Must(http.DefaultClient.Do(r))(t)
 		defer res.Body.Close()
-		if answer := string(stagetest.Must(io.ReadAll(res.Body))(t)); res.StatusCode != status || !strings.Contains(answer, text) {
+		if answer := string(checktest.Must(io.ReadAll(res.Body))(t)); res.StatusCode != status || !strings.Contains(answer, text) {
 			t.Errorf("GET %s with token %s = %d %.300s, want %d with %s", path, token, res.StatusCode, answer, status, text)
 		}
 	}
 
 	expect("all", "/v1/queues/q/tally", http.StatusTooEarly, `"code":"none_yet"`)
-	stagetest.Must(h.Send(ctx, "q", []drivers.Message{{ID: "first", Job: "job", Payload: []byte("0")}}))(t)
+	checktest.Must(h.Send(ctx, "q", []drivers.Message{{ID: "first", Job: "job", Payload: []byte("0")}}))(t)
 	own := feature.Of[tally](h.Features())
 	hosttest.Eventually(t, time.Minute, "the end of the message", func() bool { return own.ended.Load() == 1 })
 	keys, _, err := own.bucket.ListKeys(ctx, []byte("q"), "", 0)
-	stagetest.Equal(t, "the listed keys", fmt.Sprintf("%s, %v", keys, err), "[q], <nil>")
+	checktest.Equal(t, "the listed keys", fmt.Sprintf("%s, %v", keys, err), "[q], <nil>")
 	expect("all", "/v1/queues/q/tally", http.StatusOK, `{"id":"first"}`)
 	expect("sender", "/v1/queues/q/tally", http.StatusForbidden, "needs the role read")
 	expect("other", "/v1/queues/q/tally", http.StatusForbidden, "is limited to other")
@@ -177,11 +177,11 @@ func TestAFeatureInAHost(t *testing.T) {
 	expect("all", "/v1/problems", http.StatusOK, "too many messages")
 	expect("all", "/metrics", http.StatusOK, "guesthand_tally 1\n")
 	_, _, errs := h.Reload(ctx, c)
-	stagetest.Equal(t, "the errors of a reload", fmt.Sprint(errs), "[the tally is reloaded]")
+	checktest.Equal(t, "the errors of a reload", fmt.Sprint(errs), "[the tally is reloaded]")
 
 	resttest.Of(t).End()
 	stop()
-	stagetest.OK(t, "the stop", errors.Join(<-stopped, <-stopped, h.Close(t.Context())))
+	checktest.OK(t, "the stop", errors.Join(<-stopped, <-stopped, h.Close(t.Context())))
 	ends := slices.Sorted(slices.Values([]string{<-own.steps, <-own.steps}))
-	stagetest.Equal(t, "the steps", append(ends, <-own.steps), []string{"ran", "served", "closed"})
+	checktest.Equal(t, "the steps", append(ends, <-own.steps), []string{"ran", "served", "closed"})
 }

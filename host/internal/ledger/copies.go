@@ -46,8 +46,8 @@ func (s *store) dropEarlierCopies(ctx context.Context) error {
 	return err
 }
 
-// dropStaleCopies also removes the copies whose rows an older host has deleted, because it does not know this table. Rows
-// are deleted in the order of finished.
+// dropStaleCopies removes each copy that begins before the oldest row. That also finds the copies of rows that an older host has
+// deleted, which does not know this table, because all hosts delete the oldest rows first.
 const dropStaleCopies = "DELETE FROM run_texts WHERE first < (SELECT coalesce(min(finished), 9223372036854775807) FROM runs)"
 
 // copyTexts makes one copy if enough rows have none, and reports whether it did.

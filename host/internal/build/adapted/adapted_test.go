@@ -13,6 +13,7 @@ import (
 	"testing/fstest"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
@@ -119,13 +120,6 @@ func TestManual(t *testing.T) {
 	}
 }
 
-func equal(t *testing.T, call string, got, want any) {
-	t.Helper()
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("%s = %q, want %q", call, fmt.Sprint(got), fmt.Sprint(want))
-	}
-}
-
 func TestUsesInAModule(t *testing.T) {
 	const header = "\x00asm\x01\x00\x00\x00"
 	s := mustRead(t, folder(`tried = ["1", "3"]
@@ -134,9 +128,9 @@ func TestUsesInAModule(t *testing.T) {
 			{ kind = "preparation", what = "warms", untried = "skip", shares = ["skipped"] },
 			{ kind = "library", what = "is ours", companion = "friend" }]`), "python")
 	wasm, err := s.AppendTo([]byte(header))
-	equal(t, "AppendTo() without uses", []any{string(wasm), err}, []any{header, nil})
+	checktest.Prints(t, "AppendTo() without uses", []any{string(wasm), err}, []any{header, nil})
 	uses, err := UsesOf(wasm)
-	equal(t, "UsesOf() without the section", []any{uses, err}, "[[] <nil>]")
+	checktest.Prints(t, "UsesOf() without the section", []any{uses, err}, "[[] <nil>]")
 
 	for range 2 { // repeated uses and warnings count once
 		s.Use(s.Changes[1], "p", "")
@@ -145,17 +139,17 @@ func TestUsesInAModule(t *testing.T) {
 	s.UseLibrary(s.Changes[2], "p", "3.0", "2.0")
 	s.UseLibrary(s.Changes[2], "friend", "5", "5")
 	s.Warn("")
-	equal(t, "Warnings()", strings.Join(s.Warnings(), "\n"), "p 2.0 was not tried, so guesthand's patch may fail (mends); tried: 1, 3\n"+
+	checktest.Prints(t, "Warnings()", strings.Join(s.Warnings(), "\n"), "p 2.0 was not tried, so guesthand's patch may fail (mends); tried: 1, 3\n"+
 		"p of an unknown version was not tried, so guesthand's preparation is left out (warms); tried: 1, 3")
 	if wasm, err = s.AppendTo(wasm); err != nil {
 		t.Fatal(err)
 	}
 	uses, err = UsesOf(wasm)
-	equal(t, "UsesOf()", []any{uses, err}, "[[friend 5, library: comes with p; refuses a, b "+
+	checktest.Prints(t, "UsesOf()", []any{uses, err}, "[[friend 5, library: comes with p; refuses a, b "+
 		"p 2.0, patch: mends (this version was not tried); refuses a, b p 3.0, library: is ours (instead of the installed 2.0); refuses a, b "+
 		"p, preparation: warms (left out, because this version was not tried)] <nil>]")
 	_, sections, err := rewrite.Strip(wasm)
-	equal(t, "the section with the shares", []any{string(sections["guesthand.shares"]), err}, "[y\nz <nil>]")
+	checktest.Prints(t, "the section with the shares", []any{string(sections["guesthand.shares"]), err}, "[y\nz <nil>]")
 
 	for _, broken := range [][]byte{[]byte("no module"), wasmsection.Append([]byte(header), "guesthand.packages", []byte("{"))} {
 		if _, err := UsesOf(broken); err == nil {
@@ -171,10 +165,10 @@ func TestNamesAndCode(t *testing.T) {
 		"js/packages/p/a.js": {Data: []byte("code")},
 	}, "js")
 	for name, want := range map[string]int{"@p/a": 2, "@p/b": 1, "p": 0} {
-		equal(t, "len(For("+name+"))", len(s.For(name)), want)
+		checktest.Prints(t, "len(For("+name+"))", len(s.For(name)), want)
 	}
 	code, err := s.Code("a.js")
-	equal(t, "Code(a.js)", []any{string(code), err}, "[code <nil>]")
+	checktest.Prints(t, "Code(a.js)", []any{string(code), err}, "[code <nil>]")
 	_, err = s.Code("b.js")
-	equal(t, "Code(b.js)", err, "no package.toml names b.js as its code")
+	checktest.Prints(t, "Code(b.js)", err, "no package.toml names b.js as its code")
 }

@@ -82,14 +82,6 @@ func Golden(t *testing.T, got string) {
 	}
 }
 
-// Equal fails the test unless the printed forms of got and want are the same. call describes where got comes from.
-func Equal(t testing.TB, call string, got, want any) {
-	t.Helper()
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("%s = %q, want %q", call, fmt.Sprint(got), fmt.Sprint(want))
-	}
-}
-
 // Log is a slog.Handler that keeps the message of each warning as one line.
 type Log struct{ strings.Builder }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 )
@@ -69,12 +70,12 @@ func Declared()
 			r := &bridge{builder: b, gaps: map[string]*gap{"native": {name: "cgo", refused: []string{"F"}}}, packages: []*pkg{{ImportPath: "native"}, p,
 				{ImportPath: "between", Imports: []string{"lib"}}, {ImportPath: "shop/a", Imports: []string{"between"}, Module: b.project},
 				{ImportPath: "shop", Imports: []string{"shop/a"}, Module: b.project}}}
-			equal(t, "repair()", r.repair(t.Context(), p), nil)
-			equal(t, "reportRefused()", r.reportRefused(), nil)
+			checktest.Prints(t, "repair()", r.repair(t.Context(), p), nil)
+			checktest.Prints(t, "reportRefused()", r.reportRefused(), nil)
 			got := fmt.Sprintln("given up:", r.givenUp(p.ImportPath), b.report.Obstacles)
 			for _, file := range slices.Sorted(maps.Keys(b.files)) {
 				text, err := b.read(file)
-				equal(t, "read()", err, nil)
+				checktest.Prints(t, "read()", err, nil)
 				if b.files[file] == "" {
 					text = "is hidden\n"
 				} else if strings.HasSuffix(file, "refusal.go") {
@@ -103,7 +104,7 @@ func TestRoundsOfRepairs(t *testing.T) {
 		b, _ := inMemory(t, tree{"a.go": "package lib\nfunc F() { x() }"})
 		fakeGo(t, b.overlay, script)
 		err := b.bridgeGaps(t.Context())
-		equal(t, "the number of obstacles, and bridgeGaps() with "+script, strings.ReplaceAll(fmt.Sprint(len(b.report.Obstacles), " ", err), b.dir, "."), want)
+		checktest.Prints(t, "the number of obstacles, and bridgeGaps() with "+script, strings.ReplaceAll(fmt.Sprint(len(b.report.Obstacles), " ", err), b.dir, "."), want)
 	}
 }
 
@@ -114,9 +115,9 @@ func TestOpenAModuleOfTheCache(t *testing.T) {
 	b.project.GoMod = b.dir + "/go.mod"
 	for range 2 { // the second package of a module changes nothing more
 		p := &pkg{Dir: b.dir + "/cache/lib/sub", Module: module{Path: "lib", Version: "v1", Dir: b.dir + "/cache/lib", GoMod: "v1.mod"}}
-		equal(t, "open()", b.open(t.Context(), p), nil)
+		checktest.Prints(t, "open()", b.open(t.Context(), p), nil)
 		got := strings.NewReplacer(b.dir, ".", b.temp, "TEMP").Replace(fmt.Sprintln(p.Dir, b.files) + overlaid(t, b))
-		equal(t, "the package's folder and the overlay", got,
+		checktest.Prints(t, "the package's folder and the overlay", got,
 			"./.guesthand/lib@v1/sub map[./.guesthand/lib@v1/go.mod:v1.mod ./.guesthand/lib@v1/sub/a.go:./cache/lib/sub/a.go ./go.mod:TEMP/1/go.mod]\n"+
 				"--- go.mod\nedit -print -replace=lib@v1=./.guesthand/lib@v1 ./go.mod\n\n")
 	}
@@ -133,11 +134,11 @@ func TestLink(t *testing.T) {
 		fakeGo(t, b.overlay, `printf %s "$3 $4" > "$6"`)
 		change(b)
 		m, err := b.Link(t.Context())
-		equal(t, "Link()", fmt.Sprint(m.ForLambda, m.NeedsWorker, m.OpaqueStart, err)+string(m.Wasm), want+" <nil>-buildmode=c-shared -ldflags=-s -w")
+		checktest.Prints(t, "Link()", fmt.Sprint(m.ForLambda, m.NeedsWorker, m.OpaqueStart, err)+string(m.Wasm), want+" <nil>-buildmode=c-shared -ldflags=-s -w")
 	}
 	b, packages := inMemory(t, tree{"main.go": "package main"}, "shop/guesthand/lambda")
-	equal(t, "addStart()", b.addStart(t.Context(), packages), nil)
-	equal(t, "forLambda", b.forLambda, true)
+	checktest.Prints(t, "addStart()", b.addStart(t.Context(), packages), nil)
+	checktest.Prints(t, "forLambda", b.forLambda, true)
 }
 
 func TestConfinedEnvironment(t *testing.T) {
@@ -150,17 +151,17 @@ func TestConfinedEnvironment(t *testing.T) {
 		top := buildtest.Plant(t, files, tree{"a/main.go": "", "a/go.work/folder": ""})
 		o := &overlay{root: top, dir: top + "/a"}
 		fakeGo(t, o, `echo '{"Replace": [{"New": {"Path": "/outside", "Version": "v1"}}]}'`)
-		equal(t, "confine()", o.confine(t.Context()), nil)
+		checktest.Prints(t, "confine()", o.confine(t.Context()), nil)
 		fakeGo(t, o, `printf %s "$GOWORK ${GOFLAGS#*-mod=} $GOPROXY"`)
 		out, err := o.exec(t.Context(), nil, "list")
-		equal(t, "GOWORK, the mode and GOPROXY", fmt.Sprint(strings.ReplaceAll(string(out), top, "."), " ", err), want+" off <nil>")
+		checktest.Prints(t, "GOWORK, the mode and GOPROXY", fmt.Sprint(strings.ReplaceAll(string(out), top, "."), " ", err), want+" off <nil>")
 	}
 }
 
 func TestWorkerGetsTheQueueingPackage(t *testing.T) {
 	b, packages := inMemory(t, tree{"main.go": "package main\nimport \"github.com/hibiken/asynq\"\nvar _, _ = asynq.NewServer, asynq.NewServer"}, asynq.path)
-	equal(t, "addStart()", b.addStart(t.Context(), packages), nil)
-	equal(t, "the number of libraries", len(b.workers), 1)
+	checktest.Prints(t, "addStart()", b.addStart(t.Context(), packages), nil)
+	checktest.Prints(t, "the number of libraries", len(b.workers), 1)
 	_, err := b.read(filepath.Join(b.dir, SDKFolder, "queueing", "names.go"))
-	equal(t, "read(names.go)", err, nil)
+	checktest.Prints(t, "read(names.go)", err, nil)
 }

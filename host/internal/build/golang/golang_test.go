@@ -11,13 +11,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/build/golang/queueing"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 )
-
-var equal = buildtest.Equal
 
 const (
 	goMod   = "module shop\ngo 1.24\n"
@@ -28,7 +27,7 @@ const (
 func collect(t *testing.T, dir string) (*builder, report.Report, error) {
 	b := &builder{request: build.Request{File: filepath.Join(dir, "main.go")}}
 	t.Cleanup(func() {
-		equal(t, "Close()", b.Close(), nil)
+		checktest.Prints(t, "Close()", b.Close(), nil)
 		if _, err := os.Stat(b.tempDir); err == nil {
 			t.Errorf("%s exists after Close", b.tempDir)
 		}
@@ -71,9 +70,9 @@ func TestKindOfModule(t *testing.T) {
 			t.Fatalf("Collect() of %s = %v", tc.dir, err)
 		}
 		m, err := b.Link(t.Context())
-		equal(t, "ForLambda, NeedsWorker and OpaqueStart of "+tc.dir, fmt.Sprint(m.ForLambda, m.NeedsWorker, m.OpaqueStart, err), tc.want+" <nil>")
-		equal(t, "whether the module has the start for workers", bytes.Contains(m.Wasm, []byte(queueing.NeedsWorker)), m.NeedsWorker)
-		equal(t, "whether the module has the start for Lambda", bytes.Contains(m.Wasm, []byte("/lambda.Prepare\x00")), m.ForLambda)
+		checktest.Prints(t, "ForLambda, NeedsWorker and OpaqueStart of "+tc.dir, fmt.Sprint(m.ForLambda, m.NeedsWorker, m.OpaqueStart, err), tc.want+" <nil>")
+		checktest.Prints(t, "whether the module has the start for workers", bytes.Contains(m.Wasm, []byte(queueing.NeedsWorker)), m.NeedsWorker)
+		checktest.Prints(t, "whether the module has the start for Lambda", bytes.Contains(m.Wasm, []byte("/lambda.Prepare\x00")), m.ForLambda)
 	}
 }
 
@@ -135,19 +134,19 @@ func TestProvideSDK(t *testing.T) {
 		b, packages := inMemory(t, tree{"main.go": source}, imported)
 		b.sdk = ""
 		b.project = module{}
-		equal(t, "provideSDK()", b.provideSDK(t.Context(), packages), nil)
-		equal(t, "the overlay", overlaid(t, b), "--- main.go\n"+`package main; import ("`+sdk+`/lambda"; "`+sdk+`")`+"\n")
+		checktest.Prints(t, "provideSDK()", b.provideSDK(t.Context(), packages), nil)
+		checktest.Prints(t, "the overlay", overlaid(t, b), "--- main.go\n"+`package main; import ("`+sdk+`/lambda"; "`+sdk+`")`+"\n")
 		_, copied := b.files[filepath.Join(b.dir, SDKFolder, "guesthand.go")]
-		equal(t, "whether a project that imports "+imported+" gets a copy", copied, sdk != sdkPath)
+		checktest.Prints(t, "whether a project that imports "+imported+" gets a copy", copied, sdk != sdkPath)
 	}
 }
 
 func TestLinkToolchain(t *testing.T) {
 	o := &overlay{temp: t.TempDir()}
-	equal(t, "linkToolchain()", o.linkToolchain(buildtest.Plant(t, tree{"bin/go": "the command"})), nil)
+	checktest.Prints(t, "linkToolchain()", o.linkToolchain(buildtest.Plant(t, tree{"bin/go": "the command"})), nil)
 	text, err := os.ReadFile(o.command)
-	equal(t, "the command", []any{string(text), err}, "[the command <nil>]")
-	equal(t, "the environment", o.env, []string{"GOROOT=" + filepath.Join(o.temp, "toolchain"), "GOTOOLCHAIN=local"})
+	checktest.Prints(t, "the command", []any{string(text), err}, "[the command <nil>]")
+	checktest.Prints(t, "the environment", o.env, []string{"GOROOT=" + filepath.Join(o.temp, "toolchain"), "GOTOOLCHAIN=local"})
 }
 
 func TestStartAndReport(t *testing.T) {
@@ -205,7 +204,7 @@ func (c *Client[T]) QueuePause() {}
 func (c *Client[T]) Insert() {}
 func init() {}
 `})
-	equal(t, "apply()", b.apply(t.Context(), packages[0], river.patch), nil)
+	checktest.Prints(t, "apply()", b.apply(t.Context(), packages[0], river.patch), nil)
 	text, err := b.read(filepath.Join(b.dir, "main.go"))
 	var names []string
 	for _, file := range slices.Sorted(maps.Keys(b.files)) {
@@ -224,12 +223,12 @@ func TestWhichPackagesArePatched(t *testing.T) {
 		for _, p := range packages {
 			p.Dir = "/" + p.Name
 		}
-		equal(t, "applyPatches()", b.applyPatches(t.Context(), packages), nil)
+		checktest.Prints(t, "applyPatches()", b.applyPatches(t.Context(), packages), nil)
 		patched := map[string]bool{}
 		for file := range b.files {
 			patched[filepath.Dir(file)[1:]] = true
 		}
-		equal(t, "the patched packages with the SDK "+sdk, slices.Sorted(maps.Keys(patched)), want)
+		checktest.Prints(t, "the patched packages with the SDK "+sdk, slices.Sorted(maps.Keys(patched)), want)
 	}
 }
 
@@ -244,15 +243,15 @@ func TestEditsKeepLines(t *testing.T) {
 	s.replace(s.functions()[0].Body, "dropped")
 	s.insert(s.FileEnd, "// one")
 	s.insert(s.FileEnd, " two")
-	equal(t, "save()", b.save(files), nil)
-	equal(t, "the overlay", overlaid(t, b), "--- main.go\npackage main\nvar a int\n\n\nfunc c() {}\n// one two\n")
+	checktest.Prints(t, "save()", b.save(files), nil)
+	checktest.Prints(t, "the overlay", overlaid(t, b), "--- main.go\npackage main\nvar a int\n\n\nfunc c() {}\n// one two\n")
 }
 
 func TestRemedy(t *testing.T) {
 	r := &bridge{builder: &builder{workers: []*library{river}}}
-	equal(t, "remedy() for a missing package", r.remedy(&pkg{ImportPath: "gone"}), "run go mod tidy")
-	equal(t, "remedy() for a library", r.remedy(&pkg{ImportPath: river.path, Dir: "d", Module: module{Version: "v0.1"}}), "use river "+river.versions+", not v0.1")
-	equal(t, "firstLine()", firstLine(&pkg{ImportPath: "a", Error: &struct{ Err string }{"# a\nno module; to add it:\n\tgo get"}}), "no module")
+	checktest.Prints(t, "remedy() for a missing package", r.remedy(&pkg{ImportPath: "gone"}), "run go mod tidy")
+	checktest.Prints(t, "remedy() for a library", r.remedy(&pkg{ImportPath: river.path, Dir: "d", Module: module{Version: "v0.1"}}), "use river "+river.versions+", not v0.1")
+	checktest.Prints(t, "firstLine()", firstLine(&pkg{ImportPath: "a", Error: &struct{ Err string }{"# a\nno module; to add it:\n\tgo get"}}), "no module")
 }
 
 func TestSDK(t *testing.T) {
@@ -271,6 +270,6 @@ func TestSDK(t *testing.T) {
 		"//go:build wasip1\npackage a": "//go:build go1.24 && wasip1\npackage a",
 		"//go:build ignore\npackage a": "//go:build go1.24\npackage a",
 	} {
-		equal(t, "withVersion("+text+")", withVersion(text), want)
+		checktest.Prints(t, "withVersion("+text+")", withVersion(text), want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
@@ -190,7 +191,7 @@ func TestProcessID(t *testing.T) {
 		m := w.Start(file, "")
 		first := run(w, m, "m1")
 		if tc.script == inHandler {
-			equal(t, "the id in a further run of the message", run(w, m, "m1"), first)
+			checktest.Prints(t, "the id in a further run of the message", run(w, m, "m1"), first)
 		}
 		if !tc.sameModule {
 			m = w.Start(file, "")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -42,8 +43,8 @@ func TestBytecodeRunsAsTheTextDoes(t *testing.T) {
 			t.Errorf("the answer from the text lacks %q:\n%s", part, want)
 		}
 	}
-	equal(t, "the answer from the bytecode", answer(wasm), want)
-	equal(t, "the answer with the bytecode of another script", answer(with([]byte("\x01\x00\x00\x00 and so on"))), want)
+	checktest.Prints(t, "the answer from the bytecode", answer(wasm), want)
+	checktest.Prints(t, "the answer with the bytecode of another script", answer(with([]byte("\x01\x00\x00\x00 and so on"))), want)
 
 	_, sections, err := rewrite.Strip(wasm)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
@@ -37,10 +38,10 @@ func TestRealPath(t *testing.T) {
 		"/link.zip": "/a.zip", "/link.zip/b/c": "/a.zip/b/c", "/gone": "/gone", "/a/b/__virtual__/x/1/c": "/a/c", "/a/$$virtual/x/0/c": "/a/c",
 		"/__virtual__/c": "", "/__virtual__/x/0/$$virtual/x/0/c": "",
 	} {
-		equal(t, "realPath("+path+")", strings.TrimPrefix(realPath(top+path), top), want)
+		checktest.Prints(t, "realPath("+path+")", strings.TrimPrefix(realPath(top+path), top), want)
 	}
 	for path, want := range map[string]bool{"/link.zip": false, "/virtual": false, "/__virtual__/x/0/c": true} {
-		equal(t, "realPathDiffers("+path+")", realPathDiffers(top+path), want)
+		checktest.Prints(t, "realPathDiffers("+path+")", realPathDiffers(top+path), want)
 	}
 }
 
@@ -51,7 +52,7 @@ func TestSourceMapsThatAFileMayName(t *testing.T) {
 	} {
 		p := packagesIn(t, tree{"a.map": "", "node_modules/.cache/a.map": "", "node_modules/p/own.map": "", "node_modules/p/a.js": "//# sourceMappingURL=" + written})
 		err := newBounds("", "", p).load(api.OnLoadArgs{Path: p.dir + "/node_modules/p/a.js"})
-		equal(t, "whether the map "+written+" is refused", err != nil, want)
+		checktest.Prints(t, "whether the map "+written+" is refused", err != nil, want)
 	}
 	p := packagesIn(t, tree{"a.map": "", "up/a.js": "//# sourceMappingURL=../a.map",
 		"up/wide.js": "\xff\xfe" + strings.Join(strings.Split("//# sourceMappingURL=../a.map", ""), "\x00") + "\x00"})
@@ -78,7 +79,7 @@ func TestErrorsRevealNothingOutsideTheRoot(t *testing.T) {
 		for _, m := range newBounds(root, "", p).withoutOutside([]api.Message{{Text: "bad"}, at(entry), at("up/a"), at(p.dir + "/up/a"), at("a"), at("/a")}) {
 			got += m.Text + "|"
 		}
-		equal(t, "withoutOutside() with the root "+root, got, want)
+		checktest.Prints(t, "withoutOutside() with the root "+root, got, want)
 	}
 }
 
@@ -90,11 +91,11 @@ func TestWhichWebAssemblyMayBeEmbedded(t *testing.T) {
 		for file, want := range map[string]string{"named.wasm": "true true", "other.wasm": "false true", "node_modules/p/a.wasm": "true true",
 			"../named.wasm": "false false", "__virtual__/named.wasm": "false false"} {
 			path := filepath.Join(p.dir, file)
-			equal(t, "mayEmbed("+file+"), unlisted and listed", fmt.Sprint(b.mayEmbed(path, false), b.mayEmbed(path, true)), want)
+			checktest.Prints(t, "mayEmbed("+file+"), unlisted and listed", fmt.Sprint(b.mayEmbed(path, false), b.mayEmbed(path, true)), want)
 		}
 	}
-	equal(t, "the number of warnings", len(b.leftOut), 1)
-	equal(t, "fileOf()", b.fileOf("h.js with { a } with { b }")+"|"+b.fileOf("gone with { a }"), p.dir+"/h.js|")
+	checktest.Prints(t, "the number of warnings", len(b.leftOut), 1)
+	checktest.Prints(t, "fileOf()", b.fileOf("h.js with { a } with { b }")+"|"+b.fileOf("gone with { a }"), p.dir+"/h.js|")
 }
 
 func TestWorkspacesAndPatterns(t *testing.T) {
@@ -103,18 +104,18 @@ func TestWorkspacesAndPatterns(t *testing.T) {
 	b := newBounds("", p.dir+"/app/h.js", p)
 	for pair, want := range map[[2]string]bool{{"lib", "/lib/a.js"}: true, {"lib", "/lib/.env"}: false, {"lib", "/a.js"}: false,
 		{"app", "/app/a.js"}: false, {"own", "/lib/a.js"}: false, {"", "/lib/a.js"}: false, {"gone", "/lib/a.js"}: false} {
-		equal(t, fmt.Sprint("inWorkspace", pair), b.inWorkspace(pair[0], p.dir+"/node_modules/p", p.dir+pair[1]), want)
+		checktest.Prints(t, fmt.Sprint("inWorkspace", pair), b.inWorkspace(pair[0], p.dir+"/node_modules/p", p.dir+pair[1]), want)
 	}
 	b.loaded = map[string]string{"a": p.dir + "/lib/a.js", "b": p.dir + "/node_modules/p/loop/a.js"}
 	for pattern, want := range map[string]bool{"./out/*": true, "./out/a*.js": true, "./loop/*": false, "out/*": false, "./out/a.js": false, "./__virtual__/*": true} {
-		equal(t, "patternLeaves("+pattern+")", b.patternLeaves(p.dir+"/node_modules/p/a.js", pattern), want)
+		checktest.Prints(t, "patternLeaves("+pattern+")", b.patternLeaves(p.dir+"/node_modules/p/a.js", pattern), want)
 	}
 	for path, want := range map[string]string{"./node_modules/p/a": "/node_modules/p", p.dir + "/node_modules/p": "/node_modules/p",
 		"./node_modules/lib/a": "", "./node_modules/.cache/a": "", "./a": ""} {
-		equal(t, "packageAt("+path+")", strings.TrimPrefix(b.packageAt(p.dir, path), p.dir), want)
+		checktest.Prints(t, "packageAt("+path+")", strings.TrimPrefix(b.packageAt(p.dir, path), p.dir), want)
 	}
 	b.handler = p.dir + "/node_modules/p/h.js"
-	equal(t, "isAuthors() of the handler's package and of another", fmt.Sprint(b.isAuthors(p.dir+"/node_modules/p/a.js"), b.isAuthors("/node_modules/q/a.js")), "true false")
+	checktest.Prints(t, "isAuthors() of the handler's package and of another", fmt.Sprint(b.isAuthors(p.dir+"/node_modules/p/a.js"), b.isAuthors("/node_modules/q/a.js")), "true false")
 }
 
 func TestWhichImportsMayBeCaught(t *testing.T) {
@@ -134,12 +135,12 @@ func TestWhichImportsMayBeCaught(t *testing.T) {
 		{"a.tsx", "let a: T = <b/>; " + call, "require-call", "node_modules/p/a.js", false},
 	} {
 		g := &graph{dir: buildtest.Plant(t, tree{tc.file: tc.source})}
-		equal(t, fmt.Sprint("mayCatch", tc), g.mayCatch(tc.file, edge{Path: tc.imported, Original: "p", Kind: tc.kind}), tc.want)
+		checktest.Prints(t, fmt.Sprint("mayCatch", tc), g.mayCatch(tc.file, edge{Path: tc.imported, Original: "p", Kind: tc.kind}), tc.want)
 	}
 	g, err := readGraph("/node_modules/own", `{"inputs": {"guesthand:entry": {"imports": [{"path": "a", "kind": "import-statement"}, {"path": "other", "kind": "import-statement"}]},
 		"a": {"imports": [{"path": "b", "kind": "import-statement"}, {"path": "caught", "kind": "require-call"}]}}}`)
-	equal(t, "unguarded()", fmt.Sprint(slices.Sorted(maps.Keys(g.unguarded([]string{"b", "caught"}))), err), "[a b guesthand:entry] <nil>")
-	equal(t, "packageOf() of a built-in file", g.packageOf(entry), "")
+	checktest.Prints(t, "unguarded()", fmt.Sprint(slices.Sorted(maps.Keys(g.unguarded([]string{"b", "caught"}))), err), "[a b guesthand:entry] <nil>")
+	checktest.Prints(t, "packageOf() of a built-in file", g.packageOf(entry), "")
 }
 
 func TestChangesOfVariant(t *testing.T) {
@@ -161,17 +162,17 @@ func TestChangesOfVariant(t *testing.T) {
 	} {
 		p := packagesIn(t, files)
 		dir := p.dir + "/node_modules/p"
-		equal(t, fmt.Sprint("the state after ", tc.result.Errors, tc.result.Warnings), fmt.Sprint(p.needsRebuild(tc.result), p.variantOf(p.manifest(dir)), p.whyWeb[dir].text), tc.want)
-		equal(t, "needsRebuild() after a clean pass", p.needsRebuild(api.BuildResult{}), false)
+		checktest.Prints(t, fmt.Sprint("the state after ", tc.result.Errors, tc.result.Warnings), fmt.Sprint(p.needsRebuild(tc.result), p.variantOf(p.manifest(dir)), p.whyWeb[dir].text), tc.want)
+		checktest.Prints(t, "needsRebuild() after a clean pass", p.needsRebuild(api.BuildResult{}), false)
 	}
 	p := packagesIn(t, files)
 	m := p.manifest(p.dir + "/node_modules/p")
 	p.move(p.manifest(p.dir+"/node_modules/plain"), nodeMain)
-	equal(t, "the next variants after a needless move", p.next, "map[]")
+	checktest.Prints(t, "the next variants after a needless move", p.next, "map[]")
 	p.toWeb(m, webReason{"some", true})
 	p.toWeb(m, webReason{"all", false})
-	equal(t, "the reason", p.whyWeb[m.dir], "{all false}")
-	equal(t, "the warnings before the variant changes", p.warnings(), "[]")
+	checktest.Prints(t, "the reason", p.whyWeb[m.dir], "{all false}")
+	checktest.Prints(t, "the warnings before the variant changes", p.warnings(), "[]")
 }
 
 func TestNamesOfClasses(t *testing.T) {
@@ -199,7 +200,7 @@ func TestNamesOfClasses(t *testing.T) {
 		if tc.want != "" {
 			want += ` static { const o = {}.constructor; o.getOwnPropertyDescriptor(this, "name")?.value === "` + tc.want + `" && o.defineProperty(this, "name", { value: "A" }); }`
 		}
-		equal(t, "withClassNames("+tc.line+")", withClassNames(tc.line, []segment{{column: tc.column, name: tc.name}}, []string{"A"}), want)
+		checktest.Prints(t, "withClassNames("+tc.line+")", withClassNames(tc.line, []segment{{column: tc.column, name: tc.name}}, []string{"A"}), want)
 	}
 }
 
@@ -211,20 +212,20 @@ func TestEditsOfSource(t *testing.T) {
 		"const Q" + create + `Q("a"); (Q) => Q("b")`: "const Q" + create + `require("a"); (Q) => Q("b")`,
 		"// const require" + create:                  "// const require" + create,
 	} {
-		equal(t, "withPlainRequire("+source+")", string(withPlainRequire([]byte(source), api.LoaderJS)), want)
+		checktest.Prints(t, "withPlainRequire("+source+")", string(withPlainRequire([]byte(source), api.LoaderJS)), want)
 	}
 	const functions = "f(function a({ b }) {}, '(function c() {})'); function d() {}"
-	equal(t, "withFunctionNames()", string(withFunctionNames([]byte(functions), api.LoaderJS)), strings.Replace(functions, "{}", "{() => a;}", 1))
-	equal(t, "readsOwnFile() of WebAssembly", readsOwnFile([]byte(`readFileSync(__dirname + "/a.wasm")`)), false)
-	equal(t, "withFixedAddons()", string(withFixedAddons([]byte(`require("./" + a + ".node")`))), `require("./computed.node")`)
+	checktest.Prints(t, "withFunctionNames()", string(withFunctionNames([]byte(functions), api.LoaderJS)), strings.Replace(functions, "{}", "{() => a;}", 1))
+	checktest.Prints(t, "readsOwnFile() of WebAssembly", readsOwnFile([]byte(`readFileSync(__dirname + "/a.wasm")`)), false)
+	checktest.Prints(t, "withFixedAddons()", string(withFixedAddons([]byte(`require("./" + a + ".node")`))), `require("./computed.node")`)
 }
 
 func TestLinesOfAScript(t *testing.T) {
 	s, err := script("ab\ncd", []byte(`{"sources": ["a", "b"], "mappings": "AACA,CAAA;ACDA,CDAA"}`), nil)
-	equal(t, "the files", fmt.Sprint(s.Files, err), fmt.Sprint([]guest.File{{Name: "a"}, {Name: "b", Before: 3}}, nil))
+	checktest.Prints(t, "the files", fmt.Sprint(s.Files, err), fmt.Sprint([]guest.File{{Name: "a"}, {Name: "b", Before: 3}}, nil))
 	lines := []guest.Line{{Offset: 0, Number: 2}, {Offset: 3, Number: 4}, {Offset: 4, Number: 1}}
-	equal(t, "the first offset in a script that diagnoses itself", selfDiagnosing(s).Lines[0].Offset, len(beforeDiagnosed))
-	equal(t, "the lines", s.Lines, lines)
+	checktest.Prints(t, "the first offset in a script that diagnoses itself", selfDiagnosing(s).Lines[0].Offset, len(beforeDiagnosed))
+	checktest.Prints(t, "the lines", s.Lines, lines)
 }
 
 func TestNodeModulesThatAHandlerLacks(t *testing.T) {
@@ -237,7 +238,7 @@ func TestNodeModulesThatAHandlerLacks(t *testing.T) {
 		{"/node_modules/p/a.js", api.ResolveJSImportStatement, false}, {"/h.js", api.ResolveJSRequireCall, false},
 	} {
 		found, err := new(library).resolveNode(api.OnResolveArgs{Path: "node:gone", Importer: tc.importer, Kind: tc.kind})
-		equal(t, fmt.Sprint("whether the import ", tc, " is external, and allowed"), fmt.Sprint(found.External, err == nil), fmt.Sprint(tc.external, tc.external))
+		checktest.Prints(t, fmt.Sprint("whether the import ", tc, " is external, and allowed"), fmt.Sprint(found.External, err == nil), fmt.Sprint(tc.external, tc.external))
 	}
 }
 
@@ -252,7 +253,7 @@ func TestWarningsOfNativePackages(t *testing.T) {
 	})
 	log := &buildtest.Log{}
 	_, err := Language.New(build.Request{File: filepath.Join(dir, "h.js"), Log: slog.New(log)}).Collect(t.Context())
-	equal(t, "the warnings and the error", fmt.Sprint(log, err),
+	checktest.Prints(t, "the warnings and the error", fmt.Sprint(log, err),
 		"these packages need machine code, so a message that uses them fails: bcrypt, imported by h.js (use hash-wasm); prebuilt, imported by h.js\n <nil>")
 }
 
@@ -263,8 +264,8 @@ func TestOptionsOfTheBundle(t *testing.T) {
 		"node_modules/probe/index.js": `try { require("cloudflare:workers") } catch {}`,
 		"h.js":                        `import "dual"; import "probe"; import a from "./a.html"; import b from "./raw.txt" with { type: "bytes" }; export default () => [a, b]`})
 	b, err := Join(t.Context(), filepath.Join(dir, "h.js"), Options{Node: true})
-	equal(t, "Join()", err, nil)
+	checktest.Prints(t, "Join()", err, nil)
 	for _, text := range []string{`ran("main")`, `"<b>"`, `require("cloudflare:workers")`} {
-		equal(t, "whether the script has "+text, strings.Contains(string(b.Script.Code), text), true)
+		checktest.Prints(t, "whether the script has "+text, strings.Contains(string(b.Script.Code), text), true)
 	}
 }

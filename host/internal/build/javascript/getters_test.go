@@ -3,6 +3,8 @@ package javascript
 import (
 	"strings"
 	"testing"
+
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 func printedGetter(name, body string) string {
@@ -25,7 +27,7 @@ func TestLateFiles(t *testing.T) {
 		packages[i] = "node_modules/.pnpm/a/node_modules/@a/b/c.js\n" + code
 	}
 	packages = append(packages, "node_modules/other/index.js\n"+printedGetter("api", "require_unused()"))
-	equal(t, "lateFiles()", lateFiles([]string{"c.orders.create(); c.modern; c.timed; require_eager()"}, packages),
+	checktest.Prints(t, "lateFiles()", lateFiles([]string{"c.orders.create(); c.modern; c.timed; require_eager()"}, packages),
 		"[{@a/b require_api 206 } {@a/b require_timed 86 Date.now}]")
 }
 
@@ -37,6 +39,6 @@ func TestLateFilesOfUntestedPackagesNeedTheSetting(t *testing.T) {
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("preparations() = %s for a package that is tested: %t; want %s first", got, isTested, want)
 		}
-		equal(t, "the warning of other names is added", strings.Contains(got, "prepare_packages names"), !isTested)
+		checktest.Prints(t, "the warning of other names is added", strings.Contains(got, "prepare_packages names"), !isTested)
 	}
 }

@@ -16,13 +16,12 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/adapted"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 )
-
-var equal = buildtest.Equal
 
 func TestDiagnose(t *testing.T) {
 	const app = `import { Queue, Worker } from "bullmq"; const work = () => new Worker("q", () => 1);`
@@ -41,12 +40,12 @@ func TestDiagnose(t *testing.T) {
 		app + `new Promise(setImmediate).then(work)`:         {},
 		app + `new Promise(setImmediate).then(() => gone())`: {Mistake: true},
 	} {
-		equal(t, "Diagnose() of "+script, diagnose(w, build.Request{File: w.Write("h.js", script)}), want)
+		checktest.Prints(t, "Diagnose() of "+script, diagnose(w, build.Request{File: w.Write("h.js", script)}), want)
 	}
 	misnamed := build.Request{File: w.Write("h.js", `export const a = () => 1`), Processor: "b"}
-	equal(t, "Diagnose() with a wrong --processor", diagnose(w, misnamed), build.Diagnosis{Mistake: true})
+	checktest.Prints(t, "Diagnose() with a wrong --processor", diagnose(w, misnamed), build.Diagnosis{Mistake: true})
 	lambda := build.Request{File: w.Write("h.js", `if (!process.env.LAMBDA_TASK_ROOT) gone(); export const handler = () => 1`)}
-	equal(t, "Diagnose() of a function for Lambda", diagnose(w, lambda), build.Diagnosis{})
+	checktest.Prints(t, "Diagnose() of a function for Lambda", diagnose(w, lambda), build.Diagnosis{})
 }
 
 func collect(w workshop, r build.Request) build.Builder {
@@ -86,7 +85,7 @@ func TestKindOfModule(t *testing.T) {
 		{`import { Queue } from "bullmq"; const q = new Queue("q"); export default () => 'instances = "worker"'`, "", "false false"},
 	} {
 		m, err := collect(w, build.Request{File: w.Write("h.ts", tc.script), Handler: tc.handler}).Link(t.Context())
-		equal(t, "ForLambda and IsApplication of "+tc.script, fmt.Sprint(m.ForLambda, m.IsApplication, err), tc.want+" <nil>")
+		checktest.Prints(t, "ForLambda and IsApplication of "+tc.script, fmt.Sprint(m.ForLambda, m.IsApplication, err), tc.want+" <nil>")
 	}
 }
 
@@ -141,7 +140,7 @@ func TestDeclaredChanges(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
-		equal(t, "the bundle with "+imported, got, want)
+		checktest.Prints(t, "the bundle with "+imported, got, want)
 	}
 }
 
@@ -150,10 +149,10 @@ func TestPreparations(t *testing.T) {
 	const others = "\n\n// node_modules/p/a.js\nf(\"Asia/Tokyo\")\n\n// guesthand:node/os\nvar require_os = f(\"en-US\")"
 	short := strings.NewReplacer(sharedByRuntime, "", "\n", "")
 	const always = `.prepare(() => require_os(), 0);.ownTexts.zones = ["Europe/Berlin"];.ownTexts.locales = ["de-DE"];`
-	equal(t, "preparations()", short.Replace(preparations(own+others, nil)), always)
-	equal(t, "preparations() with a template engine", short.Replace(preparations(own+others+`ownTexts("templates")`, nil)),
+	checktest.Prints(t, "preparations()", short.Replace(preparations(own+others, nil)), always)
+	checktest.Prints(t, "preparations() with a template engine", short.Replace(preparations(own+others+`ownTexts("templates")`, nil)),
 		always+".ownTexts.templates = ['Hi {{a}}', `{% b %}`];")
-	equal(t, "matching()", matching([]string{"aa", "b", "aaaa", "aaa", "a"}, lazy.Regexp("a"), 5), "[aa aaa]")
+	checktest.Prints(t, "matching()", matching([]string{"aa", "b", "aaaa", "aaa", "a"}, lazy.Regexp("a"), 5), "[aa aaa]")
 }
 
 func TestFilesThatLoadAtTheStart(t *testing.T) {
@@ -170,7 +169,7 @@ func TestFilesThatLoadAtTheStart(t *testing.T) {
 		for _, m := range regexp.MustCompile(`"globals/(\w+)"`).FindAllSubmatch(source, -1) {
 			got = append(got, string(m[1]))
 		}
-		equal(t, "the files for "+code, fmt.Sprint(strings.Join(got, " "), " ", err), want+" <nil>")
+		checktest.Prints(t, "the files for "+code, fmt.Sprint(strings.Join(got, " "), " ", err), want+" <nil>")
 	}
 }
 
@@ -190,10 +189,10 @@ func TestSourceMap(t *testing.T) {
 		"gggggggA":             "[] invalid source map",
 	} {
 		segments, err := decode(mappings)
-		equal(t, "decode("+mappings+")", fmt.Sprint(segments, " ", err), want)
+		checktest.Prints(t, "decode("+mappings+")", fmt.Sprint(segments, " ", err), want)
 	}
 	at := cursor{rest: "ä𝄞b\ncd"}
-	equal(t, "the offsets", []uint32{at.move(0, 1), at.move(0, 3), at.move(1, 1), at.move(5, 0)}, "[2 6 9 10]")
+	checktest.Prints(t, "the offsets", []uint32{at.move(0, 1), at.move(0, 3), at.move(1, 1), at.move(5, 0)}, "[2 6 9 10]")
 }
 
 func TestTSConfig(t *testing.T) {
@@ -205,12 +204,12 @@ func TestTSConfig(t *testing.T) {
 	})
 	t.Chdir(dir)
 	c, err := readTSConfig(filepath.Join(dir, "tsconfig.json"))
-	equal(t, "readTSConfig()", fmt.Sprint(c.options, err), "map[a:own b:true module:CommonJS target:ES5] <nil>")
-	equal(t, "isOn(a), isOn(b), hasOldTarget(), importsByRequire()", []bool{c.isOn("a"), c.isOn("b"), c.hasOldTarget(), c.importsByRequire()}, "[false true true true]")
+	checktest.Prints(t, "readTSConfig()", fmt.Sprint(c.options, err), "map[a:own b:true module:CommonJS target:ES5] <nil>")
+	checktest.Prints(t, "isOn(a), isOn(b), hasOldTarget(), importsByRequire()", []bool{c.isOn("a"), c.isOn("b"), c.hasOldTarget(), c.importsByRequire()}, "[false true true true]")
 	c.options["esModuleInterop"] = true
-	equal(t, "importsByRequire() with esModuleInterop", c.importsByRequire(), false)
+	checktest.Prints(t, "importsByRequire() with esModuleInterop", c.importsByRequire(), false)
 	_, err = readTSConfig("empty.json")
-	equal(t, "readTSConfig(empty.json)", err, nil)
+	checktest.Prints(t, "readTSConfig(empty.json)", err, nil)
 	if _, err := readTSConfig("wrong.json"); !strings.HasPrefix(fmt.Sprint(err), "broken.json:3 is not JSON") {
 		t.Errorf("readTSConfig(wrong.json) = %v, want an error in broken.json:3", err)
 	}
@@ -243,7 +242,7 @@ func TestPlainNamespaces(t *testing.T) {
 		"import*as /* b */ a\n from'plain'; class B extends a {}": true, `import * as a from "plain"; f("a()", (a) => a(), a.b as a)`: false,
 	} {
 		got := withPlainNamespaces(dir, []byte(source), api.LoaderTS)
-		equal(t, "whether "+source+" becomes a require", bytes.HasPrefix(got, []byte(`import a = require("`)), changes)
+		checktest.Prints(t, "whether "+source+" becomes a require", bytes.HasPrefix(got, []byte(`import a = require("`)), changes)
 	}
 }
 
@@ -271,10 +270,10 @@ func TestManifest(t *testing.T) {
 		`{ "browser": "a", "peerDependenciesMeta": { "pg": { "optional": true } } }`: "false false false true",
 	} {
 		m := readManifest(buildtest.Plant(t, tree{"package.json": text, "node_modules/pg/index.js": ""}))
-		equal(t, "the manifest "+text, fmt.Sprint(m.hasModuleField(), m.hasBinaries(), m.hasWebVariant(), m.pgDriverDir != ""), want)
+		checktest.Prints(t, "the manifest "+text, fmt.Sprint(m.hasModuleField(), m.hasBinaries(), m.hasWebVariant(), m.pgDriverDir != ""), want)
 	}
 	for path, want := range map[string]string{"a/b": "a", "@a/b/c": "@a/b", "@a": "@a", "./a": "", "#a": "", "/a": "", "node:a": "", "": ""} {
-		equal(t, "packageName("+path+")", packageName(path), want)
+		checktest.Prints(t, "packageName("+path+")", packageName(path), want)
 	}
 	_, err := readProject("", buildtest.Plant(t, tree{"package.json": `{ "guesthand": { "browser": "a" } }`}))
 	if !strings.Contains(fmt.Sprint(err), `"guesthand" must look like`) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 )
 
@@ -49,16 +50,16 @@ func TestProjectsCompiler(t *testing.T) {
 		{"a.ts", source, source, 2}, // after a failure, esbuild compiles all files
 	} {
 		code, err := c.prepared(t.Context(), filepath.Join(dir, tc.file), []byte(tc.source), api.LoaderTS)
-		equal(t, "prepared("+tc.file+")", fmt.Sprint(string(code), err), tc.want+"<nil>")
+		checktest.Prints(t, "prepared("+tc.file+")", fmt.Sprint(string(code), err), tc.want+"<nil>")
 		runs, _ := os.ReadFile(filepath.Join(dir, "runs")) // the file is missing before the first run
-		equal(t, "the runs after "+tc.file, string(runs), strings.Repeat(dir+"/node_modules/typescript/bin/tsc -p\n", tc.runs))
+		checktest.Prints(t, "the runs after "+tc.file, string(runs), strings.Repeat(dir+"/node_modules/typescript/bin/tsc -p\n", tc.runs))
 	}
 	if failure := fmt.Sprint(c.failure); !strings.HasPrefix(failure, "tsc did not compile c.ts: ") || !strings.HasSuffix(failure, " said\n") {
 		t.Errorf("the failure is %q, want the file's name and what tsc said", failure)
 	}
-	equal(t, "close()", c.close(), nil)
+	checktest.Prints(t, "close()", c.close(), nil)
 	left, err := os.ReadDir(os.TempDir())
-	equal(t, "the temporary files", fmt.Sprint(left, err), "[] <nil>")
+	checktest.Prints(t, "the temporary files", fmt.Sprint(left, err), "[] <nil>")
 }
 
 func TestConfinedTSConfigs(t *testing.T) {
@@ -68,14 +69,14 @@ func TestConfinedTSConfigs(t *testing.T) {
 		"up/node_modules/bad/tsconfig.json": outside, "up/node_modules/good/tsconfig.json": `{ "a": 1 }`,
 		"up/node_modules/heir/tsconfig.json": `{ "extends": "../z/base" }`, "up/node_modules/other/tsconfig.json": `{ "extends": "../z/base" }`,
 		"up/node_modules/z/base.json": outside, "wrong/tsconfig.json": `{ "extends": 1 }`})
-	equal(t, "confineTSConfigs(up)", confineTSConfigs(top+"/up"), nil)
+	checktest.Prints(t, "confineTSConfigs(up)", confineTSConfigs(top+"/up"), nil)
 	for file, want := range map[string]string{
 		"other.json": "// untouched", "JSConfig.json": `{"extends":["./up/base.json"]}`, "base.json": `{"a":1,"extends":["./up/JSConfig.json"]}`,
 		"node_modules/bad/tsconfig.json": "{}", "node_modules/good/tsconfig.json": `{"a":1}`,
 		"node_modules/heir/tsconfig.json": "{}", "node_modules/other/tsconfig.json": "{}",
 	} {
 		text, err := os.ReadFile(filepath.Join(top, "up", file))
-		equal(t, file, fmt.Sprint(strings.ReplaceAll(string(text), top, "."), err), want+"<nil>")
+		checktest.Prints(t, file, fmt.Sprint(strings.ReplaceAll(string(text), top, "."), err), want+"<nil>")
 	}
-	equal(t, "confineTSConfigs(wrong)", confineTSConfigs(top+"/wrong"), top+"/wrong/tsconfig.json: extends must be a path, or a list of paths")
+	checktest.Prints(t, "confineTSConfigs(wrong)", confineTSConfigs(top+"/wrong"), top+"/wrong/tsconfig.json: extends must be a path, or a list of paths")
 }

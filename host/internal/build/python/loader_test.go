@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/usercache"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
@@ -83,7 +84,7 @@ func TestLoad(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l, log := loaderIn(t, tc.files...)
 			l.compiler = cachedCompiler(t, tc.files...)
-			equal(t, "load()", l.load(t.Context(), tc.script, tc.function, map[string]string{"A_MODULE": "live"}), nil)
+			checktest.Prints(t, "load()", l.load(t.Context(), tc.script, tc.function, map[string]string{"A_MODULE": "live"}), nil)
 			var got strings.Builder
 			for _, m := range l.modules {
 				if m.Name == "_machine_code" || m.Name == "_entry" {
@@ -114,16 +115,16 @@ func TestScriptInsideAPackage(t *testing.T) {
 	for file, want := range map[string]string{"shop/tasks.py": "shop.tasks", "shop/__init__.py": "shop"} {
 		l, _ := loaderIn(t)
 		l.compiler = cachedCompiler(t)
-		equal(t, "addMain()", l.addMain(t.Context(), guest.PythonModule{File: file}, ""), nil)
-		equal(t, "the script", l.script, want)
-		equal(t, "the entry", string(l.modules[0].Source),
+		checktest.Prints(t, "addMain()", l.addMain(t.Context(), guest.PythonModule{File: file}, ""), nil)
+		checktest.Prints(t, "the script", l.script, want)
+		checktest.Prints(t, "the entry", string(l.modules[0].Source),
 			"import _adapters, importlib\nscript = importlib.import_module(\""+want+"\")\nhandle = _adapters.find(script)\n")
 	}
 	top := buildtest.Plant(t, tree{"a/__init__.py": "", "a/b/__init__.py": "", "a/b/tasks.py": "import celery", "a/b/h.py": ""})
 	t.Chdir(top)
 	for file, want := range map[string]string{"a/b/tasks.py": top + " a/b/tasks.py", "a/b/h.py": "a/b h.py"} {
 		dir, script, err := importRoot(file)
-		equal(t, "importRoot("+file+")", fmt.Sprint(dir, " ", script, " ", err), want+" <nil>")
+		checktest.Prints(t, "importRoot("+file+")", fmt.Sprint(dir, " ", script, " ", err), want+" <nil>")
 	}
 }
 
@@ -136,30 +137,30 @@ func TestOptionalImports(t *testing.T) {
 		{"tool.a", "pytest"}: true, {"tool.a", "flask"}: false, {"tool.a", "other"}: false, {"authored", "pytest"}: false, {"nameless", "pytest"}: false,
 		{"sentry_sdk.integrations.a", "other"}: true, {"sentry_sdk.integrations.a", "json"}: false,
 	} {
-		equal(t, fmt.Sprint("isOptional", pair), g.isOptional(guest.PythonModule{Name: pair[0]}, pair[1]), want)
+		checktest.Prints(t, fmt.Sprint("isOptional", pair), g.isOptional(guest.PythonModule{Name: pair[0]}, pair[1]), want)
 	}
 	g.wanted = map[string]bool{"a": true, "b.c": true, "d.e.f": true}
 	g.optional = []optionalImport{{"a", "1"}, {"a.x", "2"}, {"b.c.x", "3"}, {"b.x", "4"}, {"d.e", "5"}}
-	equal(t, "acceptOptional()", g.acceptOptional(), "[1 3 5]")
-	equal(t, "the remaining imports", g.optional, "[{a.x 2} {b.x 4}]")
+	checktest.Prints(t, "acceptOptional()", g.acceptOptional(), "[1 3 5]")
+	checktest.Prints(t, "the remaining imports", g.optional, "[{a.x 2} {b.x 4}]")
 	for group, want := range map[string]bool{"tool": true, "tool.a": true, "tool_a": true, "double": true, "single": true, "tools": false} {
 		source := []byte(`"double", 'single'`)
-		equal(t, "asksFor("+group+")", asksFor(guest.PythonModule{Name: "tool", Source: source}, group), want)
-		equal(t, "asksFor("+group+") of a data file", asksFor(guest.PythonModule{Source: source}, group), false)
+		checktest.Prints(t, "asksFor("+group+")", asksFor(guest.PythonModule{Name: "tool", Source: source}, group), want)
+		checktest.Prints(t, "asksFor("+group+") of a data file", asksFor(guest.PythonModule{Source: source}, group), false)
 	}
 }
 
 func TestCompileModule(t *testing.T) {
 	c := cachedCompiler(t, tree{"a.py": "import b\nimport c"})
 	m := guest.PythonModule{File: "a.py", Source: []byte("\ufeffimport b\nimport c")}
-	equal(t, "compileModule()", c.compileModule(t.Context(), &m, false), "{true [b c] <nil>}")
-	equal(t, "the code", string(m.Code), "code")
+	checktest.Prints(t, "compileModule()", c.compileModule(t.Context(), &m, false), "{true [b c] <nil>}")
+	checktest.Prints(t, "the code", string(m.Code), "code")
 	for isInstalled, want := range map[bool]string{true: "ok <nil>", false: " no guest"} {
 		local := &localPython{in: &strings.Builder{}, out: strings.NewReader("\x00\x00\x00\x02ok")}
 		c.cache = ""
 		c.local = func() *localPython { return local }
 		output, err := c.compile(t.Context(), "a.py", nil, isInstalled)
-		equal(t, fmt.Sprintf("compile(installed: %t)", isInstalled), fmt.Sprint(string(output), " ", err), want)
+		checktest.Prints(t, fmt.Sprintf("compile(installed: %t)", isInstalled), fmt.Sprint(string(output), " ", err), want)
 	}
 }
 
@@ -169,7 +170,7 @@ func TestNotices(t *testing.T) {
 		n := &notices{log: slog.New(log), isApplication: func() bool { return isApplication }}
 		n.obstacle("what", "remedy")
 		n.obstacle("what", "remedy")
-		equal(t, "whether there is an obstacle, and the warnings", fmt.Sprint(len(n.report.Obstacles) > 0, " ", log), want)
+		checktest.Prints(t, "whether there is an obstacle, and the warnings", fmt.Sprint(len(n.report.Obstacles) > 0, " ", log), want)
 	}
 }
 
@@ -186,18 +187,18 @@ func TestCollectProjectFiles(t *testing.T) {
 	}
 	b, m := linked(t, r)
 	own := slices.DeleteFunc(filesOf(b.code.modules), filepath.IsAbs)
-	equal(t, "ForLambda and NeedsDryRun", fmt.Sprint(m.ForLambda, m.NeedsDryRun), "true false")
-	equal(t, "whether the code for another SQLAlchemy is in the module", b.code.contains("_prepare_sqlalchemy"), false)
-	equal(t, "the dry run's script and sources", fmt.Sprint(b.linked.script, filesOf(b.linked.sources)), "h[h.py late.py]")
+	checktest.Prints(t, "ForLambda and NeedsDryRun", fmt.Sprint(m.ForLambda, m.NeedsDryRun), "true false")
+	checktest.Prints(t, "whether the code for another SQLAlchemy is in the module", b.code.contains("_prepare_sqlalchemy"), false)
+	checktest.Prints(t, "the dry run's script and sources", fmt.Sprint(b.linked.script, filesOf(b.linked.sources)), "h[h.py late.py]")
 	warnings, _, warned := strings.Cut(log.String(), "sqlalchemy 0.1 was not tried")
-	equal(t, "whether the build warns of the version", warned, true)
+	checktest.Prints(t, "whether the build warns of the version", warned, true)
 	buildtest.Golden(t, strings.Join(own, "\n")+"\n"+strings.ReplaceAll(warnings, dir, "."))
 }
 
 func TestHandlerForLambda(t *testing.T) {
 	for source, want := range map[string]bool{"def handler(event, c): pass": true, "from a import lambda_handler": true, "'''\nlambda_handler'''": false} {
 		got, err := isForLambda(filepath.Join(buildtest.Plant(t, tree{"h.py": source}), "h.py"))
-		equal(t, "isForLambda() of "+source, fmt.Sprint(got, err), fmt.Sprint(want, nil))
+		checktest.Prints(t, "isForLambda() of "+source, fmt.Sprint(got, err), fmt.Sprint(want, nil))
 	}
 }
 
@@ -229,7 +230,7 @@ func TestAnswersOfADryRun(t *testing.T) {
 		`{}`: "[] <nil>",
 	} {
 		places, err := answering(e, answer).djangoFolders(t.Context(), nil)
-		equal(t, "djangoFolders() after "+answer, fmt.Sprint(places, " ", err), want)
+		checktest.Prints(t, "djangoFolders() after "+answer, fmt.Sprint(places, " ", err), want)
 	}
 	l, _ := loaderIn(t)
 	b := &builder{code: l, linked: answering(e, `{"failure": {"mistake": true}, "jobs": [{"name": "a"}],
@@ -237,10 +238,10 @@ func TestAnswersOfADryRun(t *testing.T) {
 	cfg := buildtest.Unconfigured()
 	cfg.Secrets = map[string]string{"KEY": "hunter2"}
 	diagnosis, err := b.Diagnose(t.Context(), cfg)
-	equal(t, "Diagnose()", fmt.Sprint(diagnosis, err), fmt.Sprint(build.Diagnosis{Mistake: true}, nil))
+	checktest.Prints(t, "Diagnose()", fmt.Sprint(diagnosis, err), fmt.Sprint(build.Diagnosis{Mistake: true}, nil))
 	found, err := b.DryRun(t.Context(), cfg)
-	equal(t, "the number of jobs, and the error", fmt.Sprint(len(found.Jobs), err), "1 <nil>")
-	equal(t, "the obstacles", found.Obstacles, []report.Obstacle{
+	checktest.Prints(t, "the number of jobs, and the error", fmt.Sprint(len(found.Jobs), err), "1 <nil>")
+	checktest.Prints(t, "the obstacles", found.Obstacles, []report.Obstacle{
 		{What: "bad [secret.KEY]", Remedy: "grant the folder with the handler's key folders, or use /tmp"}, {What: "b", Remedy: "c"}})
 }
 
@@ -249,7 +250,7 @@ func TestWhenDjangoSettingsAreRead(t *testing.T) {
 	for pair, want := range map[[2]string]bool{{"django", "DIRS"}: true, {"django", "LOCALE_PATHS"}: true, {"django", "A"}: false, {"flask", "DIRS"}: false} {
 		l.modules = []guest.PythonModule{{Name: pair[0]}}
 		l.authored = authorSources{[]byte(pair[1])}
-		equal(t, fmt.Sprint("mayNameDjangoFolders() with ", pair), l.mayNameDjangoFolders(), want)
+		checktest.Prints(t, fmt.Sprint("mayNameDjangoFolders() with ", pair), l.mayNameDjangoFolders(), want)
 	}
 	l.modules = []guest.PythonModule{{Name: "django"}}
 	l.authored = authorSources{[]byte("DIRS")}
@@ -274,11 +275,11 @@ func TestLocalPython(t *testing.T) {
 	if local == nil {
 		t.Fatal("local() = nil, want the program that answers")
 	}
-	equal(t, "the second answer", string(local.compile(nil)), "next")
+	checktest.Prints(t, "the second answer", string(local.compile(nil)), "next")
 	stop()
 	_, err = local.in.Write([]byte("a"))
-	equal(t, "whether the program's input is closed after the stop", err != nil, true)
-	equal(t, "whether the compiler has a cache", c.cache != "", usercache.Dir("a") != "")
+	checktest.Prints(t, "whether the program's input is closed after the stop", err != nil, true)
+	checktest.Prints(t, "whether the compiler has a cache", c.cache != "", usercache.Dir("a") != "")
 }
 
 func TestDistributionFiles(t *testing.T) {
@@ -289,15 +290,15 @@ func TestDistributionFiles(t *testing.T) {
 		"own.egg-info/PKG-INFO":          "", "own.egg-info/SOURCES.txt": "",
 		"pip.egg-info/PKG-INFO": "", "pip.egg-info/SOURCES.txt": "", "pip.egg-info/installed-files.txt": "", "plain.egg-info/PKG-INFO": ""})
 	d := l.path.distributionOf("c")
-	equal(t, "the distribution", []any{d.name, d.version, d.requires, d.modules, d.hashes, d.groups, d.plugins}, "[a-b 1 [] map[a:true c:true] map[a/b.py:x] [group] [d]]")
-	equal(t, "takeMetadata() in another folder", filesOf(l.path.takeMetadata("other", "a")), "[]")
-	equal(t, "takeMetadata()", filesOf(l.path.takeMetadata(l.path.dir, "a")), "[a-1.dist-info/METADATA a-1.dist-info/entry_points.txt]")
-	equal(t, "takeMetadata() again", filesOf(l.path.takeMetadata(l.path.dir, "c")), "[]")
+	checktest.Prints(t, "the distribution", []any{d.name, d.version, d.requires, d.modules, d.hashes, d.groups, d.plugins}, "[a-b 1 [] map[a:true c:true] map[a/b.py:x] [group] [d]]")
+	checktest.Prints(t, "takeMetadata() in another folder", filesOf(l.path.takeMetadata("other", "a")), "[]")
+	checktest.Prints(t, "takeMetadata()", filesOf(l.path.takeMetadata(l.path.dir, "a")), "[a-1.dist-info/METADATA a-1.dist-info/entry_points.txt]")
+	checktest.Prints(t, "takeMetadata() again", filesOf(l.path.takeMetadata(l.path.dir, "c")), "[]")
 	var inSource []bool
 	for _, d := range l.path.installed {
 		inSource = append(inSource, d.inSource)
 	}
-	equal(t, "inSource of a, own, pip and plain", inSource, "[false true false false]")
+	checktest.Prints(t, "inSource of a, own, pip and plain", inSource, "[false true false false]")
 }
 
 func TestNativeBuildOfTheInstalledVersion(t *testing.T) {
@@ -313,8 +314,8 @@ func TestNativeBuildOfTheInstalledVersion(t *testing.T) {
 		t.Fatalf("replace() = %v, %v; want a replacement", ours, err)
 	}
 	info := "orjson-" + version + ".dist-info/"
-	equal(t, "the metadata", filesOf(ours.metadata), []string{info + "METADATA", info + "top_level.txt"})
-	equal(t, "the warnings", log, "")
+	checktest.Prints(t, "the metadata", filesOf(ours.metadata), []string{info + "METADATA", info + "top_level.txt"})
+	checktest.Prints(t, "the warnings", log, "")
 	ours, err = l.native.replace(l.path.packages[0], "orjson", []guest.PythonModule{{Binary: true, Code: []byte("wasm")}})
-	equal(t, "replace() of a build for WebAssembly", fmt.Sprint(ours == nil, err), "true <nil>")
+	checktest.Prints(t, "replace() of a build for WebAssembly", fmt.Sprint(ours == nil, err), "true <nil>")
 }

@@ -18,13 +18,12 @@ import (
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/build/report"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
-
-var equal = buildtest.Equal
 
 // linked collects and links a project without starting it.
 func linked(t *testing.T, r build.Request) (*builder, build.Module) {
@@ -87,7 +86,7 @@ func TestDiagnose(t *testing.T) {
 		cfg.Values = map[string]string{"CODE": code}
 		cfg.Secrets = map[string]string{"KEY": "hunter2", "EMPTY": ""}
 		got, err := b.Diagnose(t.Context(), cfg)
-		equal(t, "Diagnose() of "+code, fmt.Sprint(got, err), fmt.Sprint(want, nil))
+		checktest.Prints(t, "Diagnose() of "+code, fmt.Sprint(got, err), fmt.Sprint(want, nil))
 	}
 }
 
@@ -125,7 +124,7 @@ func TestKindOfModule(t *testing.T) {
 	} {
 		dir := buildtest.Plant(t, append(tc.packages, tree{"h.py": tc.script})...)
 		_, m := linked(t, build.Request{File: filepath.Join(dir, "h.py"), Handler: tc.handler})
-		equal(t, "the module of "+tc.script, fmt.Sprint(m.ForLambda, m.NeedsDryRun), tc.want)
+		checktest.Prints(t, "the module of "+tc.script, fmt.Sprint(m.ForLambda, m.NeedsDryRun), tc.want)
 	}
 }
 
@@ -141,10 +140,10 @@ func TestWhatTheLoaderTakes(t *testing.T) {
 	b, _ := linked(t, build.Request{File: "queue.py", Log: slog.New(log)})
 	for name, want := range map[string]bool{"queue_": true, "_sqlite3": true, "tool.old": true, "plugin": true, "called": true,
 		"unused": false, "unnamed": false, "_prepare_sqlalchemy": false, "_patch_celery": false, "celery": true} {
-		equal(t, "contains("+name+")", b.code.contains(name), want)
+		checktest.Prints(t, "contains("+name+")", b.code.contains(name), want)
 	}
 	for _, want := range []string{"data/a.txt", "tool-1.dist-info/METADATA", "/tool/latin.py"} {
-		equal(t, "whether the module has "+want, slices.Contains(filesOf(b.code.modules), want), true)
+		checktest.Prints(t, "whether the module has "+want, slices.Contains(filesOf(b.code.modules), want), true)
 	}
 	if want := "sqlalchemy 0.1 was not tried"; !strings.Contains(log.String(), want) {
 		t.Errorf("the warnings are %q, want %q", log, want)
@@ -236,15 +235,15 @@ func TestWhichCelery(t *testing.T) {
 		{[]tree{installed("celery", "5.3.0"), kombu, {"celery.py": ""}}, false},
 	} {
 		l, _ := loaderIn(t, tc.files...)
-		equal(t, fmt.Sprint("hasCelery() in case ", i), l.path.hasCelery(), tc.want)
+		checktest.Prints(t, fmt.Sprint("hasCelery() in case ", i), l.path.hasCelery(), tc.want)
 	}
 
 	l, _ := loaderIn(t, installed("celery", "5.3.0", "Requires-Dist: vine", "Requires-Dist: boto3; extra == 'sqs'"), installed("vine", "1"), installed("boto3", "1"))
-	equal(t, "isCeleryExtra() with the stand-in", l.graph.isCeleryExtra("celery.app", "boto3"), false)
+	checktest.Prints(t, "isCeleryExtra() with the stand-in", l.graph.isCeleryExtra("celery.app", "boto3"), false)
 	l.graph.installed["celery"] = true
 	for pair, want := range map[[2]string]bool{{"celery.app", "boto3"}: true, {"celery.app", "vine.a"}: false, {"celery.bin.a", "vine"}: true,
 		{"kombu.a", "redis"}: false, {"kombu.a", "vine"}: true, {"shop", "boto3"}: false} {
-		equal(t, fmt.Sprint("isCeleryExtra", pair), l.graph.isCeleryExtra(pair[0], pair[1]), want)
+		checktest.Prints(t, fmt.Sprint("isCeleryExtra", pair), l.graph.isCeleryExtra(pair[0], pair[1]), want)
 	}
 
 	for hasInstalled, want := range map[bool]string{true: "_celery.installed.a _prepare_celery _main ", false: "celery.app _main "} {
@@ -252,7 +251,7 @@ func TestWhichCelery(t *testing.T) {
 		for _, m := range withOneCelery([]guest.PythonModule{{Name: "celery.app"}, {Name: "_celery.installed.a"}, {Name: "_prepare_celery"}, {Name: "_main"}}, hasInstalled) {
 			got += m.Name + " "
 		}
-		equal(t, fmt.Sprintf("withOneCelery(%t)", hasInstalled), got, want)
+		checktest.Prints(t, fmt.Sprintf("withOneCelery(%t)", hasInstalled), got, want)
 	}
 }
 
@@ -261,18 +260,18 @@ func TestModulesNamedInStrings(t *testing.T) {
 	l.authored = authorSources{[]byte(`A = "one.f", "shop", 'conf.live:x', "conf.gone", "docs", "json", "sqlite3"
 sys.path.append(join("./apps", "venv", "gone"))
 # sys.path.append("docs")`)}
-	equal(t, "namedInStrings() without Django", l.namedInStrings(), "[]")
+	checktest.Prints(t, "namedInStrings() without Django", l.namedInStrings(), "[]")
 	l.graph.byName = true
-	equal(t, "namedInStrings()", l.namedInStrings(), "[one shop conf sqlite3 apps]")
-	equal(t, "namedInStrings() again", l.namedInStrings(), "[]")
-	equal(t, "namedInConfig()", l.graph.namedInConfig(map[string]string{"A_MODULE": "conf.live", "B": "one"}), "[conf]")
-	equal(t, "calledImports()", l.graph.calledImports([]byte(`import_module("one"), f("shop")`)), "[one]")
+	checktest.Prints(t, "namedInStrings()", l.namedInStrings(), "[one shop conf sqlite3 apps]")
+	checktest.Prints(t, "namedInStrings() again", l.namedInStrings(), "[]")
+	checktest.Prints(t, "namedInConfig()", l.graph.namedInConfig(map[string]string{"A_MODULE": "conf.live", "B": "one"}), "[conf]")
+	checktest.Prints(t, "calledImports()", l.graph.calledImports([]byte(`import_module("one"), f("shop")`)), "[one]")
 }
 
 func TestMentions(t *testing.T) {
 	for source, want := range map[string]bool{`open("data")`: true, `"a/data/b"`: true, `['data']`: true, `data`: false, `"database"`: false,
 		`"my data"`: false, `d["data"]`: false, `d.get("data")`: false, `{"data": 1}`: false} {
-		equal(t, "mentions(data) in "+source, authorSources{[]byte(source)}.mentions("data"), want)
+		checktest.Prints(t, "mentions(data) in "+source, authorSources{[]byte(source)}.mentions("data"), want)
 	}
 }
 
@@ -282,19 +281,19 @@ func TestFoldersOfTheProject(t *testing.T) {
 	project := &projectFiles{path: l.path, notices: l.notices}
 	l.authored = authorSources{[]byte(`"templates/a.html"`)}
 	project.takeUsualFolders(l)
-	equal(t, "the files that the code names", filesOf(project.files), "[templates/a.html]")
+	checktest.Prints(t, "the files that the code names", filesOf(project.files), "[templates/a.html]")
 	l.modules = []guest.PythonModule{{Name: "jinja2", File: "locale/de.mo"}}
 	project.takeUsualFolders(l)
 	project.takeFolder("")
-	equal(t, "the files with Jinja", filesOf(project.files), "[templates/a.html locale/de.mo]")
-	equal(t, "include()", project.include(l.path.dir), nil)
-	equal(t, "includedModules()", project.includedModules(), "[code.a.b templates.a]")
-	equal(t, "addTo()", filesOf(project.addTo(l.modules)), "[locale/de.mo templates/a.html code/c.txt templates/a.po translations]")
+	checktest.Prints(t, "the files with Jinja", filesOf(project.files), "[templates/a.html locale/de.mo]")
+	checktest.Prints(t, "include()", project.include(l.path.dir), nil)
+	checktest.Prints(t, "includedModules()", project.includedModules(), "[code.a.b templates.a]")
+	checktest.Prints(t, "addTo()", filesOf(project.addTo(l.modules)), "[locale/de.mo templates/a.html code/c.txt templates/a.po translations]")
 	const missing = " stays out of the module: it is a test, or the script cannot import it from its own folder\n"
-	equal(t, "the warnings", log, "Django's settings name the whole project as a folder; add the files that it needs with --include\n"+
+	checktest.Prints(t, "the warnings", log, "Django's settings name the whole project as a folder; add the files that it needs with --include\n"+
 		"code/a/b.py"+missing+"templates/a.py"+missing)
 	for limit, want := range map[int64]string{2: "<nil>", 1: "it has more than 0 MiB"} {
-		equal(t, fmt.Sprint("add() with the limit ", limit), (&collector{max: limit}).add(filepath.Join(l.path.dir, "code"), "", nil), want)
+		checktest.Prints(t, fmt.Sprint("add() with the limit ", limit), (&collector{max: limit}).add(filepath.Join(l.path.dir, "code"), "", nil), want)
 	}
 }
 
@@ -303,17 +302,17 @@ func TestSecretFiles(t *testing.T) {
 	project := &projectFiles{path: l.path, notices: l.notices}
 	for file, want := range map[string]bool{"a/.env": true, "prod.env": true, ".env.example": false, "id_rsa": true, "credentials.json": true,
 		"a.p12": true, "a.txt": false, "/package/a.key": false, "config.toml": true, "a/config.toml": false} {
-		equal(t, "secret("+file+")", project.secret(guest.PythonModule{File: file, Source: []byte("[brokers]")}), want)
+		checktest.Prints(t, "secret("+file+")", project.secret(guest.PythonModule{File: file, Source: []byte("[brokers]")}), want)
 	}
-	equal(t, "secret() of code", project.secret(guest.PythonModule{Name: "secrets", File: "secrets"}), false)
+	checktest.Prints(t, "secret() of code", project.secret(guest.PythonModule{Name: "secrets", File: "secrets"}), false)
 }
 
 func TestDataFiles(t *testing.T) {
 	for file, want := range map[string]bool{"django/a.po": true, "django/static/a.css": false, "django/a.mo": false, "shop/a.po": false,
 		"botocore/data/s3/examples-1.json": true, "botocore/data/s3/service-2.json": false, "other/examples-1.json": false} {
-		equal(t, "isUnused("+file+")", isUnused(guest.PythonModule{File: file}), want)
+		checktest.Prints(t, "isUnused("+file+")", isUnused(guest.PythonModule{File: file}), want)
 	}
-	equal(t, "isUnused() of code", isUnused(guest.PythonModule{Name: "a", File: "django/static/a.py"}), false)
+	checktest.Prints(t, "isUnused() of code", isUnused(guest.PythonModule{Name: "a", File: "django/static/a.py"}), false)
 
 	const service = "{ \"z\": \"a \\\" b\",\n\t\"documentation\": \"long\", \"a\": 1 }"
 	c := &compiler{cache: cache(t.TempDir())}
@@ -327,12 +326,12 @@ func TestDataFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		text, err := io.ReadAll(r)
-		equal(t, "the shrunk file", fmt.Sprint(m.File, string(text), err), `s3/service-2.json.gz{"z":"a \" b","documentation":"","a":1}<nil>`)
+		checktest.Prints(t, "the shrunk file", fmt.Sprint(m.File, string(text), err), `s3/service-2.json.gz{"z":"a \" b","documentation":"","a":1}<nil>`)
 	}
 	for loader, want := range map[string]string{"'.json.gz'": "[l.so service-2.json.gz other.json]", "'.json'": "[l.so service-2.json other.json]"} {
 		modules := []guest.PythonModule{{Name: "botocore.loaders", File: "l.so", Binary: true, Source: []byte(loader)}, {File: "service-2.json"}, {File: "other.json"}}
 		_, err := c.compileAll(t.Context(), modules, true)
-		equal(t, "the files of a botocore that reads "+loader, fmt.Sprint(filesOf(modules), err), want+" <nil>")
+		checktest.Prints(t, "the files of a botocore that reads "+loader, fmt.Sprint(filesOf(modules), err), want+" <nil>")
 	}
 }
 
@@ -349,10 +348,10 @@ func TestCompilerCache(t *testing.T) {
 				}
 				return []byte(strconv.Itoa(calls)), nil
 			})
-			equal(t, "whether cached() fails", err != nil, i == 0)
+			checktest.Prints(t, "whether cached() fails", err != nil, i == 0)
 			got = append(got, string(output))
 		}
-		equal(t, "the outputs with the dir "+dir, strings.Join(got, " "), want)
+		checktest.Prints(t, "the outputs with the dir "+dir, strings.Join(got, " "), want)
 	}
 }
 
@@ -362,8 +361,8 @@ func TestProtocolOfTheLocalPython(t *testing.T) {
 		stopped := false
 		p := &localPython{in: &sent, out: strings.NewReader(answer), stop: func() { stopped = true }}
 		output := p.compile([]byte("abc"))
-		equal(t, fmt.Sprintf("compile() and the stop after the answer %q", answer), fmt.Sprint(string(output), " ", stopped), want)
-		equal(t, "the request", sent.String(), "\x00\x00\x00\x03abc")
+		checktest.Prints(t, fmt.Sprintf("compile() and the stop after the answer %q", answer), fmt.Sprint(string(output), " ", stopped), want)
+		checktest.Prints(t, "the request", sent.String(), "\x00\x00\x00\x03abc")
 	}
 }
 
@@ -372,6 +371,6 @@ func TestPackageFolders(t *testing.T) {
 	t.Setenv("PYTHONPATH", "path")
 	t.Setenv("VIRTUAL_ENV", "active")
 	const beside = "app/.venv/Lib/site-packages app/venv/lib/python3.9/site-packages]"
-	equal(t, "packageFolders()", packageFolders("app", false), "[path app/packages active/lib/python3.13/site-packages "+beside)
-	equal(t, "packageFolders() when confined", packageFolders("app", true), "[app/packages "+beside)
+	checktest.Prints(t, "packageFolders()", packageFolders("app", false), "[path app/packages active/lib/python3.13/site-packages "+beside)
+	checktest.Prints(t, "packageFolders() when confined", packageFolders("app", true), "[app/packages "+beside)
 }

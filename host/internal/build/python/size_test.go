@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 )
@@ -25,12 +26,12 @@ def handle(m):
 	whole := w.Link(build.Request{File: "h.py"})
 	const want = "what makes the module large:\n  icons: 17.0 MiB, 17.0 MiB for browsers\n" +
 		"  if no job reads the files for browsers, --exclude static saves 17.0 MiB\n\n"
-	equal(t, "the report", whole.Report.Text("h"), want)
+	checktest.Prints(t, "the report", whole.Report.Text("h"), want)
 
 	small := w.Link(build.Request{File: "h.py", Exclude: []string{"icons/static/", "test_*.py", "styles"}})
-	equal(t, "the report with --exclude", fmt.Sprint(small.Err, small.Report.Parts), "<nil> []")
-	equal(t, "the MiB saved", (len(whole.Wasm)-len(small.Wasm)+1<<19)>>20, 17)
-	equal(t, "the warnings", strings.TrimSpace(small.Warnings), "--exclude styles matches no file of the module")
+	checktest.Prints(t, "the report with --exclude", fmt.Sprint(small.Err, small.Report.Parts), "<nil> []")
+	checktest.Prints(t, "the MiB saved", (len(whole.Wasm)-len(small.Wasm)+1<<19)>>20, 17)
+	checktest.Prints(t, "the warnings", strings.TrimSpace(small.Warnings), "--exclude styles matches no file of the module")
 	const wentOn = "permanent the handler went on after a refusal, so its work is not complete: "
 	w.ExpectAll(w.MustLoad(small.Wasm), map[string]string{
 		"open('/icons/names.txt').read(), os.listdir('/icons/static')": "success ('star', ['a.woff'])",

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestOnDeadGetsTheDeadLetter(t *testing.T) {
@@ -20,15 +20,15 @@ queues.other = { broker = "b", handler = "job" }`
 		a, m := s.Start("a"), featuretest.Message("m", "acme", "12;why")
 		m.Job = "routed"
 		a.Put(m)
-		letters := stagetest.Must(a.Dead(t.Context(), "q"))(t)
+		letters := checktest.Must(a.Dead(t.Context(), "q"))(t)
 		for range 2 {
 			s.Pass(5 * time.Second)
-			letter := stagetest.Must(letters.GetDead(t.Context(), "m"))(t)[0]
-			id := stagetest.Must(a.Runs(t.Context(), ledger.Filter{Queue: "other", Limit: 1}))(t)[0].ID
-			payload := stagetest.Must(a.Runs(t.Context(), ledger.Filter{ID: id}))(t)[0].Message.Payload
-			stagetest.OK(t, "replaying", letters.ReplayDead(t.Context(), letter.Entry))
+			letter := checktest.Must(letters.GetDead(t.Context(), "m"))(t)[0]
+			id := checktest.Must(a.Runs(t.Context(), ledger.Filter{Queue: "other", Limit: 1}))(t)[0].ID
+			payload := checktest.Must(a.Runs(t.Context(), ledger.Filter{ID: id}))(t)[0].Message.Payload
+			checktest.OK(t, "replaying", letters.ReplayDead(t.Context(), letter.Entry))
 			letter.Entry = "" // the broker does not tell the host
-			stagetest.Equal(t, "the payload", string(payload), string(stagetest.Must(json.Marshal(letter))(t)))
+			checktest.Equal(t, "the payload", string(payload), string(checktest.Must(json.Marshal(letter))(t)))
 		}
 	})
 }

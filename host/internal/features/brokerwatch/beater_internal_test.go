@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
@@ -30,13 +30,13 @@ brokers = { store = { driver = "values" }, own = { driver = "values" }, foreign 
 queues = { a = { broker = "own" }, b = { broker = "foreign", create = false }, c = { broker = "plain" }, d = { broker = "store" } }
 store = { broker = "store" }`
 	kinds := []*drivers.Kind{{Name: "values", Values: true}, {Name: "plain"}}
-	c := stagetest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, kinds))(t)
+	c := checktest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, kinds))(t)
 	w := newWatch(&feature.Site{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler),
 		Lists: &sharedlist.Set{RestoreCounter: func(broker string) *restores.Counter {
 			return map[bool]*restores.Counter{true: restores.New(nil, nil)}[broker != "plain"]
 		}}})
-	stagetest.Equal(t, "the brokers", slices.Sorted(maps.Keys(w.counters)), []string{"own", "store"})
-	stagetest.Equal(t, "whether they are optional", []bool{w.counters["own"].optional, w.counters["store"].optional}, []bool{true, false})
+	checktest.Equal(t, "the brokers", slices.Sorted(maps.Keys(w.counters)), []string{"own", "store"})
+	checktest.Equal(t, "whether they are optional", []bool{w.counters["own"].optional, w.counters["store"].optional}, []bool{true, false})
 }
 
 func TestABrokerThatRefusesIsRarelyAsked(t *testing.T) {
@@ -58,12 +58,12 @@ func TestABrokerThatRefusesIsRarelyAsked(t *testing.T) {
 			return requests
 		}
 		refusal = errors.New("no permission")
-		stagetest.Equal(t, "the requests in the first hour", pass(time.Hour), 5)
-		stagetest.Equal(t, "the warnings", strings.Count(log.String(), "WARN"), 1)
+		checktest.Equal(t, "the requests in the first hour", pass(time.Hour), 5)
+		checktest.Equal(t, "the warnings", strings.Count(log.String(), "WARN"), 1)
 		refusal = nil
 		pass(longestRest)
-		stagetest.Equal(t, "the requests in a minute with the permission", pass(time.Minute), 12)
+		checktest.Equal(t, "the requests in a minute with the permission", pass(time.Minute), 12)
 		refusal, away = errors.New("no connection"), errors.New("no connection")
-		stagetest.Equal(t, "the requests in a minute while the broker is away", pass(time.Minute), 12)
+		checktest.Equal(t, "the requests in a minute while the broker is away", pass(time.Minute), 12)
 	})
 }

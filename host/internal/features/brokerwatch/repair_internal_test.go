@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
@@ -33,22 +33,22 @@ func TestEachStoreIsRepairedOnceAfterEachRestore(t *testing.T) {
 			b.change(func() { got, calls = slices.Compact(calls), nil })
 			return got
 		}
-		stagetest.Equal(t, "the repairs without a restore", after(5*time.Second), nil)
+		checktest.Equal(t, "the repairs without a restore", after(5*time.Second), nil)
 		early := b.Snapshot()
 		pass(10 * time.Second)
 		b.change(func() { failure = errDown })
 		b.Restore(early)
-		stagetest.Equal(t, "the repairs", after(30*time.Second), []string{"first 5", "second 5", "first 5"})
-		stagetest.Equal(t, "the problem", texts(part.Problems(nil))[1:],
+		checktest.Equal(t, "the repairs", after(30*time.Second), []string{"first 5", "second 5", "first 5"})
+		checktest.Equal(t, "the problem", texts(part.Problems(nil))[1:],
 			[]string{"restored: after the restore of broker b, this host cannot repair the first: the broker is down"})
-		stagetest.Equal(t, "the warnings", strings.Count(log.String(), "could not repair"), 1)
+		checktest.Equal(t, "the warnings", strings.Count(log.String(), "could not repair"), 1)
 
 		late := b.Snapshot()
 		pass(10 * time.Second)
 		b.Restore(late)
-		stagetest.Equal(t, "the repairs of both losses", after(30*time.Second), []string{"first 5", "second 5", "first 5"})
+		checktest.Equal(t, "the repairs of both losses", after(30*time.Second), []string{"first 5", "second 5", "first 5"})
 		b.change(func() { failure = nil })
-		stagetest.Equal(t, "the last repairs", [][]string{after(askEvery), after(time.Minute)}, [][]string{{"first 5"}, nil})
-		stagetest.Equal(t, "the problems afterwards", len(part.Problems(nil)), 1)
+		checktest.Equal(t, "the last repairs", [][]string{after(askEvery), after(time.Minute)}, [][]string{{"first 5"}, nil})
+		checktest.Equal(t, "the problems afterwards", len(part.Problems(nil)), 1)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -68,10 +69,10 @@ func (q queue) Counts(context.Context) (n drivers.Counts, err error) {
 }
 
 // newSite returns a host with the queue "q" at the broker "b". text has more of the configuration.
-func newSite(t *testing.T, b *broker, text string) (*feature.Site, *stagetest.Log) {
+func newSite(t *testing.T, b *broker, text string) (*feature.Site, *checktest.Log) {
 	text = "brokers.b.driver = 'values'\nqueues.q.broker = 'b'\n" + text
-	c := stagetest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, []*drivers.Kind{{Name: "values", Values: true}}))(t)
-	log := &stagetest.Log{}
+	c := checktest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, []*drivers.Kind{{Name: "values", Values: true}}))(t)
+	log := &checktest.Log{}
 	return &feature.Site{Config: func() *config.Config { return c }, Log: log.Logger(), Stores: &fill.Board{},
 		Lists: &sharedlist.Set{RestoreCounter: func(string) *restores.Counter { return restores.New(&b.Bucket, log.Logger()) }},
 		Queue: func(context.Context, string) (drivers.Queue, error) { return queue{b: b}, nil },
@@ -79,7 +80,7 @@ func newSite(t *testing.T, b *broker, text string) (*feature.Site, *stagetest.Lo
 }
 
 func start(t *testing.T, s *feature.Site) feature.Part {
-	part := stagetest.Must(open(t.Context(), s))(t)
+	part := checktest.Must(open(t.Context(), s))(t)
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := part.Run(t.Context()); err != nil {
@@ -110,7 +111,7 @@ func TestRestoreIsReportedOnce(t *testing.T) {
 		part := start(t, site)
 		pass(5 * time.Second)
 		backup := b.Snapshot()
-		stagetest.Equal(t, "the stored restore counter", string(backup["pulse"]),
+		checktest.Equal(t, "the stored restore counter", string(backup["pulse"]),
 			`{"born":"2000-01-01T00:00:00Z","beats":2,"at":"2000-01-01T00:00:05Z","before":"2000-01-01T00:00:00Z"}`)
 		pass(5 * time.Second)
 		log.Expect(t, "")
@@ -125,8 +126,8 @@ func TestRestoreIsReportedOnce(t *testing.T) {
 		} {
 			b.Restore(tc.values)
 			pass(time.Minute)
-			stagetest.Equal(t, "the problems", texts(part.Problems(nil)), []string{"restored: broker b " + tc.want + ", and has not succeeded"})
-			stagetest.Equal(t, "the lines in the log", strings.Count(log.String(), `ERROR msg="the broker has lost data"`), 1)
+			checktest.Equal(t, "the problems", texts(part.Problems(nil)), []string{"restored: broker b " + tc.want + ", and has not succeeded"})
+			checktest.Equal(t, "the lines in the log", strings.Count(log.String(), `ERROR msg="the broker has lost data"`), 1)
 			log.Expect(t, tc.want)
 		}
 	})
@@ -140,10 +141,10 @@ func TestOnlyAnOptionalCounterRests(t *testing.T) {
 	}{{false, false, nil, 12}, {true, false, errDown, 12}, {true, false, nil, 1}, {true, true, nil, 4}} {
 		synctest.Test(t, func(t *testing.T) {
 			var b shippingtest.Bucket
-			log, requests := &stagetest.Log{}, 0
+			log, requests := &checktest.Log{}, 0
 			p := &beater{Counter: restores.New(&b, nil), optional: tc.optional, log: log.Logger()}
 			if tc.worked {
-				stagetest.OK(t, "Beat()", p.Beat(t.Context()))
+				checktest.OK(t, "Beat()", p.Beat(t.Context()))
 			}
 			b.Hook(func(string, string) error { requests++; return errDown })
 			failures := 0
@@ -153,7 +154,7 @@ func TestOnlyAnOptionalCounterRests(t *testing.T) {
 				}
 				time.Sleep(lookEvery)
 			}
-			stagetest.Equal(t, fmt.Sprintf("the requests and errors in a minute with %+v", tc), []int{requests, failures},
+			checktest.Equal(t, fmt.Sprintf("the requests and errors in a minute with %+v", tc), []int{requests, failures},
 				[]int{tc.want, tc.want})
 			log.Expect(t, map[bool]string{true: "a restore of it would go unnoticed"}[tc.want == 1])
 		})
@@ -173,7 +174,7 @@ func TestEvictionIsAProblemWhileItIsSet(t *testing.T) {
 		}{{"it evicts", nil, both}, {"", errDown, both}, {"", nil, nil}} {
 			b.change(func() { b.eviction, b.err = tc.eviction, tc.err })
 			pass(15 * time.Second)
-			stagetest.Equal(t, fmt.Sprintf("the problems with %+v", tc), slices.Sorted(slices.Values(texts(part.Problems(nil)))), tc.want)
+			checktest.Equal(t, fmt.Sprintf("the problems with %+v", tc), slices.Sorted(slices.Values(texts(part.Problems(nil)))), tc.want)
 			log.Expect(t, map[error]string{errDown: "could not look at the settings of broker b"}[tc.err])
 		}
 	})
@@ -186,7 +187,7 @@ func TestRefusedCounterIsToldFromABrokerThatIsAway(t *testing.T) {
 			b.Hook(func(string, string) error { return errDown })
 			site, log := newSite(t, b, "brokers.store.driver = 'values'\nstore.broker = 'store'")
 			start(t, site)
-			stagetest.Equal(t, "the host warns of a refusal", strings.Contains(log.String(), "would go unnoticed"), want)
+			checktest.Equal(t, "the host warns of a refusal", strings.Contains(log.String(), "would go unnoticed"), want)
 		})
 	}
 }
@@ -230,7 +231,7 @@ func TestDroppedLettersAreCounted(t *testing.T) {
 			for _, p := range site.Stores.Problems() {
 				dropped += p.Count
 			}
-			stagetest.Equal(t, fmt.Sprintf("the counts and the drops after %+v", tc), []int{counts, dropped}, []int{tc.counts, tc.dropped})
+			checktest.Equal(t, fmt.Sprintf("the counts and the drops after %+v", tc), []int{counts, dropped}, []int{tc.counts, tc.dropped})
 		}
 	})
 }
@@ -240,24 +241,24 @@ func TestSizeOfTheDeadLetters(t *testing.T) {
 		b := &broker{dead: 5, bound: 10}
 		site, _ := newSite(t, b, "queues.q.dead.max = 8")
 		l := newLetters(site, "q")
-		size := func() drivers.BucketSize { b.dead++; return stagetest.Must(l.measure(t.Context()))(t) }
-		stagetest.Equal(t, "the first size", size(), drivers.BucketSize{Keys: 6, MaxKeys: 8})
+		size := func() drivers.BucketSize { b.dead++; return checktest.Must(l.measure(t.Context()))(t) }
+		checktest.Equal(t, "the first size", size(), drivers.BucketSize{Keys: 6, MaxKeys: 8})
 		time.Sleep(15*time.Second - 1)
-		stagetest.Equal(t, "the letters while the count is fresh", size().Keys, 6)
+		checktest.Equal(t, "the letters while the count is fresh", size().Keys, 6)
 		time.Sleep(time.Nanosecond)
-		stagetest.Equal(t, "the letters after that", size().Keys, 8)
+		checktest.Equal(t, "the letters after that", size().Keys, 8)
 		l.died.Add(1)
-		stagetest.Equal(t, "the letters after a death", size().Keys, 9)
+		checktest.Equal(t, "the letters after a death", size().Keys, 9)
 
 		b.bound = 0
 		for range 2 {
 			l.died.Add(100)
-			stagetest.OK(t, "look()", l.look(t.Context()))
+			checktest.OK(t, "look()", l.look(t.Context()))
 		}
-		stagetest.Equal(t, "the counts and the problems without a bound", []int{b.counts, len(site.Stores.Problems())}, []int{4, 0})
+		checktest.Equal(t, "the counts and the problems without a bound", []int{b.counts, len(site.Stores.Problems())}, []int{4, 0})
 	})
 }
 
 func TestCommandWatchesNothing(t *testing.T) {
-	stagetest.Equal(t, "the part", stagetest.Must(open(t.Context(), &feature.Site{}))(t), feature.Part{})
+	checktest.Equal(t, "the part", checktest.Must(open(t.Context(), &feature.Site{}))(t), feature.Part{})
 }

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
@@ -26,18 +26,18 @@ func TestDeadLettersHoldACohort(t *testing.T) {
 		reaches := func(want string) {
 			t.Helper()
 			s.Pass(2 * time.Second)
-			stagetest.Equal(t, "the cohort", summary(a.Call("GET /v1/cohorts/"+id, nil)), want)
+			checktest.Equal(t, "the cohort", summary(a.Call("GET /v1/cohorts/"+id, nil)), want)
 		}
 		reaches("sealed {3 1 1 1 0}")
 		a.Stop()
 		command := s.Command("a") // with no host that could count these ends
-		stagetest.Must(command.Cancel(t.Context(), "q", id+".2"))(t)
-		stagetest.Equal(t, "the cancelled members", stagetest.Must(command.Cohort(t.Context(), id))(t).Cancelled, 1)
+		checktest.Must(command.Cancel(t.Context(), "q", id+".2"))(t)
+		checktest.Equal(t, "the cancelled members", checktest.Must(command.Cohort(t.Context(), id))(t).Cancelled, 1)
 		a = s.Start("a")
 		reaches("sealed {3 0 1 1 1}")
-		letters := stagetest.Must(a.Dead(t.Context(), "q"))(t)
-		stagetest.OK(t, "dropping the letter",
-			letters.DropDead(t.Context(), stagetest.Must(letters.GetDead(t.Context(), id+".0"))(t)[0].Entry))
+		letters := checktest.Must(a.Dead(t.Context(), "q"))(t)
+		checktest.OK(t, "dropping the letter",
+			letters.DropDead(t.Context(), checktest.Must(letters.GetDead(t.Context(), id+".0"))(t)[0].Entry))
 		reaches("done {3 0 1 1 1}")
 	})
 }
@@ -52,15 +52,15 @@ func TestCancelledCohortWaitsOnlyForRunningMembers(t *testing.T) {
 			r.Messages[1].NotBefore.Time = time.Now().Add(time.Hour)
 			add(a.Client, id, r)
 			s.Pass(time.Second)
-			stagetest.Equal(t, "the state",
+			checktest.Equal(t, "the state",
 				featuretest.Read[cohort.Status](a.Call("POST /v1/cohorts/"+id+"/cancel", nil)).State, "cancelling")
 			paths = append(paths, "GET /v1/cohorts/"+id)
 		}
 		s.Pass(2 * time.Minute)
-		stagetest.Equal(t, "the cohort whose member runs", summary(a.Call(paths[0], nil)), "cancelling {2 2 0 0 0}")
-		stagetest.Equal(t, "the other one", summary(a.Call(paths[1], nil)), "cancelled {2 0 1 0 1}")
+		checktest.Equal(t, "the cohort whose member runs", summary(a.Call(paths[0], nil)), "cancelling {2 2 0 0 0}")
+		checktest.Equal(t, "the other one", summary(a.Call(paths[1], nil)), "cancelled {2 0 1 0 1}")
 		s.Pass(3 * time.Minute)
-		stagetest.Equal(t, "the cohort after that run", summary(a.Call(paths[0], nil)), "cancelled {2 0 1 0 1}")
+		checktest.Equal(t, "the cohort after that run", summary(a.Call(paths[0], nil)), "cancelled {2 0 1 0 1}")
 	})
 }
 
@@ -81,11 +81,11 @@ func TestOlderHosts(t *testing.T) {
 		add(a.Client, id, r)
 		a.Call("POST /v1/cohorts/"+id+"/cancel", nil).OK()
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the cohort beside that host", summary(a.Call("GET /v1/cohorts/"+id, nil)), "cancelling {1 1 0 0 0}")
+		checktest.Equal(t, "the cohort beside that host", summary(a.Call("GET /v1/cohorts/"+id, nil)), "cancelling {1 1 0 0 0}")
 		leave()
 		s.Start("b")
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the cohort beside a new host", summary(a.Call("GET /v1/cohorts/"+id, nil)), "cancelled {1 0 0 0 1}")
+		checktest.Equal(t, "the cohort beside a new host", summary(a.Call("GET /v1/cohorts/"+id, nil)), "cancelled {1 0 0 0 1}")
 	})
 }
 
@@ -100,10 +100,10 @@ queues = { far.broker = "second", bare.broker = "bare" }`
 			ids = append(ids, open(a.Client, cohorts.OpenRequest{Queue: queue, Name: fmt.Sprint(queue, i)}).ID)
 			s.Pass(time.Second)
 		}
-		stagetest.Equal(t, "the list", listed(a.Client), []string{"q2", "far1", "q0"})
+		checktest.Equal(t, "the list", listed(a.Client), []string{"q2", "far1", "q0"})
 		for range 10 { // the stores are asked in any order
 			for _, id := range ids {
-				stagetest.Equal(t, "the id", stagetest.Must(a.Cohort(t.Context(), id))(t).ID, id)
+				checktest.Equal(t, "the id", checktest.Must(a.Cohort(t.Context(), id))(t).ID, id)
 			}
 		}
 		far := members("0")
@@ -112,8 +112,8 @@ queues = { far.broker = "second", bare.broker = "bare" }`
 			"the cohort is at broker b, but queue far is not")
 		a.Call("POST /v1/cohorts", `{"queue":"bare"}`).Refused(http.StatusUnprocessableEntity,
 			"the broker of queue bare cannot store cohorts")
-		_, counts := stagetest.Must(a.Dead(t.Context(), "bare"))(t).(cohort.Letters)
-		stagetest.Equal(t, "the dead letters of a queue without a store are counted", counts, false)
+		_, counts := checktest.Must(a.Dead(t.Context(), "bare"))(t).(cohort.Letters)
+		checktest.Equal(t, "the dead letters of a queue without a store are counted", counts, false)
 
 		s.FailBucket(cohort.BucketName, errDown)
 		s.Pass(5 * time.Second)
@@ -130,17 +130,17 @@ func TestIDOfTheClosingMessageLeadsToItsResult(t *testing.T) {
 	featuretest.Run(t, "results.keep = '1m'\nledger.driver = 'none'", func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
 		then := drivers.Message{Job: "job", Payload: []byte("0")}
-		c := stagetest.Must(a.OpenCohort(t.Context(), cohorts.NewCohort{Queue: "q", Then: then}))(t)
+		c := checktest.Must(a.OpenCohort(t.Context(), cohorts.NewCohort{Queue: "q", Then: then}))(t)
 		closing := cohort.Closing(c, then).ID
 		labelled := func(id string) bool {
-			return stagetest.Must(featuretest.Of[results.Results](a).StoreOf("q").Latest(t.Context(), "q", "", id))(t) != nil
+			return checktest.Must(featuretest.Of[results.Results](a).StoreOf("q").Latest(t.Context(), "q", "", id))(t) != nil
 		}
-		stagetest.Equal(t, "the label exists from the start", labelled(closing), true)
+		checktest.Equal(t, "the label exists from the start", labelled(closing), true)
 		s.Pass(2 * time.Minute)
-		stagetest.Equal(t, "the label exists after its time", labelled(closing), false)
-		stagetest.Must(a.AddMembers(t.Context(), c.ID, cohorts.NewMembers{Messages: []drivers.Message{then}, Seal: true}))(t)
+		checktest.Equal(t, "the label exists after its time", labelled(closing), false)
+		checktest.Must(a.AddMembers(t.Context(), c.ID, cohorts.NewMembers{Messages: []drivers.Message{then}, Seal: true}))(t)
 		s.Pass(5 * time.Second)
-		stagetest.Equal(t, "the outcome", a.Ended(closing).Outcome, "success")
-		stagetest.Equal(t, "the member has a label", labelled(c.ID+".0"), false)
+		checktest.Equal(t, "the outcome", a.Ended(closing).Outcome, "success")
+		checktest.Equal(t, "the member has a label", labelled(c.ID+".0"), false)
 	})
 }

@@ -8,13 +8,13 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
@@ -23,7 +23,7 @@ const eraseEve = "DELETE /v1/customers/eve"
 // openFor opens a cohort whose closing message names a customer, and adds a member for each "CUSTOMER PAYLOAD".
 func openFor(h *featuretest.Host, t *testing.T, customer string, all ...string) string {
 	t.Helper()
-	id := stagetest.Must(h.OpenCohort(t.Context(), cohorts.NewCohort{Queue: "q", Then: featuretest.Message("", customer, "0"),
+	id := checktest.Must(h.OpenCohort(t.Context(), cohorts.NewCohort{Queue: "q", Then: featuretest.Message("", customer, "0"),
 		CohortSettings: cohort.Settings{Hold: true, Name: "name-of-" + customer}}))(t).ID
 	m := cohorts.NewMembers{Seal: true}
 	for i, text := range all {
@@ -34,16 +34,16 @@ func openFor(h *featuretest.Host, t *testing.T, customer string, all ...string) 
 		}
 		m.Messages = append(m.Messages, one)
 	}
-	stagetest.Must(h.AddMembers(t.Context(), id, m))(t)
+	checktest.Must(h.AddMembers(t.Context(), id, m))(t)
 	return id
 }
 
 func stored(s *featuretest.Site) (all string) {
 	b := s.Bucket(cohort.BucketName)
 	keys, _, err := b.ListKeys(s.T.Context(), nil, "", drivers.MaxListed)
-	stagetest.OK(s.T, "listing the bucket", err)
+	checktest.OK(s.T, "listing the bucket", err)
 	for _, key := range keys {
-		all += string(stagetest.Must(b.Get(s.T.Context(), key))(s.T))
+		all += string(checktest.Must(b.Get(s.T.Context(), key))(s.T))
 	}
 	return all
 }
@@ -58,7 +58,7 @@ func TestErasedMembersAreCountedAgainAfterARestore(t *testing.T) {
 		s.Pass(10 * time.Second)
 		restore()
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the counts", stagetest.Must(h.Cohort(t.Context(), id))(t).Counts, cohort.Counts{Total: 2, Cancelled: 2})
+		checktest.Equal(t, "the counts", checktest.Must(h.Cohort(t.Context(), id))(t).Counts, cohort.Counts{Total: 2, Cancelled: 2})
 	})
 }
 
@@ -79,15 +79,15 @@ func TestErasureLeavesOtherCustomersTheirCohort(t *testing.T) {
 		id := openFor(a, t, "acme", "eve 0", "eve 12;died-of-eve", "eve later", "eve hang", "acme 0")
 		s.Pass(5 * time.Second)
 		before := stored(s)
-		stagetest.Equal(t, "the results that an erasure would delete",
+		checktest.Equal(t, "the results that an erasure would delete",
 			featuretest.Read[customers.Holdings](b.Call("GET /v1/customers/eve", nil)).Results, 2)
-		stagetest.Equal(t, "the store after a dry run", stored(s), before)
+		checktest.Equal(t, "the store after a dry run", stored(s), before)
 		b.Call(eraseEve, nil).OK()
 		s.Pass(5 * time.Second)
-		stagetest.Equal(t, "the members", memberList(a, id),
+		checktest.Equal(t, "the members", memberList(a, id),
 			[]string{"succeeded erased", "dead erased", "cancelled erased", "cancelled erased", "succeeded ID-of-acme4"})
-		stagetest.Equal(t, "the store names eve", strings.Contains(stored(s), "eve"), false)
-		stagetest.Equal(t, "the runs of the closing message", closings(a, id), 1)
+		checktest.Equal(t, "the store names eve", strings.Contains(stored(s), "eve"), false)
+		checktest.Equal(t, "the runs of the closing message", closings(a, id), 1)
 	})
 }
 
@@ -101,7 +101,7 @@ func TestCohortEndsWithoutAnErasedClosingMessage(t *testing.T) {
 			a.Call(eraseEve, nil).OK()
 			s.Pass(time.Minute)
 			got := a.Call("GET /v1/cohorts/"+id, nil)
-			stagetest.Equal(t, "the cohort with "+member, []any{summary(got), featuretest.Read[cohort.Status](got).Reason, closings(a, id),
+			checktest.Equal(t, "the cohort with "+member, []any{summary(got), featuretest.Read[cohort.Status](got).Reason, closings(a, id),
 				strings.Contains(stored(s), "eve")}, []any{want, "erased", 0, false})
 		})
 	}
@@ -114,18 +114,18 @@ func TestErasureKeepsToItsLimitAndItsTime(t *testing.T) {
 			early := openFor(a, t, "eve", "eve 0")
 			s.Pass(5 * time.Second)
 			a.As("TEAM").Call(eraseEve, nil).OK()
-			stagetest.Equal(t, "the members outside the limit", memberList(a, early), []string{"succeeded ID-of-eve0"})
+			checktest.Equal(t, "the members outside the limit", memberList(a, early), []string{"succeeded ID-of-eve0"})
 			open := open(a.Client, cohorts.OpenRequest{Queue: "q"}).ID
 			erasure := cohort.Erasure{Customer: "eve", Until: time.Now(), Covers: func(string, string) bool { return true }}
 			a.Call(eraseEve, nil).OK()
 			late := openFor(a, t, "eve", "eve sleep 10000")
-			stagetest.Must(a.AddMembers(t.Context(), open,
+			checktest.Must(a.AddMembers(t.Context(), open,
 				cohorts.NewMembers{Messages: []drivers.Message{featuretest.Message("new", "eve", "0")}}))(t)
 			s.Pass(5 * time.Second)
-			stagetest.Equal(t, "a repeated erasure",
-				stagetest.Must(featuretest.Of[cohorts.Cohorts](a).Erase(t.Context(), erasure))(t), cohort.Found{})
+			checktest.Equal(t, "a repeated erasure",
+				checktest.Must(featuretest.Of[cohorts.Cohorts](a).Erase(t.Context(), erasure))(t), cohort.Found{})
 			s.Pass(time.Minute)
-			stagetest.Equal(t, "what the next eve has", []any{memberList(a, late), memberList(a, open), closings(a, late)},
+			checktest.Equal(t, "what the next eve has", []any{memberList(a, late), memberList(a, open), closings(a, late)},
 				[]any{[]string{"succeeded ID-of-eve0"}, []string{"succeeded new"}, 1})
 		})
 }
@@ -137,7 +137,7 @@ func TestErasureOfAClosingMessageForTheCustomersHandler(t *testing.T) {
 		id := open(a.Client, cohorts.OpenRequest{Queue: "q", Then: &api.Message{Job: "eve-close"}}).ID
 		a.Call(eraseEve, nil).OK()
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the cohort",
+		checktest.Equal(t, "the cohort",
 			[]any{summary(a.Call("GET /v1/cohorts/"+id, nil)), closings(a, id), strings.Contains(stored(s), "eve")},
 			[]any{"done {0 0 0 0 0}", 0, false})
 	})
@@ -149,8 +149,8 @@ func TestClosingMessageOfAnOpenCohortIsNotGone(t *testing.T) {
 		id := openFor(a, t, "acme", "acme sleep 120000")
 		s.Pass(time.Minute)
 		fate := featuretest.Read[admin.Fate](a.Call("GET /v1/messages/"+id+".end?queue=q&job=job&wait=5s", nil))
-		stagetest.Equal(t, "the reason, and whether the wait has timed out", []any{fate.Reason, fate.TimedOut}, []any{"", true})
+		checktest.Equal(t, "the reason, and whether the wait has timed out", []any{fate.Reason, fate.TimedOut}, []any{"", true})
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the runs of the closing message", closings(a, id), 1)
+		checktest.Equal(t, "the runs of the closing message", closings(a, id), 1)
 	})
 }

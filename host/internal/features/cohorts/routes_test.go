@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
@@ -70,20 +70,20 @@ func TestLifeOfACohort(t *testing.T) {
 			Then: &api.Message{Job: "job", Payload: []byte("headers")}}
 		c := open(a.Client, request)
 		path := "/v1/cohorts/" + c.ID
-		stagetest.Equal(t, "the new cohort", []any{c.Name, c.State, c.Queue, c.Then, c.Hold, c.Deadline.Sub(c.Opened)},
+		checktest.Equal(t, "the new cohort", []any{c.Name, c.State, c.Queue, c.Then, c.Hold, c.Deadline.Sub(c.Opened)},
 			[]any{"import", "open", "q", "job", false, 2 * time.Hour})
-		stagetest.Equal(t, "the id for the same key", open(b.Client, request).ID, c.ID)
+		checktest.Equal(t, "the id for the same key", open(b.Client, request).ID, c.ID)
 
 		first, second := members("0", "12;why"), members("0")
 		first.Key, second.Queue = "first", "other"
-		stagetest.Equal(t, "the first addition", add(a.Client, c.ID, first), cohort.Added{Count: 2})
-		stagetest.Equal(t, "its repeat", add(b.Client, c.ID, first), cohort.Added{Count: 2, Duplicate: true})
+		checktest.Equal(t, "the first addition", add(a.Client, c.ID, first), cohort.Added{Count: 2})
+		checktest.Equal(t, "its repeat", add(b.Client, c.ID, first), cohort.Added{Count: 2, Duplicate: true})
 		for n := 2; n < 4; n++ {
-			stagetest.Equal(t, "an addition without a key", add(b.Client, c.ID, second), cohort.Added{First: n, Count: 1})
+			checktest.Equal(t, "an addition without a key", add(b.Client, c.ID, second), cohort.Added{First: n, Count: 1})
 		}
 		s.Pass(5 * time.Second)
 		got := featuretest.Read[cohort.Status](b.Call("GET "+path, nil))
-		stagetest.Equal(t, "the open cohort", fmt.Sprint(got.State, got.Counts, slices.Sorted(slices.Values(got.Queues))),
+		checktest.Equal(t, "the open cohort", fmt.Sprint(got.State, got.Counts, slices.Sorted(slices.Values(got.Queues))),
 			"open{4 0 3 1 0} [other q]")
 		featuretest.Read[cohort.Status](a.Call("POST "+path+"/seal", nil))
 		s.Pass(5 * time.Second)
@@ -95,8 +95,8 @@ func TestLifeOfACohort(t *testing.T) {
 		a.Call("POST "+path+"/messages", second).Refused(http.StatusConflict,
 			"only its members can add to it; no message of this request was sent")
 		a.Call("POST "+path+"/cancel", nil).Refused(http.StatusConflict, `"sealed"`)
-		stagetest.Equal(t, "the deleted cohort", summary(a.Call("DELETE "+path, nil)), "done {4 0 3 1 0}")
-		stagetest.Equal(t, "the cohorts that are left", listed(a.Client), nil)
+		checktest.Equal(t, "the deleted cohort", summary(a.Call("DELETE "+path, nil)), "done {4 0 3 1 0}")
+		checktest.Equal(t, "the cohorts that are left", listed(a.Client), nil)
 		for _, request := range []string{"GET " + path, "GET " + path + "/members", "POST " + path + "/seal", "DELETE " + path} {
 			a.Call(request, nil).Refused(http.StatusNotFound, "there is no cohort")
 		}
@@ -126,7 +126,7 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 		} {
 			a.Call("POST /v1/cohorts", tc.body).Refused(tc.status, tc.text)
 		}
-		stagetest.Equal(t, "the cohorts", listed(a.Client), nil)
+		checktest.Equal(t, "the cohorts", listed(a.Client), nil)
 
 		path := "/v1/cohorts/" + open(a.Client, cohorts.OpenRequest{Queue: "q"}).ID
 		const fine = `{"messages":[{"job":"job"},{"job":"job",`
@@ -137,7 +137,7 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 		a.Call("GET "+path+"/members?from=x", nil).Refused(400, "is not the number of a member")
 		a.Call("GET "+path+"/members?limit=x", nil).Refused(400, "limit")
 		a.Call("GET "+path+"/members?state=x", nil).Refused(400, "their state is waiting")
-		stagetest.Equal(t, "the cohort", summary(a.Call("GET "+path, nil)), "open {0 0 0 0 0}")
+		checktest.Equal(t, "the cohort", summary(a.Call("GET "+path, nil)), "open {0 0 0 0 0}")
 	})
 }
 
@@ -164,18 +164,18 @@ func TestLimitedTokenNeedsAllQueuesOfACohort(t *testing.T) {
 			}
 			shop.Call("POST /v1/cohorts/"+id+"/messages", members("0")).Refused(403, "all the queues of a cohort")
 		}
-		stagetest.Equal(t, "the token's list", listed(shop), []string{"own"})
-		stagetest.Equal(t, "the whole list", listed(a.Client), []string{"foreign", "mixed", "own"})
-		stagetest.Equal(t, "the cohort of the other queue", summary(a.Call("GET /v1/cohorts/"+foreign.ID, nil)), "open {0 0 0 0 0}")
+		checktest.Equal(t, "the token's list", listed(shop), []string{"own"})
+		checktest.Equal(t, "the whole list", listed(a.Client), []string{"foreign", "mixed", "own"})
+		checktest.Equal(t, "the cohort of the other queue", summary(a.Call("GET /v1/cohorts/"+foreign.ID, nil)), "open {0 0 0 0 0}")
 
 		all := &ledger.Links{Cohort: own.ID, Closes: own.ID, Opened: []string{mixed.ID, own.ID, cohort.ID("unknown"), foreign.ID}}
 		show := cohorts.Feature.Links(t.Context(), a.Host, api.Caller{Places: []string{"q"}})
 		var seen, hidden ledger.Links
 		show(all, &seen)
-		stagetest.Equal(t, "the links to its own cohort", seen, ledger.Links{Cohort: own.ID, Closes: own.ID, Opened: []string{own.ID}})
-		stagetest.Equal(t, "the first of all links", all.Opened[0], mixed.ID)
+		checktest.Equal(t, "the links to its own cohort", seen, ledger.Links{Cohort: own.ID, Closes: own.ID, Opened: []string{own.ID}})
+		checktest.Equal(t, "the first of all links", all.Opened[0], mixed.ID)
 		show(&ledger.Links{Cohort: mixed.ID, Closes: foreign.ID}, &hidden)
-		stagetest.Equal(t, "the links to other cohorts", hidden, ledger.Links{})
+		checktest.Equal(t, "the links to other cohorts", hidden, ledger.Links{})
 	})
 }
 
@@ -187,7 +187,7 @@ func TestRolesOfTheRoutes(t *testing.T) {
 			"POST %s/cancel": "SENDER", "DELETE %s": ""} {
 			for _, token := range []string{"READER", "SENDER"} {
 				status := a.As(token).Call(fmt.Sprintf(route, "/v1/cohorts/"+cohort.ID("unknown")), nil).Status
-				stagetest.Equal(t, token+" may call "+route, status != http.StatusForbidden, strings.Contains(allowed, token))
+				checktest.Equal(t, token+" may call "+route, status != http.StatusForbidden, strings.Contains(allowed, token))
 			}
 		}
 	})
@@ -206,7 +206,7 @@ func TestMembersWithTheirResults(t *testing.T) {
 		}
 		for token, redacted := range map[string]bool{"READER": true, "SENDER": false, "INSPECTOR": false} {
 			all := list(token, "").Items
-			stagetest.Equal(t, "what is redacted for "+token,
+			checktest.Equal(t, "what is redacted for "+token,
 				[]bool{all[0].Result == api.Redacted, all[2].Result != "", all[3].Result == api.Redacted, all[3].Binary == nil},
 				[]bool{redacted, false, redacted, redacted})
 		}
@@ -215,7 +215,7 @@ func TestMembersWithTheirResults(t *testing.T) {
 			t.Errorf("the dead members are %+v, want the second one with its error in one line", dead)
 		}
 		page := list("READER", "from=1&limit=2")
-		stagetest.Equal(t, "a page", []int{len(page.Items), page.Items[0].Number, page.Next}, []int{2, 1, 3})
+		checktest.Equal(t, "a page", []int{len(page.Items), page.Items[0].Number, page.Next}, []int{2, 1, 3})
 	})
 }
 
@@ -234,7 +234,7 @@ func TestHostsOfOtherPrograms(t *testing.T) {
 				r.Host, want = onlyService{a}, "this program cannot delete cohorts"
 			}
 			_, err := route.Handle(r)
-			stagetest.Equal(t, "the error of "+route.Pattern, fmt.Sprint(errors.Is(err, drivers.ErrUnsupported), err), "true "+want)
+			checktest.Equal(t, "the error of "+route.Pattern, fmt.Sprint(errors.Is(err, drivers.ErrUnsupported), err), "true "+want)
 		}
 	})
 }

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // faults has the error for each call that a broker refuses.
@@ -129,10 +129,10 @@ func TestEraseAtABrokerThatRefusesSomething(t *testing.T) {
 			s.Pass(time.Second)
 			what := fmt.Sprintf("if %s gives %v, ", c.call, c.err)
 			_, notes, err := faults{c.call: c.err}.in(a).Sweep(t.Context(), customer, false)
-			stagetest.Equal(t, what+"the notes and the error", fmt.Sprint(notes, " ", err), c.says)
+			checktest.Equal(t, what+"the notes and the error", fmt.Sprint(notes, " ", err), c.says)
 			left, _, err := faults{"EraseJournal": errBroker}.in(a).Sweep(t.Context(), customer, true) // a count must not touch journals
-			stagetest.OK(t, "counting", err)
-			stagetest.Equal(t, what+"what is left", left, customers.Counts{Waiting: c.waiting, Dead: c.dead})
+			checktest.OK(t, "counting", err)
+			checktest.Equal(t, what+"what is left", left, customers.Counts{Waiting: c.waiting, Dead: c.dead})
 		}
 	})
 }
@@ -141,14 +141,14 @@ func TestReplayAndListAtABrokerThatRefusesSomething(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		a := s.Start("a")
 		s.run(a, featuretest.Message("1", "acme", dies), featuretest.Message("2", "acme", dies))
-		all := stagetest.Must(faults{"Dead": errBroker}.in(a).List(t.Context()))(t)
-		stagetest.Equal(t, "what the list lacks", all.Silent, []string{"the dead letters of queue q (the broker is away)"})
+		all := checktest.Must(faults{"Dead": errBroker}.in(a).List(t.Context()))(t)
+		checktest.Equal(t, "what the list lacks", all.Silent, []string{"the dead letters of queue q (the broker is away)"})
 		for _, call := range []string{"Dead", "ReplayDead"} {
 			done, err := faults{call: errBroker}.in(a).Replay(t.Context(), "acme")
-			stagetest.Equal(t, "a replay if "+call+" fails", fmt.Sprint(done.Replayed, " ", err),
+			checktest.Equal(t, "a replay if "+call+" fails", fmt.Sprint(done.Replayed, " ", err),
 				"0 queue q, after 0 replayed dead letters: the broker is away")
 		}
-		done := stagetest.Must(faults{"ReplayDead": drivers.ErrNotFound}.in(a).Replay(t.Context(), "acme"))(t)
-		stagetest.Equal(t, "the replayed letters if someone else takes the first", done.Replayed, 1)
+		done := checktest.Must(faults{"ReplayDead": drivers.ErrNotFound}.in(a).Replay(t.Context(), "acme"))(t)
+		checktest.Equal(t, "the replayed letters if someone else takes the first", done.Replayed, 1)
 	})
 }

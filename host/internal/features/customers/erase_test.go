@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -79,7 +79,7 @@ func TestEraseDeletesAllOfOneCustomerOnAllHosts(t *testing.T) {
 		s.Pass(3 * time.Second)
 		a.Call("POST /v1/customers/eve/pause", nil).OK()
 		for _, h := range []*featuretest.Host{a, b} {
-			stagetest.Equal(t, "what eve has", holdings(h.Client, "eve"), filled("eve"))
+			checktest.Equal(t, "what eve has", holdings(h.Client, "eve"), filled("eve"))
 			contains(t, "the causes", h.Call("GET /v1/overview", nil).Body, "ID-of-eve", true)
 		}
 		recorded := base64.StdEncoding.EncodeToString([]byte(dies + ";died-of-eve"))
@@ -88,7 +88,7 @@ func TestEraseDeletesAllOfOneCustomerOnAllHosts(t *testing.T) {
 		}
 		contains(t, "the store", s.values(results), "ID-of-eve", true)
 
-		stagetest.Equal(t, "the answer", featuretest.Read[customers.Erased](a.Call(eraseEve, nil)), filled("eve").Erased)
+		checktest.Equal(t, "the answer", featuretest.Read[customers.Erased](a.Call(eraseEve, nil)), filled("eve").Erased)
 		contains(t, "the log", a.Log.String(), "handlers=1", true)
 		for _, marker := range []string{"ID-of-eve", recorded} {
 			contains(t, "the disk", s.disk(b), marker, false)
@@ -98,16 +98,16 @@ func TestEraseDeletesAllOfOneCustomerOnAllHosts(t *testing.T) {
 		contains(t, "the disk", s.disk(b), base64.StdEncoding.EncodeToString([]byte(dies+";died-of-acme")), true)
 		for _, h := range []*featuretest.Host{a, b} {
 			contains(t, "an answer", shown(h), "-of-eve", false)
-			stagetest.Equal(t, "eve is paused", isPaused(h, "eve"), false)
+			checktest.Equal(t, "eve is paused", isPaused(h, "eve"), false)
 		}
-		stagetest.Equal(t, "what eve has", holdings(a.Client, "eve"), nothing("eve"))
-		stagetest.Equal(t, "what acme has", holdings(a.Client, "acme"), filled("acme"))
-		stagetest.Equal(t, "the queue", fmt.Sprint(s.depth(), " ", s.dead(a, "q")), "2 ID-of-acme-2 ID-of-acme-3")
-		stagetest.Equal(t, "the list", listed(a.Client, "?customer=eve"), "")
-		stagetest.Equal(t, "the runs in the usage", featuretest.Read[meter.Report](a.Call("GET /v1/usage?customer=eve", nil)).Total.Runs, 3)
+		checktest.Equal(t, "what eve has", holdings(a.Client, "eve"), nothing("eve"))
+		checktest.Equal(t, "what acme has", holdings(a.Client, "acme"), filled("acme"))
+		checktest.Equal(t, "the queue", fmt.Sprint(s.depth(), " ", s.dead(a, "q")), "2 ID-of-acme-2 ID-of-acme-3")
+		checktest.Equal(t, "the list", listed(a.Client, "?customer=eve"), "")
+		checktest.Equal(t, "the runs in the usage", featuretest.Read[meter.Report](a.Call("GET /v1/usage?customer=eve", nil)).Total.Runs, 3)
 
-		stagetest.Equal(t, "a second answer", featuretest.Read[customers.Erased](a.Call(eraseEve, nil)), nothing("eve").Erased)
-		stagetest.Equal(t, "the marks of eve", strings.Count(s.storedList(), "eve"), 1)
+		checktest.Equal(t, "a second answer", featuretest.Read[customers.Erased](a.Call(eraseEve, nil)), nothing("eve").Erased)
+		checktest.Equal(t, "the marks of eve", strings.Count(s.storedList(), "eve"), 1)
 		s.ship(a, "eve-sync", "basic", "eve")
 		s.run(a, effect("again", "eve-sync", ""))
 		contains(t, "the list after eve's return", listed(a.Client, "?customer=eve"), "dead=0 runs=4", true)
@@ -129,15 +129,15 @@ func TestLimitedTokenErasesOnlyWithinItsLimit(t *testing.T) {
 		backend := customers.Holdings{Erased: customers.Erased{Customer: "eve", Handlers: []string{"eve-sync"},
 			Notes: notes},
 			Secrets: 1, Schedules: 1, Counts: customers.Counts{Values: 2, Waiting: 1, Dead: 1, Results: 2, Runs: 2}}
-		stagetest.Equal(t, "what the backend would erase", holdings(a.As("BACKEND"), "eve"), backend)
-		stagetest.Equal(t, "the backend's answer", featuretest.Read[customers.Erased](a.As("BACKEND").Call(eraseEve, nil)), backend.Erased)
-		stagetest.Equal(t, "the runs", s.runs(b), "ID-of-eve-3")
-		stagetest.Equal(t, "what the team would erase", holdings(a.As("TEAM"), "eve"), team)
+		checktest.Equal(t, "what the backend would erase", holdings(a.As("BACKEND"), "eve"), backend)
+		checktest.Equal(t, "the backend's answer", featuretest.Read[customers.Erased](a.As("BACKEND").Call(eraseEve, nil)), backend.Erased)
+		checktest.Equal(t, "the runs", s.runs(b), "ID-of-eve-3")
+		checktest.Equal(t, "what the team would erase", holdings(a.As("TEAM"), "eve"), team)
 		a.As("TEAM").Call(eraseEve, nil).OK()
 		left := nothing("eve")
 		left.Handlers, left.Secrets = []string{"eve-pro"}, 1
-		stagetest.Equal(t, "what is left", holdings(a.Client, "eve"), left)
-		stagetest.Equal(t, "the operator's pause holds", isPaused(a, "eve"), true)
+		checktest.Equal(t, "what is left", holdings(a.Client, "eve"), left)
+		checktest.Equal(t, "the operator's pause holds", isPaused(a, "eve"), true)
 		a.As("SUPPORT").Call(eraseEve, nil).OK() // no handler within its limit is left, so it needs no role deploy
 	})
 }
@@ -149,11 +149,11 @@ func TestEraseStopsRunsInProgress(t *testing.T) {
 		s.Pass(time.Second)
 		began := time.Now()
 		a.Call(eraseEve, nil).OK()
-		stagetest.Between(t, "the time of the erasure", time.Since(began), time.Second, 2*time.Second)
-		stagetest.Equal(t, "the unfinished messages", s.depth(), 1)
-		stagetest.Equal(t, "the other customer's run", a.Ended("other").Outcome, "success")
+		checktest.Between(t, "the time of the erasure", time.Since(began), time.Second, 2*time.Second)
+		checktest.Equal(t, "the unfinished messages", s.depth(), 1)
+		checktest.Equal(t, "the other customer's run", a.Ended("other").Outcome, "success")
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the runs and dead letters", s.runs(a)+s.dead(a, "q"), "other")
+		checktest.Equal(t, "the runs and dead letters", s.runs(a)+s.dead(a, "q"), "other")
 		contains(t, "the disk", s.disk(a), "ID-of-eve", false)
 		for id, want := range map[string]bool{"ID-of-eve": false, "other": true} {
 			contains(t, "the store", s.values(results), `{"row":{"id":"`+id, want)
@@ -175,8 +175,8 @@ func TestEraseCoversWhatIsSentUntilAllHostsHaveReadTheMark(t *testing.T) {
 				return nil
 			})
 			a.Call(eraseEve, nil).OK()
-			stagetest.Equal(t, "b has read the list", first.Load(), true)
-			stagetest.Equal(t, fmt.Sprint("the messages that stay beside a host that takes ", slow), s.depth(), 0)
+			checktest.Equal(t, "b has read the list", first.Load(), true)
+			checktest.Equal(t, fmt.Sprint("the messages that stay beside a host that takes ", slow), s.depth(), 0)
 		})
 	}
 }
@@ -189,7 +189,7 @@ func TestNoMessageIsMergedIntoAnErasedOne(t *testing.T) {
 		a.Call(eraseEve, nil).OK()
 		a.Put(featuretest.Message("new", "eve", succeeds), featuretest.Message("duplicate", "eve", succeeds))
 		outcomes := []string{a.Ended("new").Outcome, a.Ended("duplicate").Outcome}
-		stagetest.Equal(t, "the outcomes", slices.Sorted(slices.Values(outcomes)), []string{"merged", "success"})
+		checktest.Equal(t, "the outcomes", slices.Sorted(slices.Values(outcomes)), []string{"merged", "success"})
 	})
 }
 
@@ -211,7 +211,7 @@ func TestHostThatWasAwayErasesItsPartOnce(t *testing.T) {
 		away.Stop()
 		away = s.Start("away")
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the runs after another start", s.runs(away), "kept second-life")
+		checktest.Equal(t, "the runs after another start", s.runs(away), "kept second-life")
 		contains(t, "the store", s.values(results), "second-life", true)
 	})
 }
@@ -223,10 +223,10 @@ func TestHostThatWasCutOffErasesWhatItHasWrittenMeanwhile(t *testing.T) {
 		a := s.Start("a")
 		s.Pass(3 * time.Second)
 		s.cutOff("b")
-		stagetest.Equal(t, "the silent hosts before", holdings(a.As("TEAM"), "eve").Silent, []string{api.HiddenReasons})
-		stagetest.Equal(t, "the silent hosts", featuretest.Read[customers.Erased](a.Call(eraseEve, nil)).Silent, []string{"b"})
+		checktest.Equal(t, "the silent hosts before", holdings(a.As("TEAM"), "eve").Silent, []string{api.HiddenReasons})
+		checktest.Equal(t, "the silent hosts", featuretest.Read[customers.Erased](a.Call(eraseEve, nil)).Silent, []string{"b"})
 		s.Pass(40 * time.Second)
-		stagetest.Equal(t, "the runs of the silent host", s.runs(b), "ID-of-eve")
+		checktest.Equal(t, "the runs of the silent host", s.runs(b), "ID-of-eve")
 		contains(t, "the store", s.values(results), "ID-of-eve", true)
 		s.Fail(nil)
 		s.Pass(10 * time.Second)
@@ -243,14 +243,14 @@ func TestHostThatWasCutOffErasesResultsThatArriveLate(t *testing.T) {
 		s.Pass(3 * time.Second)
 		bucket, late := s.Bucket(results), map[string][]byte{}
 		keys, _, err := bucket.ListKeys(t.Context(), nil, "", 100)
-		stagetest.OK(t, "listing the results", err)
+		checktest.OK(t, "listing the results", err)
 		for _, key := range keys {
-			late[string(key)] = stagetest.Must(bucket.Get(t.Context(), key))(t)
+			late[string(key)] = checktest.Must(bucket.Get(t.Context(), key))(t)
 		}
 		s.cutOff("b")
 		a.Call(eraseEve, nil).OK()
 		for key, value := range late {
-			stagetest.OK(t, "storing a result", bucket.Put(t.Context(), []byte(key), value, 0))
+			checktest.OK(t, "storing a result", bucket.Put(t.Context(), []byte(key), value, 0))
 		}
 		contains(t, "the store", s.values(results), "ID-of-eve", true)
 		s.Fail(nil)
@@ -269,7 +269,7 @@ func TestHostThatWasCutOffErasesItsLateDeadLetter(t *testing.T) {
 		s.Until("the dead letter", func() bool { return s.dead(a, "q") == "late" })
 		s.Fail(nil)
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the runs and dead letters", s.runs(a)+s.dead(a, "q"), "")
+		checktest.Equal(t, "the runs and dead letters", s.runs(a)+s.dead(a, "q"), "")
 	})
 }
 
@@ -277,7 +277,7 @@ func TestHostThatWasCutOffErasesItsLateDeadLetter(t *testing.T) {
 func TestHostDropsErasedMessagesOnDelivery(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		a := s.Start("a")
-		stagetest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q"}))
+		checktest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q"}))
 		a.Put(featuretest.Message("erased", "eve", dies), featuretest.Message("other", "acme", succeeds),
 			effect("outside", "effects", "eve"))
 		s.Pass(time.Second)
@@ -286,10 +286,10 @@ func TestHostDropsErasedMessagesOnDelivery(t *testing.T) {
 		a.Put(featuretest.Message("new", "eve", succeeds))
 		s.storeList(fmt.Sprintf(`{"erased":[{"customer":"eve","at":%d,"places":["q/job"]},{"customer":"globex","at":%d}]}`, at, at+2000))
 		s.Pass(10 * time.Second)
-		stagetest.OK(t, "resuming", a.Resume(t.Context(), worker.Pause{Queue: "q"}))
+		checktest.OK(t, "resuming", a.Resume(t.Context(), worker.Pause{Queue: "q"}))
 		s.Until("an empty queue", func() bool { return s.depth() == 0 })
 		s.Pass(time.Second)
-		stagetest.Equal(t, "the runs and dead letters", s.runs(a)+s.dead(a, "q"), "new other outside")
+		checktest.Equal(t, "the runs and dead letters", s.runs(a)+s.dead(a, "q"), "new other outside")
 	})
 }
 
@@ -299,7 +299,7 @@ func TestHostThatCannotEraseSaysSoAndTriesAgain(t *testing.T) {
 		a, b := s.Start("a"), s.Start("b")
 		s.Pass(3 * time.Second)
 		obstacle := filepath.Join(b.Config().Data, "records", "job", "folder.jsonl")
-		stagetest.OK(t, "making a folder in the place of a recording", os.MkdirAll(obstacle, 0o700))
+		checktest.OK(t, "making a folder in the place of a recording", os.MkdirAll(obstacle, 0o700))
 		began := time.Now()
 		contains(t, "the answer", a.Call(eraseEve, nil).Body, "only a part of eve is erased, so repeat the erasure: host b: open ", true)
 		limited := a.As("TEAM").Call("DELETE /v1/customers/acme", nil).Body
@@ -310,17 +310,17 @@ func TestHostThatCannotEraseSaysSoAndTriesAgain(t *testing.T) {
 		if len(found) != 1 || !strings.HasPrefix(found[0].Text, "this host cannot erase a customer: open ") {
 			t.Fatalf("the problems are %+v, want one about the recording", found)
 		}
-		stagetest.Between(t, "the beginning of the problem", found[0].First.Sub(began), 0, 3*time.Second)
+		checktest.Between(t, "the beginning of the problem", found[0].First.Sub(began), 0, 3*time.Second)
 		const line = "could not erase a customer on this host"
-		stagetest.Equal(t, "the errors in the log", strings.Count(b.Log.String(), line), 1)
-		stagetest.OK(t, "removing the folder", os.Remove(obstacle))
+		checktest.Equal(t, "the errors in the log", strings.Count(b.Log.String(), line), 1)
+		checktest.OK(t, "removing the folder", os.Remove(obstacle))
 		s.Pass(6 * time.Second)
-		stagetest.Equal(t, "the problems after the repair", len(b.ProblemsOf("erasure")), 0)
+		checktest.Equal(t, "the problems after the repair", len(b.ProblemsOf("erasure")), 0)
 		a.Call(eraseEve, nil).OK()
 
-		stagetest.OK(t, "making the folder again", os.MkdirAll(obstacle, 0o700))
+		checktest.OK(t, "making the folder again", os.MkdirAll(obstacle, 0o700))
 		contains(t, "the answer of the host itself", b.Call(eraseEve, nil).Body, "host b: open ", true)
-		stagetest.Equal(t, "the errors in the log", strings.Count(b.Log.String(), line), 2)
+		checktest.Equal(t, "the errors in the log", strings.Count(b.Log.String(), line), 2)
 	})
 }
 
@@ -338,11 +338,11 @@ func TestFailedRemovalKeepsThePauseUntilTheErasureIsRepeated(t *testing.T) {
 		contains(t, "the answer", a.Call(eraseEve, nil).Body, "only a part of eve is erased", true)
 		left := filled("eve")
 		left.Schedules, left.Counts = 0, customers.Counts{Values: 2}
-		stagetest.Equal(t, "what is left", holdings(a.Client, "eve"), left)
-		stagetest.Equal(t, "eve is paused", isPaused(a, "eve"), true)
+		checktest.Equal(t, "what is left", holdings(a.Client, "eve"), left)
+		checktest.Equal(t, "eve is paused", isPaused(a, "eve"), true)
 		s.Fail(nil)
 		a.Call(eraseEve, nil).OK()
-		stagetest.Equal(t, "what is left after the repetition", holdings(a.Client, "eve"), nothing("eve"))
+		checktest.Equal(t, "what is left after the repetition", holdings(a.Client, "eve"), nothing("eve"))
 	})
 }
 
@@ -353,10 +353,10 @@ func TestEraseDeletesValuesThatCameAfterTheRemoval(t *testing.T) {
 		bucket := a.Shipping().Owners.Of("sync").Bucket()
 		a.Call("DELETE /v1/handlers/sync", nil).OK()
 		s.Pass(10 * time.Second)
-		stagetest.OK(t, "storing a value", s.Bucket(bucket).Put(t.Context(), []byte("k"), []byte("late"), 0))
-		stagetest.Equal(t, "the values", holdings(a.Client, "eve").Values, 1)
+		checktest.OK(t, "storing a value", s.Bucket(bucket).Put(t.Context(), []byte("k"), []byte("late"), 0))
+		checktest.Equal(t, "the values", holdings(a.Client, "eve").Values, 1)
 		a.Call(eraseEve, nil).OK()
-		stagetest.Equal(t, "the values after the erasure", s.values(bucket), "")
+		checktest.Equal(t, "the values after the erasure", s.values(bucket), "")
 	})
 }
 
@@ -369,9 +369,9 @@ func TestEarlierOwnerOfANameCanBeErased(t *testing.T) {
 		s.ship(a, "sync", "basic", "acme")
 		s.run(a, effect("ID-of-acme", "sync", ""))
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the removed handlers", featuretest.Read[customers.Erased](a.As("BACKEND").Call(eraseEve, nil)).Handlers,
+		checktest.Equal(t, "the removed handlers", featuretest.Read[customers.Erased](a.As("BACKEND").Call(eraseEve, nil)).Handlers,
 			[]string{})
-		stagetest.Equal(t, "the runs", s.runs(a), "ID-of-acme")
+		checktest.Equal(t, "the runs", s.runs(a), "ID-of-acme")
 		contains(t, "the store", s.values(results), "ID-of-eve", false)
 	})
 }
@@ -379,15 +379,15 @@ func TestEarlierOwnerOfANameCanBeErased(t *testing.T) {
 func TestEraseTakesTheMessagesForOnDead(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		a := s.Start("a", "on_dead = 'effects'")
-		stagetest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
+		checktest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
 		for _, customer := range []string{"eve", "acme"} {
 			s.ship(a, customer+"-sync", "basic", customer)
 			s.run(a, effect("ID-of-"+customer, customer+"-sync", "", die("")))
 		}
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the messages for on_dead", s.depth(), 2)
+		checktest.Equal(t, "the messages for on_dead", s.depth(), 2)
 		a.Call(eraseEve, nil).OK()
-		stagetest.OK(t, "resuming", a.Resume(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
+		checktest.OK(t, "resuming", a.Resume(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
 		s.Pass(20 * time.Second)
 		runs := a.Call("GET /v1/runs?job=effects", nil).Body
 		contains(t, "the runs of on_dead", runs, `"customer":"acme"`, true)
@@ -412,11 +412,11 @@ func TestEraseOfACustomerInThePayloadWithoutALedger(t *testing.T) {
 		s.run(a, message("ID-of-eve-1", "eve"))
 		a.Put(later(message("ID-of-eve-2", "eve")), later(message("ID-of-acme", "acme")))
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "what eve has", holdings(a.Client, "eve").Counts, customers.Counts{Waiting: 1, Results: 1})
+		checktest.Equal(t, "what eve has", holdings(a.Client, "eve").Counts, customers.Counts{Waiting: 1, Results: 1})
 		contains(t, "the disk", s.disk(a), "ID-of-eve", true)
 		a.Call(eraseEve, nil).OK()
 		contains(t, "the disk", s.disk(a), "ID-of-eve", false)
-		stagetest.Equal(t, "what eve and acme have",
+		checktest.Equal(t, "what eve and acme have",
 			[]customers.Counts{holdings(a.Client, "eve").Counts, holdings(a.Client, "acme").Counts},
 			[]customers.Counts{{}, {Waiting: 1}})
 		s.run(a, message("second-life", "eve"))
@@ -432,8 +432,8 @@ func TestMarksOfErasuresHaveDifferentTimes(t *testing.T) {
 		ahead := time.Now().Add(time.Minute).UnixMilli() // the clock of another host
 		s.storeList(fmt.Sprintf(`{"erased":[{"customer":"acme","at":%d}]}`, ahead))
 		s.Start("a").As("TEAM").Call(eraseEve, nil).OK()
-		stagetest.Equal(t, "the stored list", s.storedList(),
+		checktest.Equal(t, "the stored list", s.storedList(),
 			fmt.Sprintf(`{"erased":[{"customer":"acme","at":%d},{"customer":"eve","at":%d,"places":["q/job"],"token":"team"}]}`, ahead, ahead+1))
-		stagetest.Equal(t, "the time of the answer", time.Now().UnixMilli(), ahead+1001)
+		checktest.Equal(t, "the time of the answer", time.Now().UnixMilli(), ahead+1001)
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
@@ -56,7 +56,7 @@ func TestFullListForgetsOnlyOldErasures(t *testing.T) {
 	}
 	full := filled(2*minLife, 5000)
 	err := full.fit(limit{})
-	text := stagetest.Must(json.Marshal(full))(t)
+	text := checktest.Must(json.Marshal(full))(t)
 	hasFirst, hasLast := strings.Contains(string(text), fmt.Sprintf("%031d", 0)), strings.Contains(string(text), "04999")
 	if err != nil || len(text) > sharedlist.MaxBytes || hasFirst || !hasLast {
 		t.Errorf("a list with too many old erasures has %d bytes, the first: %v, the last: %v, error %v; want only the latest ones",

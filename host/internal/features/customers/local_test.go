@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestHostLearnsOfEachErasureOnce(t *testing.T) {
@@ -19,14 +19,14 @@ func TestHostLearnsOfEachErasureOnce(t *testing.T) {
 		l.learn(marks[:1], begin)
 		l.failure = errors.New("the disk is full")
 		l.learn(marks[:1], begin)
-		stagetest.Equal(t, "the progress after a failure", l.progress("a"), progress{"a", 7, "the disk is full"})
+		checktest.Equal(t, "the progress after a failure", l.progress("a"), progress{"a", 7, "the disk is full"})
 		l.learn(marks, begin)
-		stagetest.Equal(t, "the progress before the next try", l.progress("a"), progress{Host: "a", Done: 7})
+		checktest.Equal(t, "the progress before the next try", l.progress("a"), progress{Host: "a", Done: 7})
 		var missed []bool
 		for _, e := range l.pending {
 			missed = append(missed, e.Missed)
 		}
 		// A host that starts has copied nothing yet, and the leader deletes what a host has copied within sweepDelay.
-		stagetest.Equal(t, "which erasures the host has missed", missed, []bool{false, true, false})
+		checktest.Equal(t, "which erasures the host has missed", missed, []bool{false, true, false})
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -29,27 +30,27 @@ func TestErasedMessageEndsAsCancelledAtEachStep(t *testing.T) {
 				return site.Attempt(drivers.Delivery{Headers: drivers.Header{"Customer": {m.customer}}, EnqueuedAt: at.Add(m.sent)})
 			}
 			answer := steps.Arrive(t.Context(), attempt())
-			stagetest.Equal(t, what+"the arrival cancels", answer != nil && answer.End.Cause == abi.Cancelled, m.erased)
+			checktest.Equal(t, what+"the arrival cancels", answer != nil && answer.End.Cause == abi.Cancelled, m.erased)
 
 			ran := stagetest.Ran(attempt(), engine.Result{End: stagetest.Returned(abi.Success)})
 			steps.AfterRun(ran)
-			stagetest.Equal(t, what+"the end of the run cancels", ran.End().Cause == abi.Cancelled, m.erased)
+			checktest.Equal(t, what+"the end of the run cancels", ran.End().Cause == abi.Cancelled, m.erased)
 			steps.Settled(ran)
-			stagetest.Equal(t, what+"the host looks for what the run has left", c.Overtaken(), m.erased)
+			checktest.Equal(t, what+"the host looks for what the run has left", c.Overtaken(), m.erased)
 
 			lost := stagetest.Ran(attempt(), engine.Result{End: abi.End{Cause: abi.LeaseLost}})
 			steps.AfterRun(lost)
-			stagetest.Equal(t, what+"the cause after a lost lease", lost.End().Cause, abi.LeaseLost)
+			checktest.Equal(t, what+"the cause after a lost lease", lost.End().Cause, abi.LeaseLost)
 
 			dropped := attempt()
 			dropped.SetEnd(stage.Cancelled(""))
 			steps.Settled(dropped)
-			stagetest.Equal(t, what+"the host looks for what a message without a run has left", c.Overtaken(), false)
+			checktest.Equal(t, what+"the host looks for what a message without a run has left", c.Overtaken(), false)
 
-			stagetest.Equal(t, what+"a lost lease is replaced", steps.Persist(lost) != nil, false)
+			checktest.Equal(t, what+"a lost lease is replaced", steps.Persist(lost) != nil, false)
 			for kind, leaves := range map[abi.Kind]bool{abi.Success: false, abi.Retry: true, abi.Permanent: true} {
 				decided := stagetest.Ran(attempt(), engine.Result{End: stagetest.Returned(kind)})
-				stagetest.Equal(t, fmt.Sprint(what, "the outcome ", kind, " is replaced"), steps.Persist(decided) != nil,
+				checktest.Equal(t, fmt.Sprint(what, "the outcome ", kind, " is replaced"), steps.Persist(decided) != nil,
 					m.erased && leaves)
 			}
 		}

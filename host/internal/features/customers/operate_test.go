@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -43,7 +43,7 @@ func TestListShowsEachTokenItsCustomers(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		s.Restless("a delayed message stays")
 		a := s.Start("a")
-		stagetest.Equal(t, "an empty list", strings.TrimSpace(a.Call("GET /v1/customers", nil).Body), `{"items":[]}`)
+		checktest.Equal(t, "an empty list", strings.TrimSpace(a.Call("GET /v1/customers", nil).Body), `{"items":[]}`)
 		s.ship(a, "acme-a", "basic", "acme")
 		s.ship(a, "acme-b", "pro", "acme")
 		s.ship(a, "acme-removed", "basic", "acme")
@@ -75,10 +75,10 @@ func TestListShowsEachTokenItsCustomers(t *testing.T) {
 			{"ACME", "", []string{basic}},
 			{"TEAM", "", []string{globex, teams}},
 		} {
-			stagetest.Equal(t, "the list"+c.query+" for "+c.token, listed(a.As(c.token), c.query), strings.Join(c.want, ", "))
+			checktest.Equal(t, "the list"+c.query+" for "+c.token, listed(a.As(c.token), c.query), strings.Join(c.want, ", "))
 		}
 		got := featuretest.Read[customers.Listing](a.As("BACKEND").Call("GET /v1/customers?customer=eve", nil))
-		stagetest.Between(t, "the processor time of starts", time.Duration(got.Items[0].CPUMS)*time.Millisecond, time.Second, time.Minute)
+		checktest.Between(t, "the processor time of starts", time.Duration(got.Items[0].CPUMS)*time.Millisecond, time.Second, time.Minute)
 	})
 }
 
@@ -88,8 +88,8 @@ func TestListNamesASilentHost(t *testing.T) {
 		s.Start("b")
 		s.Pass(3 * time.Second)
 		s.cutOff("b")
-		stagetest.Equal(t, "the list", listed(a.Client, ""), "b")
-		stagetest.Equal(t, "the list of a limited token", listed(a.As("TEAM"), ""), api.HiddenReasons)
+		checktest.Equal(t, "the list", listed(a.Client, ""), "b")
+		checktest.Equal(t, "the list of a limited token", listed(a.As("TEAM"), ""), api.HiddenReasons)
 	})
 }
 
@@ -100,10 +100,10 @@ func TestReplayTakesOnlyTheCustomersLetters(t *testing.T) {
 		s.run(a, featuretest.Message("acme-1", "acme", dies), featuretest.Message("eve-1", "eve", dies),
 			featuretest.Message("nobody", "", dies),
 			effect("acme-2", "effects", "acme", die("")), featuretest.Message("acme-3", "acme", dies))
-		stagetest.Must(a.Send(t.Context(), "other", []drivers.Message{featuretest.Message("acme-4", "acme", dies)}))(t)
+		checktest.Must(a.Send(t.Context(), "other", []drivers.Message{featuretest.Message("acme-4", "acme", dies)}))(t)
 		s.Pass(time.Second)
 		for _, queue := range []string{"q", "other"} {
-			stagetest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: queue}))
+			checktest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: queue}))
 		}
 		for _, c := range []struct {
 			token    string
@@ -111,10 +111,10 @@ func TestReplayTakesOnlyTheCustomersLetters(t *testing.T) {
 			left     string
 		}{{"TEAM", 2, "eve-1 nobody acme-2, acme-4"}, {"ADMIN", 2, "eve-1 nobody, "}, {"ADMIN", 0, "eve-1 nobody, "}} {
 			got := featuretest.Read[customers.Replayed](a.As(c.token).Call("POST /v1/customers/acme/replay", nil))
-			stagetest.Equal(t, "the answer to "+c.token, got, customers.Replayed{Customer: "acme", Replayed: c.replayed})
-			stagetest.Equal(t, "the dead letters after that", s.dead(a, "q")+", "+s.dead(a, "other"), c.left)
+			checktest.Equal(t, "the answer to "+c.token, got, customers.Replayed{Customer: "acme", Replayed: c.replayed})
+			checktest.Equal(t, "the dead letters after that", s.dead(a, "q")+", "+s.dead(a, "other"), c.left)
 		}
-		stagetest.Equal(t, "the waiting messages", s.depth(), 3)
+		checktest.Equal(t, "the waiting messages", s.depth(), 3)
 		contains(t, "the log", a.Log.String(), "total=2", true)
 	})
 }
@@ -154,7 +154,7 @@ func TestWrongRequestsChangeNothing(t *testing.T) {
 			a.As(c.token).Call(c.request, nil).Refused(c.status, c.text)
 		}
 		a.Call("GET /v1/customers/"+longest, nil).OK()
-		stagetest.Equal(t, "the list", listed(a.Client, ""),
+		checktest.Equal(t, "the list", listed(a.Client, ""),
 			"acme [acme-a] dead=0 runs=0, eve [eve-a] dead=0 runs=0, globex [globex-a] dead=0 runs=0")
 	})
 }
@@ -168,8 +168,8 @@ func TestNarrowTokensTakeTurns(t *testing.T) {
 			for _, customer := range []string{"acme", "eve"} {
 				go func() { statuses <- a.As(token).Call("DELETE /v1/customers/"+customer, nil).Status }()
 			}
-			stagetest.Equal(t, "the answers", []int{<-statuses, <-statuses}, []int{http.StatusOK, http.StatusOK})
-			stagetest.Between(t, "the time of two erasures by "+token, time.Since(began), minimum, minimum+900*time.Millisecond)
+			checktest.Equal(t, "the answers", []int{<-statuses, <-statuses}, []int{http.StatusOK, http.StatusOK})
+			checktest.Between(t, "the time of two erasures by "+token, time.Since(began), minimum, minimum+900*time.Millisecond)
 		}
 	})
 }
@@ -180,9 +180,9 @@ func TestRemoteEscapesNames(t *testing.T) {
 		got = append(got, method+" "+path)
 		return nil
 	}}
-	stagetest.Must(r.List(t.Context(), "a&b", "sync"))(t)
-	stagetest.OK(t, "Customer", r.Customer(t.Context(), http.MethodPost, "../a", "/pause", nil))
-	stagetest.OK(t, "Handler", r.Handler(t.Context(), http.MethodDelete, "a.b", "/value", url.Values{"key": {"k/1"}}, nil))
-	stagetest.Equal(t, "the requests", got, []string{"GET /v1/customers?customer=a%26b&job=sync", "POST /v1/customers/%2E%2E%2Fa/pause",
+	checktest.Must(r.List(t.Context(), "a&b", "sync"))(t)
+	checktest.OK(t, "Customer", r.Customer(t.Context(), http.MethodPost, "../a", "/pause", nil))
+	checktest.OK(t, "Handler", r.Handler(t.Context(), http.MethodDelete, "a.b", "/value", url.Values{"key": {"k/1"}}, nil))
+	checktest.Equal(t, "the requests", got, []string{"GET /v1/customers?customer=a%26b&job=sync", "POST /v1/customers/%2E%2E%2Fa/pause",
 		"DELETE /v1/handlers/a%2Eb/value?key=k%2F1"})
 }

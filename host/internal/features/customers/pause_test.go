@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -31,10 +31,10 @@ func TestPauseHoldsOnAllHostsAndThroughARestart(t *testing.T) {
 		a, b := s.Start("a"), s.Start("b")
 		stored := fmt.Sprintf(`{"paused":[{"customer":"acme","at":%d}]}`, time.Now().UnixMilli())
 		for range 2 {
-			stagetest.Equal(t, "the answer", featuretest.Read[customers.Changed](a.Call(pauseAcme, nil)),
+			checktest.Equal(t, "the answer", featuretest.Read[customers.Changed](a.Call(pauseAcme, nil)),
 				customers.Changed{Customer: "acme"})
-			stagetest.Equal(t, "the stored list", s.storedList(), stored)
-			stagetest.Equal(t, "who is paused", []bool{isPaused(a, "acme"), isPaused(b, "acme"), isPaused(b, "eve")},
+			checktest.Equal(t, "the stored list", s.storedList(), stored)
+			checktest.Equal(t, "who is paused", []bool{isPaused(a, "acme"), isPaused(b, "acme"), isPaused(b, "eve")},
 				[]bool{true, true, false})
 			s.Pass(time.Second)
 		}
@@ -46,16 +46,16 @@ func TestPauseHoldsOnAllHostsAndThroughARestart(t *testing.T) {
 		a = s.Start("a")
 		s.run(a, featuretest.Message("runs", "eve", succeeds))
 		s.Pass(30 * time.Second)
-		stagetest.Equal(t, "the runs during the pause", s.runs(a), "runs")
-		waiting := stagetest.Must(a.Waiting(t.Context(), ledger.Filter{}))(t)
+		checktest.Equal(t, "the runs during the pause", s.runs(a), "runs")
+		waiting := checktest.Must(a.Waiting(t.Context(), ledger.Filter{}))(t)
 		if len(waiting) != 1 || waiting[0].Why != "customer-paused" {
 			t.Errorf("the waiting messages are %+v, want one with the reason customer-paused", waiting)
 		}
 		resumed := time.Now()
 		a.Call(resumeAcme, nil).OK()
 		a.Ended("waits")
-		stagetest.Between(t, "the time from the resume to the run", time.Since(resumed), 0, 15*time.Second)
-		stagetest.Equal(t, "globex is still paused", isPaused(a, "globex"), true)
+		checktest.Between(t, "the time from the resume to the run", time.Since(resumed), 0, 15*time.Second)
+		checktest.Equal(t, "globex is still paused", isPaused(a, "globex"), true)
 	})
 }
 
@@ -71,13 +71,13 @@ func TestPauseOfALimitedTokenHoldsOnlyItsJobs(t *testing.T) {
 			{"", "q", "job"}: true, {"", "other", "job"}: false, {"", "q", "effects"}: false,
 			{"basic", "other", "not-deployed"}: true, {"pro", "q", "pro-sync"}: false,
 		} {
-			stagetest.Equal(t, fmt.Sprint("paused in ", place), of(a).Paused("acme", place[0], place[1], place[2]), want)
+			checktest.Equal(t, fmt.Sprint("paused in ", place), of(a).Paused("acme", place[0], place[1], place[2]), want)
 		}
 		for _, job := range []string{"job", "effects", "basic-sync", "pro-sync"} {
 			a.Put(effect(job, job, "acme"))
 		}
 		s.Pass(20 * time.Second)
-		stagetest.Equal(t, "the runs", s.runs(a), "effects pro-sync")
+		checktest.Equal(t, "the runs", s.runs(a), "effects pro-sync")
 	})
 }
 
@@ -89,11 +89,11 @@ func TestTokenEndsOnlyThePausesWithinItsLimit(t *testing.T) {
 		a.As("ACME").Call(pauseAcme, nil).OK()
 		a.As("BACKEND").Call(pauseAcme, nil).OK()
 		a.As("ACME").Call(resumeAcme, nil).Refused(http.StatusForbidden, "acme stays paused, because a token with other rights than acme")
-		stagetest.Equal(t, "paused after the customer's own resume", paused(), true)
+		checktest.Equal(t, "paused after the customer's own resume", paused(), true)
 		a.As("ACME").Call(pauseAcme, nil).OK()
 		a.As("BACKEND").Call(resumeAcme, nil).OK()
-		stagetest.Equal(t, "paused after the backend's resume", paused(), false)
-		stagetest.Equal(t, "the stored list", s.storedList(), "{}")
+		checktest.Equal(t, "paused after the backend's resume", paused(), false)
+		checktest.Equal(t, "the stored list", s.storedList(), "{}")
 	})
 }
 
@@ -107,20 +107,20 @@ func TestSilentHostLearnsOfAPauseFromTheStore(t *testing.T) {
 			}
 			return nil
 		})
-		stagetest.Equal(t, "the silent hosts", featuretest.Read[customers.Changed](a.Call(pauseAcme, nil)).Silent, []string{"b"})
-		stagetest.Equal(t, "the silent hosts for a limited token",
+		checktest.Equal(t, "the silent hosts", featuretest.Read[customers.Changed](a.Call(pauseAcme, nil)).Silent, []string{"b"})
+		checktest.Equal(t, "the silent hosts for a limited token",
 			featuretest.Read[customers.Changed](a.As("TEAM").Call(pauseAcme, nil)).Silent,
 			[]string{api.HiddenReasons})
 		s.Pass(20 * time.Second)
-		stagetest.Equal(t, "paused on the silent host", isPaused(b, "acme"), false)
+		checktest.Equal(t, "paused on the silent host", isPaused(b, "acme"), false)
 		const warning = "cannot read the paused and erased customers"
-		stagetest.Equal(t, "the warnings of a and b", []int{strings.Count(a.Log.String(), warning), strings.Count(b.Log.String(), warning)},
+		checktest.Equal(t, "the warnings of a and b", []int{strings.Count(a.Log.String(), warning), strings.Count(b.Log.String(), warning)},
 			[]int{0, 1})
 		unread := a.ProblemsOf(problems.Unread)
-		stagetest.Equal(t, "the hosts that use their last copy", []any{len(unread), unread[0].Workers}, []any{1, []string{"b"}})
+		checktest.Equal(t, "the hosts that use their last copy", []any{len(unread), unread[0].Workers}, []any{1, []string{"b"}})
 		s.Fail(nil)
 		s.Pass(5 * time.Second)
-		stagetest.Equal(t, "paused after five seconds", isPaused(b, "acme"), true)
+		checktest.Equal(t, "paused after five seconds", isPaused(b, "acme"), true)
 	})
 }
 
@@ -129,12 +129,12 @@ func TestHostReadsTheListOnlyAfterAChange(t *testing.T) {
 		s.storeList(`{"paused":[{"customer":"acme","at":1}]}`)
 		a := s.Start("a")
 		s.Pass(time.Second)
-		stagetest.OK(t, "storing the list", s.Bucket(membership.Bucket).Put(t.Context(), []byte("customers"), []byte("{}"), 0))
+		checktest.OK(t, "storing the list", s.Bucket(membership.Bucket).Put(t.Context(), []byte("customers"), []byte("{}"), 0))
 		s.Pass(11 * time.Second)
-		stagetest.Equal(t, "paused while the version is the same", isPaused(a, "acme"), true)
+		checktest.Equal(t, "paused while the version is the same", isPaused(a, "acme"), true)
 		s.storeList("{}")
 		s.Pass(5 * time.Second)
-		stagetest.Equal(t, "paused after the version has changed", isPaused(a, "acme"), false)
+		checktest.Equal(t, "paused after the version has changed", isPaused(a, "acme"), false)
 	})
 }
 
@@ -146,8 +146,8 @@ func TestListOfANewerHostIsLeftAlone(t *testing.T) {
 		s.storeList(`{"format":2}`)
 		s.Pass(5 * time.Second)
 		contains(t, "the answer", a.Call(resumeAcme, nil).Body, "has format 2", true)
-		stagetest.Equal(t, "the stored list", s.storedList(), `{"format":2}`)
-		stagetest.Equal(t, "paused", isPaused(a, "acme"), true)
+		checktest.Equal(t, "the stored list", s.storedList(), `{"format":2}`)
+		checktest.Equal(t, "paused", isPaused(a, "acme"), true)
 	})
 }
 
@@ -177,7 +177,7 @@ func TestNarrowTokenCanResumeButNotPauseInAHalfFullList(t *testing.T) {
 		a.As("TEAM").Call("POST /v1/customers/eve/pause", nil).OK()
 		a.As("TEAM").Call("POST /v1/customers/eve/resume", nil).OK()
 		a.Call(pauseAcme, nil).OK()
-		stagetest.Equal(t, "acme and eve are paused", []bool{isPaused(a, "acme"), isPaused(a, "eve")}, []bool{true, false})
+		checktest.Equal(t, "acme and eve are paused", []bool{isPaused(a, "acme"), isPaused(a, "eve")}, []bool{true, false})
 	})
 }
 
@@ -212,7 +212,7 @@ func TestSeveralBrokersNeedOneForTheList(t *testing.T) {
 				true)
 		}
 		s.run(a, featuretest.Message("m", "acme", succeeds))
-		stagetest.Equal(t, "the runs", s.runs(a), "m")
+		checktest.Equal(t, "the runs", s.runs(a), "m")
 	})
 }
 
@@ -220,14 +220,14 @@ func TestRemovalEndsThePausesOfItsJob(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		a := s.Start("a")
 		pauses := func() (jobs string) {
-			for _, p := range stagetest.Must(a.Lookup().Pauses())(t).Of("q") {
+			for _, p := range checktest.Must(a.Lookup().Pauses())(t).Of("q") {
 				jobs += p.Job + ";"
 			}
 			return jobs
 		}
 		s.ship(a, "sync", "basic", "eve")
 		for _, job := range []string{"sync", "job"} {
-			stagetest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q", Job: job}))
+			checktest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q", Job: job}))
 		}
 		s.Pass(time.Second)
 		s.Fail(func(c featuretest.Call) error {
@@ -239,13 +239,13 @@ func TestRemovalEndsThePausesOfItsJob(t *testing.T) {
 		a.Call("DELETE /v1/handlers/sync", nil).OK()
 		s.Pass(3 * time.Second)
 		const warning = "could not end the pause of a removed handler"
-		stagetest.Equal(t, "the warnings", strings.Count(a.Log.String(), warning), 1)
+		checktest.Equal(t, "the warnings", strings.Count(a.Log.String(), warning), 1)
 		s.Fail(nil)
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the pauses after the removal", pauses(), "job;")
+		checktest.Equal(t, "the pauses after the removal", pauses(), "job;")
 
 		// The name's next handler can be paused before it is deployed.
-		stagetest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q", Job: "sync"}))
+		checktest.OK(t, "pausing", a.Pause(t.Context(), worker.Pause{Queue: "q", Job: "sync"}))
 		s.ship(a, "sync", "basic", "eve")
 		contains(t, "the pauses after the next deploy", pauses(), "sync;", true)
 	})

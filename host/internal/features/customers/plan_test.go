@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
@@ -17,7 +18,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -83,32 +83,32 @@ func TestMoveTakesTheWholeCustomer(t *testing.T) {
 
 		want := customers.Moved{Customer: "acme", Plan: "free", HeldSchedules: []string{"newer"}, Handlers: []customers.MovedHandler{
 			{Job: "one", From: "basic", Lowered: []string{`timeout: "30s" is more than plan free allows, which is 5s`}}, {Job: "two", From: "basic"}}}
-		stagetest.Equal(t, "the preview", featuretest.Read[customers.Moved](backend.Call("GET"+toFree, nil)), want)
-		stagetest.Equal(t, "the plans after the preview", lineOf(b.Client, "acme").Plans, []string{"basic"})
+		checktest.Equal(t, "the preview", featuretest.Read[customers.Moved](backend.Call("GET"+toFree, nil)), want)
+		checktest.Equal(t, "the plans after the preview", lineOf(b.Client, "acme").Plans, []string{"basic"})
 		for range 2 {
-			stagetest.Equal(t, "the move", featuretest.Read[customers.Moved](backend.Call("PUT"+toFree, nil)), want)
-			stagetest.Equal(t, "the plans", lineOf(b.Client, "acme").Plans, []string{"free"})
+			checktest.Equal(t, "the move", featuretest.Read[customers.Moved](backend.Call("PUT"+toFree, nil)), want)
+			checktest.Equal(t, "the plans", lineOf(b.Client, "acme").Plans, []string{"free"})
 			want.Handlers = []customers.MovedHandler{}
 		}
-		stagetest.Equal(t, "the timeout on the other host", featuretest.Of[shipping.Shipper](b).Plugins.Handlers()["one"].Timeout, 5*time.Second)
+		checktest.Equal(t, "the timeout on the other host", featuretest.Of[shipping.Shipper](b).Plugins.Handlers()["one"].Timeout, 5*time.Second)
 		contains(t, "the warning of the next deploy", featuretest.Read[shipping.Change](s.deploy(backend, "one", "")).Warning, "timeout", true)
 		s.ExpectError("plugin refused")
 		s.deploy(backend, "one", "", "sidecar", `timeout = "31s"`).Refused(http.StatusUnprocessableEntity, "more than plan free allows")
 
-		stagetest.Equal(t, "the schedules that send", s.sending(b), []string{"older"})
+		checktest.Equal(t, "the schedules that send", s.sending(b), []string{"older"})
 		s.schedule(a, "newer", "two")
-		stagetest.Equal(t, "after a change of the held one", s.sending(b), []string{"older"})
+		checktest.Equal(t, "after a change of the held one", s.sending(b), []string{"older"})
 		a.As("ACME").Call("DELETE /v1/handlers/two", nil).OK()
 		s.deploy(a.As("ACME"), "two", "plan=free").OK()
-		stagetest.Equal(t, "after a removal and a deploy", s.sending(b), []string{"older"})
+		checktest.Equal(t, "after a removal and a deploy", s.sending(b), []string{"older"})
 		a.Call("POST /v1/schedules/older/pause", nil).OK()
-		stagetest.Equal(t, "with the other one paused", s.sending(b), []string{"newer"})
-		stagetest.Equal(t, "the notes", len(a.ProblemsOf(problems.Excess)), 0)
+		checktest.Equal(t, "with the other one paused", s.sending(b), []string{"newer"})
+		checktest.Equal(t, "the notes", len(a.ProblemsOf(problems.Excess)), 0)
 
 		budget, limiter := config.LimitsOfCustomer(site.Config().Plans["free"], "acme"), of(b).Site().Host.Limits("q")
 		limiter.Charge("", budget, nil, time.Second)
 		_, until := limiter.OverBudget(t.Context(), "", budget, &drivers.Delivery{})
-		stagetest.Equal(t, "the new budget has had a second left", until.IsZero(), false)
+		checktest.Equal(t, "the new budget has had a second left", until.IsZero(), false)
 		a.Call("DELETE /v1/customers/acme", nil).OK()
 	})
 }
@@ -129,7 +129,7 @@ func TestMoveIsRefusedAsAWhole(t *testing.T) {
 		leave := s.Pretend("old", `{"customers":true}`)
 		a.Call("PUT /v1/customers/acme/plans/pro", nil).Refused(http.StatusConflict, "older guesthand")
 		leave()
-		stagetest.Equal(t, "the plans", lineOf(a.Client, "acme").Plans, []string{"basic", "pro"})
+		checktest.Equal(t, "the plans", lineOf(a.Client, "acme").Plans, []string{"basic", "pro"})
 	})
 }
 
@@ -142,18 +142,18 @@ func TestLoweredPlanOnlyRefusesNewOnes(t *testing.T) {
 		}
 		a.Call("PUT /v1/customers/acme/plans/basic", nil).OK()
 		a.Configure("plans.basic = { max_handlers = 1, customer.schedules = 1 }")
-		stagetest.Equal(t, "the schedules that send", s.sending(a), []string{"one", "two"})
+		checktest.Equal(t, "the schedules that send", s.sending(a), []string{"one", "two"})
 		var notes []string
 		for _, p := range a.ProblemsOf(problems.Excess) {
 			notes = append(notes, p.Text)
 		}
 		const note = "these customers keep more %s than plan basic allows, and get no new ones: acme"
-		stagetest.Equal(t, "the notes", slices.Sorted(slices.Values(notes)), []string{fmt.Sprintf(note, "handlers"), fmt.Sprintf(note, "schedules")})
+		checktest.Equal(t, "the notes", slices.Sorted(slices.Values(notes)), []string{fmt.Sprintf(note, "handlers"), fmt.Sprintf(note, "schedules")})
 
 		for _, job := range []string{"one", "two"} {
 			s.deploy(a.Client, job, "plan=free").OK()
 		}
-		stagetest.Equal(t, "after deploys with another plan", s.sending(a), []string{"one"})
+		checktest.Equal(t, "after deploys with another plan", s.sending(a), []string{"one"})
 		a.Call("DELETE /v1/customers/acme", nil).OK()
 	})
 }
@@ -167,17 +167,17 @@ func TestPauseFollowsHandlersAndItsToken(t *testing.T) {
 		s.deploy(a.Client, "one", "plan=pro").OK()
 		a.Call("DELETE /v1/handlers/one", nil).OK()
 		a.DeployFor("pro", "acme", "one", hosttest.Effects(t))
-		stagetest.Equal(t, "a part is paused", lineOf(a.Client, "acme").PausedPartly, false)
+		checktest.Equal(t, "a part is paused", lineOf(a.Client, "acme").PausedPartly, false)
 		a.DeployFor("pro", "acme", "two", hosttest.Effects(t))
-		stagetest.Equal(t, "with a handler out of reach, a part is paused", lineOf(backend, "acme").PausedPartly, true)
+		checktest.Equal(t, "with a handler out of reach, a part is paused", lineOf(backend, "acme").PausedPartly, true)
 		a.Put(effect("one", "one", ""))
 		s.run(a, effect("two", "two", ""))
 
 		a.Configure(`admin.tokens.backend.plans = ["basic", "pro"]`) // which b does not know
-		stagetest.Equal(t, "the other host pauses the second handler", of(b).Paused("acme", "pro", "q", "two"), true)
+		checktest.Equal(t, "the other host pauses the second handler", of(b).Paused("acme", "pro", "q", "two"), true)
 		a.Configure(`admin.tokens.backend.plans = ["free"]`)
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the runs", s.runs(a)+s.runs(b), "two")
+		checktest.Equal(t, "the runs", s.runs(a)+s.runs(b), "two")
 		a.As("RIVAL").Call(resumeAcme, nil).Refused(http.StatusForbidden, "stays paused")
 		backend.Call(resumeAcme, nil).OK()
 		a.Ended("one")
@@ -191,12 +191,12 @@ func TestCustomerCannotEndThePauseOfItsJob(t *testing.T) {
 			acme := b.As("ACME")
 			pauses := func() int {
 				s.Pass(5 * time.Second)
-				return len(stagetest.Must(of(a).Site().Lookup().Pauses())(t).Of("q"))
+				return len(checktest.Must(of(a).Site().Lookup().Pauses())(t).Of("q"))
 			}
 			s.deploy(acme, "one", "plan=basic").OK()
 			acme.Call("POST /v1/queues/q/pause?job=one", nil).OK()
 			acme.Call("POST /v1/queues/q/resume?job=one", nil).OK()
-			stagetest.Equal(t, "after its own resume, the pauses", pauses(), 0)
+			checktest.Equal(t, "after its own resume, the pauses", pauses(), 0)
 
 			a.Call("POST /v1/queues/q"+pause, nil).OK()
 			acme.Call("POST /v1/queues/q/pause?job=one&for=1s", nil).OK()
@@ -204,9 +204,9 @@ func TestCustomerCannotEndThePauseOfItsJob(t *testing.T) {
 			acme.Call("POST /v1/queues/q/resume?job=one", nil) // b does not know a pause of a alone
 			acme.Call("DELETE /v1/handlers/one", nil).OK()
 			s.deploy(acme, "one", "plan=basic").OK()
-			stagetest.Equal(t, "after all that the customer can do, the pauses", pauses(), 1)
+			checktest.Equal(t, "after all that the customer can do, the pauses", pauses(), 1)
 			a.Call("DELETE /v1/handlers/one", nil).OK()
-			stagetest.Equal(t, "after the operator's removal, the pauses", pauses(), 0)
+			checktest.Equal(t, "after the operator's removal, the pauses", pauses(), 0)
 		})
 	}
 }
@@ -239,7 +239,7 @@ func TestCustomerWhosePlanIsGoneCanBeErased(t *testing.T) {
 		a.TryConfigure()
 		a.As("RIVAL").Call("DELETE /v1/customers/acme", nil).Refused(http.StatusNotFound, "reaches no handler")
 		for _, want := range [][]string{{"one"}, {}} {
-			stagetest.Equal(t, "the erased handlers", featuretest.Read[customers.Erased](a.As("BACKEND").Call("DELETE /v1/customers/acme", nil)).Handlers, want)
+			checktest.Equal(t, "the erased handlers", featuretest.Read[customers.Erased](a.As("BACKEND").Call("DELETE /v1/customers/acme", nil)).Handlers, want)
 		}
 	})
 }
@@ -260,7 +260,7 @@ func TestErasureFreesNamesAndKeys(t *testing.T) {
 		a.DeployFor("basic", "acme", "one", hosttest.Effects(t))
 		a.DeployFor("basic", "acme", "two", hosttest.Effects(t))
 		for _, job := range []string{"one", "two", "effects"} {
-			stagetest.Equal(t, "the duplicates of "+job, duplicates(job, "acme"), first)
+			checktest.Equal(t, "the duplicates of "+job, duplicates(job, "acme"), first)
 		}
 		a.Call("DELETE /v1/handlers/one", nil).OK()
 		s.deploy(a.As("GLOBEX"), "one", "plan=basic").Refused(http.StatusForbidden, "belongs to others")
@@ -270,7 +270,7 @@ func TestErasureFreesNamesAndKeys(t *testing.T) {
 		s.deploy(a.As("GLOBEX"), "one", "plan=basic").OK()
 		a.DeployFor("basic", "acme", "two", hosttest.Effects(t))
 		for _, job := range []string{"one", "two", "effects"} {
-			stagetest.Equal(t, "after the erasure, the duplicates of "+job, duplicates(job, "acme"), first)
+			checktest.Equal(t, "after the erasure, the duplicates of "+job, duplicates(job, "acme"), first)
 		}
 		a.Call("DELETE /v1/handlers/two", nil).OK()
 		s.deploy(a.As("GLOBEX"), "two", "plan=basic").Refused(http.StatusForbidden, "belongs to others")
@@ -289,7 +289,7 @@ func TestErasureHoldsWhenItsNameGoesToAnotherPlan(t *testing.T) {
 		b.As("BACKEND").Call("DELETE /v1/customers/acme", nil).OK()
 		a = s.Start("a")
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the runs of the host that has returned", s.runs(a), "")
+		checktest.Equal(t, "the runs of the host that has returned", s.runs(a), "")
 	})
 }
 
@@ -306,7 +306,7 @@ func TestOtherBackendLeavesTheKeysAndTheWebhooks(t *testing.T) {
 		s.deploy(rival, "two", "plan=pro&customer=acme").OK()
 		contains(t, "the notes", fmt.Sprint(featuretest.Read[customers.Erased](rival.Call("DELETE /v1/customers/acme", nil)).Notes),
 			"does not reach 1 of the customer's handlers", true)
-		stagetest.Equal(t, "the repeat is a duplicate", a.Put(m)[0].Duplicate, true)
+		checktest.Equal(t, "the repeat is a duplicate", a.Put(m)[0].Duplicate, true)
 
 		a.Call("DELETE /v1/customers/acme", nil).OK()
 		s.deploy(rival, "one", "plan=pro").Refused(http.StatusForbidden, "belongs to others")
@@ -343,7 +343,7 @@ func TestFairQueueLeavesTheCustomerOfOtherQueues(t *testing.T) {
 			t.Errorf("acme is listed as %+v, want its dead letter, and the message for on_dead", got)
 		}
 		a.Call("DELETE /v1/customers/acme", nil).OK()
-		stagetest.Equal(t, "what waits", stagetest.Must(stagetest.Must(of(a).Site().Queue(t.Context(), "other"))(t).Counts(t.Context()))(t).Depth, 0)
+		checktest.Equal(t, "what waits", checktest.Must(checktest.Must(of(a).Site().Queue(t.Context(), "other"))(t).Counts(t.Context()))(t).Depth, 0)
 		a.Call("POST /v1/queues/other/resume", nil).OK()
 	})
 }
@@ -360,7 +360,7 @@ func TestBackendBillsAndPausesDrafts(t *testing.T) {
 			for _, item := range featuretest.Read[meter.Report](a.As(token).Call("GET /v1/usage?by=customer,plan", nil)).Items {
 				got = append(got, item.Group)
 			}
-			stagetest.Equal(t, "the usage for "+token, got, want)
+			checktest.Equal(t, "the usage for "+token, got, want)
 		}
 		for pause, why := range map[string]string{"/v1/customers/acme/%s": "the customer acme", "/v1/queues/q/%s": "the queue q",
 			"/v1/queues/other/%s?job=scratch": "the job scratch"} {

@@ -15,11 +15,11 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
@@ -60,7 +60,7 @@ func (s shop) ship(h *featuretest.Host, job, plan, customer string) {
 	s.T.Helper()
 	var body bytes.Buffer
 	form := multipart.NewWriter(&body)
-	stagetest.OK(s.T, "writing the form", errors.Join(form.WriteField("secrets", `{"API_KEY":"a-secret-value"}`),
+	checktest.OK(s.T, "writing the form", errors.Join(form.WriteField("secrets", `{"API_KEY":"a-secret-value"}`),
 		form.WriteField("module", string(hosttest.Effects(s.T))), form.Close()))
 	h.Call("POST /v1/handlers/"+job+"/versions?plan="+plan+"&customer="+customer, body.Bytes(), "Content-Type",
 		form.FormDataContentType()).OK()
@@ -96,9 +96,9 @@ func (s shop) run(h *featuretest.Host, ms ...drivers.Message) {
 func (s shop) runs(h *featuretest.Host) string {
 	s.T.Helper()
 	l := of(h).Ledger()
-	stagetest.OK(s.T, "writing the ledger", l.Flush(s.T.Context()))
+	checktest.OK(s.T, "writing the ledger", l.Flush(s.T.Context()))
 	var ids []string
-	for _, r := range stagetest.Must(l.Runs(s.T.Context(), ledger.Filter{}))(s.T) {
+	for _, r := range checktest.Must(l.Runs(s.T.Context(), ledger.Filter{}))(s.T) {
 		ids = append(ids, r.ID)
 	}
 	return strings.Join(slices.Sorted(slices.Values(ids)), " ")
@@ -108,7 +108,7 @@ func (s shop) runs(h *featuretest.Host) string {
 func (s shop) dead(h *featuretest.Host, queue string) string {
 	s.T.Helper()
 	var ids []string
-	for _, l := range stagetest.Must(stagetest.Must(h.Dead(s.T.Context(), queue))(s.T).ListDead(s.T.Context(), "", 100))(s.T) {
+	for _, l := range checktest.Must(checktest.Must(h.Dead(s.T.Context(), queue))(s.T).ListDead(s.T.Context(), "", 100))(s.T) {
 		ids = append(ids, l.ID)
 	}
 	return strings.Join(ids, " ")
@@ -117,14 +117,14 @@ func (s shop) dead(h *featuretest.Host, queue string) string {
 // depth returns the number of unfinished messages in the queue "q".
 func (s shop) depth() int {
 	s.T.Helper()
-	q := stagetest.Must(s.Broker.OpenQueue(s.T.Context(), drivers.QueueOptions{Name: "q", SendOnly: true}))(s.T)
-	return stagetest.Must(q.Counts(s.T.Context()))(s.T).Depth
+	q := checktest.Must(s.Broker.OpenQueue(s.T.Context(), drivers.QueueOptions{Name: "q", SendOnly: true}))(s.T)
+	return checktest.Must(q.Counts(s.T.Context()))(s.T).Depth
 }
 
 // storedList returns the list without its revisions.
 func (s shop) storedList() string {
 	s.T.Helper()
-	text := stagetest.Must(s.Bucket(membership.Bucket).Get(s.T.Context(), []byte("customers")))(s.T)
+	text := checktest.Must(s.Bucket(membership.Bucket).Get(s.T.Context(), []byte("customers")))(s.T)
 	return regexp.MustCompile(`,?"revisions":\[.*?]`).ReplaceAllString(string(text), "")
 }
 
@@ -132,7 +132,7 @@ func (s shop) storedList() string {
 func (s shop) storeList(text string) {
 	s.T.Helper()
 	b := s.Bucket(membership.Bucket)
-	stagetest.OK(s.T, "storing the list", errors.Join(b.Put(s.T.Context(), []byte("customers"), []byte(text), 0),
+	checktest.OK(s.T, "storing the list", errors.Join(b.Put(s.T.Context(), []byte("customers"), []byte(text), 0),
 		b.Put(s.T.Context(), []byte("customers.version"), []byte(featuretest.Env(text)), 0)))
 }
 
@@ -151,9 +151,9 @@ func (s shop) values(bucket string) (all string) {
 	s.T.Helper()
 	b := s.Bucket(bucket)
 	keys, _, err := b.ListKeys(s.T.Context(), nil, "", 1000)
-	stagetest.OK(s.T, "listing "+bucket, err)
+	checktest.OK(s.T, "listing "+bucket, err)
 	for _, key := range keys {
-		all += string(stagetest.Must(b.Get(s.T.Context(), key))(s.T))
+		all += string(checktest.Must(b.Get(s.T.Context(), key))(s.T))
 	}
 	return all
 }
@@ -163,8 +163,8 @@ func (s shop) disk(h *featuretest.Host) (all string) {
 	s.T.Helper()
 	data := os.DirFS(h.Config().Data)
 	for _, pattern := range []string{"*.db*", "records/*/*.jsonl"} {
-		for _, name := range stagetest.Must(fs.Glob(data, pattern))(s.T) {
-			all += string(stagetest.Must(os.ReadFile(filepath.Join(h.Config().Data, name)))(s.T))
+		for _, name := range checktest.Must(fs.Glob(data, pattern))(s.T) {
+			all += string(checktest.Must(os.ReadFile(filepath.Join(h.Config().Data, name)))(s.T))
 		}
 	}
 	return all

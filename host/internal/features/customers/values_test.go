@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // keysOf returns the sorted keys of a page, and where the next page begins.
@@ -30,28 +30,28 @@ func TestValuesAreListedShownAndDeleted(t *testing.T) {
 		s.ship(a, "sync", "basic", "acme")
 		for job, c := range map[string]featuretest.Client{"sync": a.As("ACME"), "effects": a.Client} {
 			path := " /v1/handlers/" + job + "/value"
-			stagetest.Equal(t, "the keys of a new handler", strings.TrimSpace(c.Call("GET"+path+"s", nil).Body), `{"items":[]}`)
+			checktest.Equal(t, "the keys of a new handler", strings.TrimSpace(c.Call("GET"+path+"s", nil).Body), `{"items":[]}`)
 			s.run(a, effect(job, job, "", put("order:1", job), hosttest.Op('p', "order:2", 3_600_000, "tea"), put("\xff", "\xfe")))
 			keys, next := keysOf(c, job, "?prefix=order:&queue=q")
-			stagetest.Equal(t, "the keys with a prefix", append(keys, next), []string{"order:1", "order:2", ""})
+			checktest.Equal(t, "the keys with a prefix", append(keys, next), []string{"order:1", "order:2", ""})
 			first, next := keysOf(c, job, "?limit=2")
 			rest, end := keysOf(c, job, "?limit=2&after="+strings.ReplaceAll(next, "+", "%2B"))
-			stagetest.Equal(t, "two pages", [][]string{first, rest, {end}}, [][]string{{"order:1", "order:2"}, {"\xff"}, {""}})
+			checktest.Equal(t, "two pages", [][]string{first, rest, {end}}, [][]string{{"order:1", "order:2"}, {"\xff"}, {""}})
 
 			value := func(key string) customers.Value {
 				return featuretest.Read[customers.Value](c.Call("GET"+path+"?key="+key, nil))
 			}
-			stagetest.Equal(t, "a text", value("order:1"), customers.Value{Key: customers.Key{Key: "order:1"}, Value: job})
-			stagetest.Equal(t, "bytes", value("%ff"),
+			checktest.Equal(t, "a text", value("order:1"), customers.Value{Key: customers.Key{Key: "order:1"}, Value: job})
+			checktest.Equal(t, "bytes", value("%ff"),
 				customers.Value{Key: customers.Key{KeyBase64: []byte{0xff}}, ValueBase64: []byte{0xfe}})
-			stagetest.Between(t, "the time left", time.Until(value("order:2").Expires), 59*time.Minute, time.Hour)
+			checktest.Between(t, "the time left", time.Until(value("order:2").Expires), 59*time.Minute, time.Hour)
 
-			stagetest.Equal(t, "the deleted key", featuretest.Read[customers.Key](c.Call("DELETE"+path+"?key=order:1", nil)).Key, "order:1")
+			checktest.Equal(t, "the deleted key", featuretest.Read[customers.Key](c.Call("DELETE"+path+"?key=order:1", nil)).Key, "order:1")
 			for _, method := range []string{"GET", "DELETE"} {
 				c.Call(method+path+"?key=order:1", nil).Refused(http.StatusNotFound, job+" has no value with the key")
 			}
 			keys, _ = keysOf(c, job, "")
-			stagetest.Equal(t, "the keys that are left", keys, []string{"order:2", "\xff"})
+			checktest.Equal(t, "the keys that are left", keys, []string{"order:2", "\xff"})
 		}
 	})
 }
@@ -97,6 +97,6 @@ func TestValuesAtSeveralBrokersNeedAQueue(t *testing.T) {
 		a.Call("GET /v1/handlers/effects/values", nil).Refused(http.StatusBadRequest, "name a queue")
 		keys, _ := keysOf(a.Client, "effects", "?queue=q")
 		others, _ := keysOf(a.Client, "effects", "?queue=other")
-		stagetest.Equal(t, "the keys at both brokers", [][]string{keys, others}, [][]string{{"k"}, nil})
+		checktest.Equal(t, "the keys at both brokers", [][]string{keys, others}, [][]string{{"k"}, nil})
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -28,13 +29,13 @@ func TestGateLetsOnlyItsAmountPass(t *testing.T) {
 					passed++
 				}
 			}
-			stagetest.Equal(t, fmt.Sprintf("the letters of 10 bytes that pass with %+v", allowed), passed, want)
+			checktest.Equal(t, fmt.Sprintf("the letters of 10 bytes that pass with %+v", allowed), passed, want)
 		}
 		began := time.Now()
 		time.AfterFunc(time.Second, func() { g.allow(amount{1, 1}) })
-		stagetest.Equal(t, "a letter that waits, and its wait", []any{g.admit(1, began.Add(time.Minute)), time.Since(began)},
+		checktest.Equal(t, "a letter that waits, and its wait", []any{g.admit(1, began.Add(time.Minute)), time.Since(began)},
 			[]any{true, time.Second})
-		stagetest.Equal(t, "the next one", []any{g.admit(1, began.Add(time.Minute)), time.Since(began)}, []any{false, time.Minute})
+		checktest.Equal(t, "the next one", []any{g.admit(1, began.Add(time.Minute)), time.Since(began)}, []any{false, time.Minute})
 	})
 }
 
@@ -45,12 +46,12 @@ func TestWhenALookIsDue(t *testing.T) {
 		defer cancel()
 		await := func() []any { return []any{g.await(ctx), time.Since(began)} }
 		chans.Ring(g.needed)
-		stagetest.Equal(t, "await() while a letter waits", await(), []any{true, time.Duration(0)})
+		checktest.Equal(t, "await() while a letter waits", await(), []any{true, time.Duration(0)})
 		chans.Ring(g.died)
 		time.AfterFunc(time.Second/2, func() { chans.Ring(g.died) })
-		stagetest.Equal(t, "await() after a death", await(), []any{true, time.Second})
-		stagetest.Equal(t, "await() after the second death", await(), []any{true, 2 * time.Second})
-		stagetest.Equal(t, "await() without a death", await(), []any{false, time.Minute})
+		checktest.Equal(t, "await() after a death", await(), []any{true, time.Second})
+		checktest.Equal(t, "await() after the second death", await(), []any{true, 2 * time.Second})
+		checktest.Equal(t, "await() without a death", await(), []any{false, time.Minute})
 	})
 }
 
@@ -65,11 +66,13 @@ func newRig(t *testing.T, q drivers.Queue) *rig {
 	r := &rig{Site: stagetest.New(t, "", "dead = { max = 100 }")}
 	r.Config.Store.Handlers, r.Config.Plans = true, map[string]config.Plan{"basic": {}}
 	r.site = &feature.Site{Config: r.Host.Config, Log: r.Log.Logger(), Host: &feature.Host{},
-		Owners: func(job string) ownership.Owner { return ownership.Owner{Customer: map[string]string{"eve": "eve"}[job]} },
+		Owners: func(job string) ownership.Owner {
+			return ownership.Owner{Customer: map[string]string{"eve": "eve"}[job]}
+		},
 		Queue: func(context.Context, string) (drivers.Queue, error) {
 			return q, map[bool]error{true: errDown}[q == nil]
 		}}
-	r.part = stagetest.Must(open(t.Context(), r.site))(t)
+	r.part = checktest.Must(open(t.Context(), r.site))(t)
 	return r
 }
 
@@ -99,10 +102,10 @@ func (r *rig) admit(within time.Duration) string {
 func TestDeadLettersStepAsideWithoutRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, refused := newRig(t, nil), fmt.Sprint([]error{nil, errNoRoom, errNoRoom})
-		stagetest.Equal(t, "the batch", r.admit(time.Minute), refused+" 250ms")
-		stagetest.Equal(t, "a batch with little time", r.admit(100*time.Millisecond), refused+" 50ms")
+		checktest.Equal(t, "the batch", r.admit(time.Minute), refused+" 250ms")
+		checktest.Equal(t, "a batch with little time", r.admit(100*time.Millisecond), refused+" 50ms")
 		r.Config.Plans = nil
-		stagetest.Equal(t, "a batch without plans", r.admit(time.Minute), "[] 0s")
+		checktest.Equal(t, "a batch without plans", r.admit(time.Minute), "[] 0s")
 	})
 }
 
@@ -114,7 +117,7 @@ func TestNoLetterWaitsForARoomThatCannotBeKept(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, tc.queue)
 			r.run()
-			stagetest.Equal(t, "the batch", r.admit(time.Minute), "[] 0s")
+			checktest.Equal(t, "the batch", r.admit(time.Minute), "[] 0s")
 			synctest.Wait()
 			r.Log.Expect(t, tc.log)
 			letter := r.ended(stage.DeadLetter("why"))
@@ -154,9 +157,9 @@ func TestHostMakesRoomASecondAfterADeath(t *testing.T) {
 func TestRoomsNeedAHostWithHandlersInTheStore(t *testing.T) {
 	r := newRig(t, nil)
 	r.Config.Store.Handlers = false
-	stagetest.Equal(t, "the part without handlers in the store", stagetest.Must(open(t.Context(), r.site))(t), feature.Part{})
+	checktest.Equal(t, "the part without handlers in the store", checktest.Must(open(t.Context(), r.site))(t), feature.Part{})
 	r.Config.Store.Handlers, r.site.Host = true, nil
-	stagetest.Equal(t, "the part of a command", stagetest.Must(open(t.Context(), r.site))(t), feature.Part{})
+	checktest.Equal(t, "the part of a command", checktest.Must(open(t.Context(), r.site))(t), feature.Part{})
 }
 
 func TestHostMakesTheRoomThatAKilledHostHasNot(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"unique"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
@@ -49,9 +49,9 @@ func TestLimitsOfARoom(t *testing.T) {
 		"many bytes": {&broker{bound: drivers.BucketSize{MaxBytes: 1 << 30}, bytes: 2560}, 0,
 			state{free, level{0, 768 << 20, 256 << 20}, level{0, 320, 320}, true}, amount{unbounded / 32, 10}},
 	} {
-		got := stagetest.Must(newRoom(tc.deadMax, nil, nil).measure(t.Context(), tc.queue))(t)
-		stagetest.Equal(t, "the state with "+name, got, tc.want)
-		stagetest.Equal(t, "what may pass with "+name, got.pass(), tc.pass)
+		got := checktest.Must(newRoom(tc.deadMax, nil, nil).measure(t.Context(), tc.queue))(t)
+		checktest.Equal(t, "the state with "+name, got, tc.want)
+		checktest.Equal(t, "what may pass with "+name, got.pass(), tc.pass)
 	}
 }
 
@@ -65,11 +65,11 @@ func TestWhenARoomIsRoomy(t *testing.T) {
 		{free, level{50, unbounded, unbounded}, owned, true}: true,
 		{free, level{51, unbounded, unbounded}, owned, true}: false,
 	} {
-		stagetest.Equal(t, fmt.Sprintf("roomy() of %+v", s), s.roomy(), want)
+		checktest.Equal(t, fmt.Sprintf("roomy() of %+v", s), s.roomy(), want)
 	}
-	stagetest.Equal(t, "within() a quarter of the spare room",
+	checktest.Equal(t, "within() a quarter of the spare room",
 		[]bool{state{letters: level{110, 100, 40}}.within(1, 0.25), state{owned: level{111, 100, 40}}.within(1, 0.25)}, []bool{true, false})
-	stagetest.Equal(t, "the size of a letter",
+	checktest.Equal(t, "the size of a letter",
 		sizeOf(drivers.DeadLetter{Payload: make([]byte, 1), Headers: drivers.Header{"Name": {"ab", "cd"}},
 			Errors: []drivers.RunError{{Text: "12345678", Log: "1234567890123456"}}}), 1024+29)
 }
@@ -83,10 +83,10 @@ func TestWhenAListMisleads(t *testing.T) {
 		heavy, owned := counted(0), counted(0)
 		heavy.bytes.used, owned.owned.used = 1, 1
 		for name, tc := range map[string]struct {
-			s      state
-			maximum   int64
-			chosen holder
-			want   bool
+			s       state
+			maximum int64
+			chosen  holder
+			want    bool
 		}{
 			"it lacks a few letters":                   {counted(1010), 1010, eve, false},
 			"it lacks more":                            {counted(1011), 1011, eve, true},
@@ -97,10 +97,10 @@ func TestWhenAListMisleads(t *testing.T) {
 			"another customer has many bytes":          {owned, 999, acme, true},
 			"another has many bytes, and none is gone": {heavy, 1000, acme, false},
 		} {
-			stagetest.Equal(t, "misleads() if "+name, r.misleads(tc.s, tc.maximum, []holder{tc.chosen}), tc.want)
+			checktest.Equal(t, "misleads() if "+name, r.misleads(tc.s, tc.maximum, []holder{tc.chosen}), tc.want)
 		}
 		time.Sleep(time.Minute)
-		stagetest.Equal(t, "misleads() a minute after the confirmation", r.misleads(heavy, 999, []holder{eve}), true)
+		checktest.Equal(t, "misleads() a minute after the confirmation", r.misleads(heavy, 999, []holder{eve}), true)
 	})
 }
 
@@ -184,7 +184,7 @@ func TestLookAtABrokerThatFails(t *testing.T) {
 		for _, p := range board.Problems() {
 			dropped += p.Count
 		}
-		stagetest.Equal(t, fmt.Sprintf("the error, the letters and the drops with %+v", tc),
+		checktest.Equal(t, fmt.Sprintf("the error, the letters and the drops with %+v", tc),
 			[]any{errors.Is(err, tc.want), len(b.letters), dropped},
 			[]any{true, tc.left, tc.dropped})
 	}
@@ -195,8 +195,8 @@ func TestListIsKeptOnlyWhileItIsNeeded(t *testing.T) {
 	look := func(what string, lists, known int) {
 		t.Helper()
 		r.allow(amount{})
-		stagetest.OK(t, "look()", r.look(t.Context(), b))
-		stagetest.Equal(t, "the lists from the start, the known letters and the open gate "+what,
+		checktest.OK(t, "look()", r.look(t.Context(), b))
+		checktest.Equal(t, "the lists from the start, the known letters and the open gate "+what,
 			[]any{b.calls["list"], len(r.letters), r.allowed.letters, r.reread}, []any{lists, known, int64(256), false})
 	}
 	look("in a room that is half full", 0, 0)
@@ -204,12 +204,12 @@ func TestListIsKeptOnlyWhileItIsNeeded(t *testing.T) {
 	look("in a full room", 1, 100)
 	b.add(stepLetters + 200)
 	look("after a flood", 1, 100)
-	stagetest.Equal(t, "the letters and the drops", []int{len(b.letters), b.calls["drop"]}, []int{100, stepLetters + 200})
+	checktest.Equal(t, "the letters and the drops", []int{len(b.letters), b.calls["drop"]}, []int{100, stepLetters + 200})
 	b.remove(func(l drivers.DeadLetter) bool { return l.Entry >= entryOf(b.added-60) })
 	b.add(70)
 	look("after a replay", 2, 100)
-	stagetest.Equal(t, "the largest holders", r.largest, []holder{unique.Make("eve")})
-	stagetest.Between(t, "the age of that finding", time.Since(r.largestAt), 0, time.Hour)
+	checktest.Equal(t, "the largest holders", r.largest, []holder{unique.Make("eve")})
+	checktest.Between(t, "the age of that finding", time.Since(r.largestAt), 0, time.Hour)
 	b.remove(func(l drivers.DeadLetter) bool { return l.Entry < entryOf(b.added-10) })
 	look("in a room that is nearly empty", 2, 0)
 }

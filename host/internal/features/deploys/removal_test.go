@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -29,12 +29,12 @@ func TestRemovalDeletesValuesOnlyWhenAsked(t *testing.T) {
 			featuretest.Run(t, tc.config, func(t *testing.T, s *featuretest.Site) {
 				a := s.Start("a")
 				a.Form(deploy, "module", lettered(t, "A")).OK()
-				stagetest.OK(t, "Put()", s.Bucket(tc.bucket).Put(t.Context(), []byte("k"), []byte("v"), 0))
+				checktest.OK(t, "Put()", s.Bucket(tc.bucket).Put(t.Context(), []byte("k"), []byte("v"), 0))
 				a.Call("DELETE "+handler+"?values=maybe", nil).Refused(http.StatusBadRequest, "must be true or false")
 				a.Call("DELETE "+handler+"?value=true", nil).Refused(http.StatusBadRequest, "only values, use_file")
-				stagetest.Equal(t, "the change", changed(a.Call("DELETE "+handler+tc.query, nil)), shipping.Change{Job: "new"})
+				checktest.Equal(t, "the change", changed(a.Call("DELETE "+handler+tc.query, nil)), shipping.Change{Job: "new"})
 				_, err := s.Bucket(tc.bucket).Get(t.Context(), []byte("k"))
-				stagetest.Equal(t, "the value stays", err == nil, tc.stay)
+				checktest.Equal(t, "the value stays", err == nil, tc.stay)
 			})
 		})
 	}
@@ -52,8 +52,8 @@ func TestAJobReturnsToItsFile(t *testing.T) {
 		a.Call("DELETE /v1/handlers/job?use_file=true&values=false", nil).OK()
 		s.Pass(time.Minute)
 		a.Put(featuretest.Message("m", "", ""))
-		stagetest.Equal(t, "the result", string(a.Ended("m").Result), "version F")
-		stagetest.Equal(t, "the problems", len(a.ProblemsOf(problems.Deployed)), 0)
+		checktest.Equal(t, "the result", string(a.Ended("m").Result), "version F")
+		checktest.Equal(t, "the problems", len(a.ProblemsOf(problems.Deployed)), 0)
 	})
 }
 

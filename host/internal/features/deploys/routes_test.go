@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
@@ -20,7 +21,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const (
@@ -37,7 +37,7 @@ admin.tokens.ci = { token = "env:CI", roles = ["deploy"] }
 
 // lettered returns a module whose result is "version " and the letter.
 func lettered(t *testing.T, letter string) string {
-	wasm := stagetest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/internal/config/plugindir/testdata/version.wasm")))(t)
+	wasm := checktest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/internal/config/plugindir/testdata/version.wasm")))(t)
 	return strings.Replace(string(wasm), "version A", "version "+letter, 1)
 }
 
@@ -64,20 +64,20 @@ func TestADeployServesOnAnotherHost(t *testing.T) {
 		a, b := s.Start("a"), s.Start("b")
 		module := lettered(t, "A")
 		done := changed(a.As("CI").Form(deploy+"?label=first", "sidecar", "timeout = '3s'", "module", module))
-		stagetest.Equal(t, "the change", done, shipping.Change{Job: "new", Version: 1, Digest: fmt.Sprintf("%x", sha256.Sum256([]byte(module)))})
+		checktest.Equal(t, "the change", done, shipping.Change{Job: "new", Version: 1, Digest: fmt.Sprintf("%x", sha256.Sum256([]byte(module)))})
 		if log := a.Log.String(); !strings.Contains(log, "version=1 digest="+done.Digest) {
 			t.Errorf("the audit lacks the version:\n%s", log)
 		}
 		settle(s, b)
-		stagetest.Equal(t, "the hosts", len(versions(b).Hosts), 2)
+		checktest.Equal(t, "the hosts", len(versions(b).Hosts), 2)
 		a.Stop()
-		stagetest.Equal(t, "the result", string(run(b, "m", "").Result), "version A")
+		checktest.Equal(t, "the result", string(run(b, "m", "").Result), "version A")
 		v := versions(b).Versions[0]
-		stagetest.Equal(t, "the version", []any{v.Label, v.Token, v.Sidecar}, []any{"first", "ci", true})
+		checktest.Equal(t, "the version", []any{v.Label, v.Token, v.Sidecar}, []any{"first", "ci", true})
 
 		got := b.Call("GET "+handler+"/versions/1/module", nil)
-		stagetest.Equal(t, "the download", []string{got.Body, got.Header.Get("Content-Type")}, []string{module, "application/wasm"})
-		stagetest.Equal(t, "its sidecar", b.Call("GET "+handler+"/versions/first/sidecar", nil).Body, "timeout = '3s'")
+		checktest.Equal(t, "the download", []string{got.Body, got.Header.Get("Content-Type")}, []string{module, "application/wasm"})
+		checktest.Equal(t, "its sidecar", b.Call("GET "+handler+"/versions/first/sidecar", nil).Body, "timeout = '3s'")
 		b.Call("GET "+handler+"/versions/2/module", nil).Refused(http.StatusNotFound, "")
 	})
 }
@@ -157,10 +157,10 @@ func TestRollbackNamesOneVersion(t *testing.T) {
 			body any
 			want int
 		}{{nil, 2}, {`{"number":1}`, 1}, {`{"version":"c"}`, 3}, {`{"label":"1"}`, 2}} {
-			stagetest.Equal(t, fmt.Sprint("the version after ", tc.body), changed(a.Call(rollback, tc.body)).Version, tc.want)
+			checktest.Equal(t, fmt.Sprint("the version after ", tc.body), changed(a.Call(rollback, tc.body)).Version, tc.want)
 		}
 		settle(s, a)
-		stagetest.Equal(t, "the result", string(run(a, "m", "").Result), "version B")
+		checktest.Equal(t, "the result", string(run(a, "m", "").Result), "version B")
 	})
 }
 
@@ -172,18 +172,18 @@ func TestDecidingACanary(t *testing.T) {
 		}
 		a.Form(deploy, "module", lettered(t, "A")).OK()
 		first := changed(a.Form(deploy+"?canary=12.5", "module", lettered(t, "B")))
-		stagetest.Equal(t, "the default rules", versions(a).Canary.Rules, record.Rules{Percent: 12.5, Successes: 100, Failures: 3})
+		checktest.Equal(t, "the default rules", versions(a).Canary.Rules, record.Rules{Percent: 12.5, Successes: 100, Failures: 3})
 		settle(s, a)
-		stagetest.Equal(t, "the metric shows the canary", hasMetric(), true)
+		checktest.Equal(t, "the metric shows the canary", hasMetric(), true)
 		a.Call("POST "+handler+"/canary/accept", deploys.DecisionRequest{ID: "another"}).Refused(http.StatusConflict, `"conflict"`)
 		a.Call("POST "+handler+"/canary/accept?id=another", nil).Refused(http.StatusBadRequest, "no query")
-		stagetest.Equal(t, "after a rejection", changed(a.Call("POST "+handler+"/canary/reject", deploys.DecisionRequest{ID: first.Canary})).Version, 1)
+		checktest.Equal(t, "after a rejection", changed(a.Call("POST "+handler+"/canary/reject", deploys.DecisionRequest{ID: first.Canary})).Version, 1)
 		settle(s, a)
-		stagetest.Equal(t, "the metric shows the canary", hasMetric(), false)
+		checktest.Equal(t, "the metric shows the canary", hasMetric(), false)
 
 		second := changed(a.Form(deploy+"?canary=5&successes=0&failures=7&patience_ms=900", "module", lettered(t, "C")))
-		stagetest.Equal(t, "the rules", versions(a).Canary.Rules, record.Rules{Percent: 5, Failures: 7, PatienceMS: 900})
-		stagetest.Equal(t, "after an acceptance", changed(a.Call("POST "+handler+"/canary/accept", nil)).Version, second.Version)
+		checktest.Equal(t, "the rules", versions(a).Canary.Rules, record.Rules{Percent: 5, Failures: 7, PatienceMS: 900})
+		checktest.Equal(t, "after an acceptance", changed(a.Call("POST "+handler+"/canary/accept", nil)).Version, second.Version)
 	})
 }
 
@@ -196,10 +196,10 @@ func TestTheFailureOfACanaryNeedsTheRoleRead(t *testing.T) {
 		seen := func(c featuretest.Client) string {
 			return featuretest.Read[shipping.Versions](c.Call("GET "+handler+"/versions", nil)).Canary.Message
 		}
-		stagetest.Equal(t, "the message before any failure", seen(a.As("CI")), "")
-		stagetest.Equal(t, "the result", string(run(a, "m", "trap").Result), "version A")
+		checktest.Equal(t, "the message before any failure", seen(a.As("CI")), "")
+		checktest.Equal(t, "the result", string(run(a, "m", "trap").Result), "version A")
 		s.Until("the failure is counted", func() bool { return versions(a).Canary.Failed == 1 })
-		stagetest.Equal(t, "the messages", []string{seen(a.As("CI")), seen(a.As("OWN")), seen(a.Client)}, []string{api.Redacted, api.Redacted, "m"})
+		checktest.Equal(t, "the messages", []string{seen(a.As("CI")), seen(a.As("OWN")), seen(a.Client)}, []string{api.Redacted, api.Redacted, "m"})
 	})
 }
 
@@ -210,9 +210,9 @@ func TestLimitedTokensSeeNoErrorOfTheStore(t *testing.T) {
 		reason := func(c featuretest.Client) string {
 			return featuretest.Read[shipping.Versions](c.Call("GET "+handler+"/versions", nil)).Incomplete
 		}
-		stagetest.Equal(t, "the reason while all is well", reason(a.As("ACME")), "")
+		checktest.Equal(t, "the reason while all is well", reason(a.As("ACME")), "")
 		s.Fail(func(featuretest.Call) error { return errors.New("no route to 10.0.0.7") })
-		stagetest.Equal(t, "the reason for a limited token", reason(a.As("ACME")), api.HiddenReasons)
+		checktest.Equal(t, "the reason for a limited token", reason(a.As("ACME")), api.HiddenReasons)
 		if got := reason(a.Client); !strings.Contains(got, "10.0.0.7") {
 			t.Errorf("the reason for the operator is %q", got)
 		}
@@ -224,7 +224,7 @@ func TestATokenChangesOnlyItsOwnHandlers(t *testing.T) {
 	featuretest.Run(t, tokens, func(t *testing.T, s *featuretest.Site) {
 		a, module := s.Start("a"), lettered(t, "A")
 		a.Form(deploy+"?plan=basic&customer=globex", "module", module).OK()
-		stagetest.Equal(t, "the owner", []string{versions(a).Plan, versions(a).Customer}, []string{"basic", "globex"})
+		checktest.Equal(t, "the owner", []string{versions(a).Plan, versions(a).Customer}, []string{"basic", "globex"})
 		for _, token := range []string{"ACME", "OTHER"} {
 			for _, request := range []string{"GET /versions", "GET /sidecar", "GET /versions/1/module", "POST /rollback", "DELETE ", "PUT "} {
 				a.As(token).Call(strings.Replace(request, " ", " "+handler, 1), nil).Refused(http.StatusForbidden, "")
@@ -246,23 +246,23 @@ func TestChangingSettingsAndSecrets(t *testing.T) {
 		}
 		a.Call("GET "+handler+"/sidecar", nil).Refused(http.StatusNotFound, "")
 		a.Form(deploy+"?plan=basic", "sidecar", "\ufefftimeout = '3s'", "secrets", `{"OLD":"first value"}`, "module", lettered(t, "A")).OK()
-		stagetest.Equal(t, "the sidecar", sidecar(), deploys.Sidecar{Job: "new", Version: 1, Sidecar: "timeout = '3s'"})
+		checktest.Equal(t, "the sidecar", sidecar(), deploys.Sidecar{Job: "new", Version: 1, Sidecar: "timeout = '3s'"})
 
 		a.Call(put, `{"label":"x"}`).Refused(http.StatusBadRequest, "neither sidecar nor plan")
 		a.Call(put+"?plan=gold", nil).Refused(http.StatusBadRequest, "no query")
 		a.Call(put, `{"plan":"gold"}`).OK()
-		stagetest.Equal(t, "after a new plan", []string{versions(a).Plan, sidecar().Sidecar}, []string{"gold", "timeout = '3s'"})
+		checktest.Equal(t, "after a new plan", []string{versions(a).Plan, sidecar().Sidecar}, []string{"gold", "timeout = '3s'"})
 		a.Call(put, `{"sidecar":"","label":"bare"}`).OK()
-		stagetest.Equal(t, "after an empty sidecar", []string{versions(a).Versions[0].Label, sidecar().Sidecar}, []string{"bare", ""})
+		checktest.Equal(t, "after an empty sidecar", []string{versions(a).Versions[0].Label, sidecar().Sidecar}, []string{"bare", ""})
 
 		a.Call(secrets+"?set=A", "{}").Refused(http.StatusBadRequest, "no query")
 		for _, body := range []string{`{"NEW":"second value"}`, `{"set":{"NEW":"second value"}} {}`} {
 			got := a.Call(secrets, body)
 			got.Refused(http.StatusBadRequest, "the secrets must be JSON")
-			stagetest.Equal(t, "the error quotes the secret", strings.Contains(got.Body, "second value"), false)
+			checktest.Equal(t, "the error quotes the secret", strings.Contains(got.Body, "second value"), false)
 		}
-		stagetest.Equal(t, "the secrets", versions(a).Secrets, []string{"OLD"})
+		checktest.Equal(t, "the secrets", versions(a).Secrets, []string{"OLD"})
 		a.Call(secrets, deploys.SecretsRequest{Set: map[string]string{"NEW": "second value"}, Delete: []string{"OLD"}}).OK()
-		stagetest.Equal(t, "the changed secrets", versions(a).Secrets, []string{"NEW"})
+		checktest.Equal(t, "the changed secrets", versions(a).Secrets, []string{"NEW"})
 	})
 }

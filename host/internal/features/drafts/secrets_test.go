@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/drafts"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 
@@ -19,7 +19,7 @@ func TestAnAnswerMasksSecrets(t *testing.T) {
 	featuretest.Run(t, plans, func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
 		run := func(module []byte, payload string) drafts.Report {
-			m := stagetest.Must(json.Marshal(drafts.Message{Payload: []byte(payload), HTTP: []standin.Call{}}))(t)
+			m := checktest.Must(json.Marshal(drafts.Message{Payload: []byte(payload), HTTP: []standin.Call{}}))(t)
 			return featuretest.Read[drafts.Report](a.Form(try+"?plan=large&customer=acme", "message", string(m),
 				"sidecar", "http.allow = ['api.example']", "secrets", `{"KEY":"`+secret+`"}`, "module", string(module)))
 		}

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/drafts"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
 
@@ -36,7 +36,7 @@ http.allow = ["*"]
 
 // draft tries a module as a new handler of the customer acme.
 func draft(t *testing.T, c featuretest.Client, m drafts.Message, sidecar string, module []byte) featuretest.Answer {
-	message := stagetest.Must(json.Marshal(m))(t)
+	message := checktest.Must(json.Marshal(m))(t)
 	return c.Form(try+"?plan=basic&customer=acme", "message", string(message), "sidecar", sidecar, "module", string(module))
 }
 
@@ -48,14 +48,14 @@ func TestReportOfADraft(t *testing.T) {
 		}
 		got := report(drafts.Message{Text: "10 2500;busy"})
 		got.CPUMS, got.DurationMS = 0, 0
-		stagetest.Equal(t, "the report", got, drafts.Report{Outcome: "retry-after", Cause: "returned", Error: "busy", DelayMS: 2500, Result: "attempt 1",
+		checktest.Equal(t, "the report", got, drafts.Report{Outcome: "retry-after", Cause: "returned", Error: "busy", DelayMS: 2500, Result: "attempt 1",
 			Digest: fmt.Sprintf("%x", sha256.Sum256(puppet)), Log: []drafts.LogLine{}, Requests: []drafts.Request{}, Sends: []standin.Send{}})
 		if log := a.Log.String(); !strings.Contains(log, "customer=acme digest="+got.Digest+" outcome=retry-after") {
 			t.Errorf("the audit lacks the draft:\n%s", log)
 		}
 
 		got = report(drafts.Message{Payload: []byte("hang")})
-		stagetest.Equal(t, "a draft that hangs", []any{got.Cause, got.DurationMS, got.Log},
+		checktest.Equal(t, "a draft that hangs", []any{got.Cause, got.DurationMS, got.Log},
 			[]any{"timeout", 10000.0, []drafts.LogLine{{Level: "warn", Text: "puppet hangs"}}})
 		got = report(drafts.Message{Text: "headers", Headers: drivers.Header{"Colour": {"red"}}})
 		if !strings.Contains(got.Result, "Colour=red") || !strings.Contains(got.Result, "Customer=acme") {
@@ -77,15 +77,15 @@ func TestADraftChangesNothing(t *testing.T) {
 		ops := hosttest.Op('g', "k", 0, "") + hosttest.Op('p', "k", 0, "new") + hosttest.Op('g', "k", 0, "") +
 			hosttest.Op('s', "q new", 0, "next") + hosttest.Op('s', "q job", 0, "")
 		got := featuretest.Read[drafts.Report](draft(t, a.Client, drafts.Message{Payload: []byte(ops)}, "", effects))
-		result := stagetest.Must(base64.StdEncoding.DecodeString(got.ResultBase64))(t)
-		stagetest.Equal(t, "the result as text", got.Result, "")
-		stagetest.Equal(t, "the values", string(result[:18]), "\x03\x00\x00\x00old\x00\x00\x00\x00\x03\x00\x00\x00new")
+		result := checktest.Must(base64.StdEncoding.DecodeString(got.ResultBase64))(t)
+		checktest.Equal(t, "the result as text", got.Result, "")
+		checktest.Equal(t, "the values", string(result[:18]), "\x03\x00\x00\x00old\x00\x00\x00\x00\x03\x00\x00\x00new")
 		if codes := hosttest.Results(result[18:]); codes[0] != 0 || codes[1] >= 0 || len(got.Sends) != 1 || got.Sends[0].Payload != "next" {
 			t.Errorf("the sends to the customer's job and to another gave %v and %+v, want only the first", codes, got.Sends)
 		}
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the stored value", run("get", hosttest.Op('g', "k", 0, ""))[4:], "old")
-		stagetest.Equal(t, "the runs", len(stagetest.Must(a.Runs(t.Context(), ledger.Filter{}))(t)), 2)
+		checktest.Equal(t, "the stored value", run("get", hosttest.Op('g', "k", 0, ""))[4:], "old")
+		checktest.Equal(t, "the runs", len(checktest.Must(a.Runs(t.Context(), ledger.Filter{}))(t)), 2)
 	})
 }
 
@@ -99,7 +99,7 @@ func TestAnswersStandInForAllowedServers(t *testing.T) {
 			return featuretest.Read[drafts.Report](got).Requests
 		}
 		const allowed = "http.allow = ['https://api.example']"
-		stagetest.Equal(t, "the requests", ask(allowed, "https://api.example/a"), []drafts.Request{{Method: "PUT", URL: "https://api.example/a", Status: 201}})
+		checktest.Equal(t, "the requests", ask(allowed, "https://api.example/a"), []drafts.Request{{Method: "PUT", URL: "https://api.example/a", Status: 201}})
 		if got := ask(allowed, "https://other.example/a"); len(got) != 1 || got[0].Status != 0 || !strings.Contains(got[0].Error, "http.allow") {
 			t.Errorf("a request to another server gave %+v", got)
 		}

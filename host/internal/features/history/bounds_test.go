@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestAnswersSayThatRunsHaveLostTheirTexts(t *testing.T) {
@@ -31,7 +31,7 @@ func TestAnswersSayThatRunsHaveLostTheirTexts(t *testing.T) {
 		a.record(r)
 	}
 	check(t, a.sender.send(t.Context(), a.ledger))
-	stagetest.Equal(t, "the runs with a log", s.server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs WHERE log IS NOT NULL"), "bobs kept ours")
+	checktest.Equal(t, "the runs with a log", s.server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs WHERE log IS NOT NULL"), "bobs kept ours")
 
 	said := fmt.Sprintf("some runs from %s to %s have no payloads, logs and results", at.Add(time.Minute).Format(time.RFC3339),
 		at.Add(time.Minute+time.Second).Format(time.RFC3339))
@@ -42,31 +42,31 @@ func TestAnswersSayThatRunsHaveLostTheirTexts(t *testing.T) {
 		{ID: "cut", Logged: true}: true, {ID: "kept", Logged: true}: false,
 		{Logged: true, Since: at.Add(2 * time.Minute)}: false, {Logged: true, Before: at.Add(time.Second)}: false,
 	} {
-		stagetest.Equal(t, fmt.Sprintf("%+v speaks of lost texts", f), strings.Contains(fmt.Sprint(command.lacks(f)), said), want)
+		checktest.Equal(t, fmt.Sprintf("%+v speaks of lost texts", f), strings.Contains(fmt.Sprint(command.lacks(f)), said), want)
 	}
 	for job, want := range map[string]int{"eves": 1, "bobs": 0, "ours": 0} {
-		stagetest.Equal(t, "the notes on the logs of "+job, len(a.lacks(ledger.Filter{Job: job, Logged: true})), want)
+		checktest.Equal(t, "the notes on the logs of "+job, len(a.lacks(ledger.Filter{Job: job, Logged: true})), want)
 	}
-	stagetest.Equal(t, "what the host lacks that has the run", a.lacks(ledger.Filter{ID: "cut"}), nil)
+	checktest.Equal(t, "what the host lacks that has the run", a.lacks(ledger.Filter{ID: "cut"}), nil)
 }
 
 func TestFullHistoryShowsAsOtherStoresDo(t *testing.T) {
 	t.Parallel()
 	s := siteWithDatabase(t).migrated()
-	s.config = stagetest.Must(parse(t, bare, fmt.Sprintf("history = { url = %q, schema = 'h', max = '1MiB' }", s.server.URL)))(t)
+	s.config = checktest.Must(parse(t, bare, fmt.Sprintf("history = { url = %q, schema = 'h', max = '1MiB' }", s.server.URL)))(t)
 	s.stores = feature.NewBoard(stores)
 	a := s.host("a")
 	a.record(success("m"))
 	check(t, a.sender.send(t.Context(), a.ledger))
-	stagetest.Equal(t, "the problems of a history with room", s.stores.Problems(), nil)
+	checktest.Equal(t, "the problems of a history with room", s.stores.Problems(), nil)
 	s.server.Exec("SELECT h.add_day((now() AT TIME ZONE 'UTC')::date - n) FROM generate_series(1, 20) AS n")
 	check(t, a.store.Tidy(t.Context()))
 	const full = "the store of history is full, and drops entries before their time; raise max or lower keep under [history]"
 	if found := s.stores.Problems(); len(found) != 1 || found[0].Text != full {
 		t.Errorf("the problems are %+v", found)
 	}
-	oldest := pghistory.DroppedUntil(stagetest.Must(a.store.Ledgers(t.Context()))(t))
-	stagetest.Equal(t, "what an answer about all days lacks", a.lacks(ledger.Filter{Job: "other"}),
+	oldest := pghistory.DroppedUntil(checktest.Must(a.store.Ledgers(t.Context()))(t))
+	checktest.Equal(t, "what an answer about all days lacks", a.lacks(ledger.Filter{Job: "other"}),
 		[]string{"runs that ended before " + oldest.Format(time.RFC3339) + " may be missing, because the history has reached its max"})
-	stagetest.Equal(t, "what an answer about the kept days lacks", a.lacks(ledger.Filter{Job: "other", Since: oldest}), nil)
+	checktest.Equal(t, "what an answer about the kept days lacks", a.lacks(ledger.Filter{Job: "other", Since: oldest}), nil)
 }

@@ -15,11 +15,11 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -34,19 +34,19 @@ func TestRunsOutliveTheirHost(t *testing.T) {
 	hosttest.Eventually(t, patience, "the runs of both hosts", func() bool { return s.stored() == "1 2" })
 	a.ledger.Record(success("3"))
 	a.stop()
-	stagetest.Equal(t, "the history after the stop", s.stored(), "1 2 3")
-	stagetest.Equal(t, "who has handed all over",
+	checktest.Equal(t, "the history after the stop", s.stored(), "1 2 3")
+	checktest.Equal(t, "who has handed all over",
 		s.server.Query("SELECT entry::json ->> 'host' FROM h.ledgers WHERE entry LIKE '%handed_over%'"), "a")
 	ids, missing := b.answer(ledger.Filter{})
-	stagetest.Equal(t, "the runs and what is missing", [][]string{ids, missing}, [][]string{{"3", "2", "1"}, nil})
+	checktest.Equal(t, "the runs and what is missing", [][]string{ids, missing}, [][]string{{"3", "2", "1"}, nil})
 	ids, _ = s.command(nil).answer(ledger.Filter{Limit: 2})
-	stagetest.Equal(t, "the newest runs for a command", ids, []string{"3", "2"})
-	stagetest.Equal(t, "what an empty answer lacks", b.lacks(ledger.Filter{Job: "other"}), nil)
-	periods := stagetest.Must(b.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Hour, Since: time.Now().Add(-day)}))(t).Items
+	checktest.Equal(t, "the newest runs for a command", ids, []string{"3", "2"})
+	checktest.Equal(t, "what an empty answer lacks", b.lacks(ledger.Filter{Job: "other"}), nil)
+	periods := checktest.Must(b.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Hour, Since: time.Now().Add(-day)}))(t).Items
 	if len(periods) != 1 || periods[0].Outcomes["success"] != 3 {
 		t.Errorf("the charts have %+v, want three successes", periods)
 	}
-	stagetest.Equal(t, "the problems", b.part.Problems(nil), nil)
+	checktest.Equal(t, "the problems", b.part.Problems(nil), nil)
 }
 
 func TestHostHandsNothingOverBeforeItsErasures(t *testing.T) {
@@ -57,18 +57,18 @@ func TestHostHandsNothingOverBeforeItsErasures(t *testing.T) {
 	a.record(success("m"))
 	a.start()
 	hosttest.Eventually(t, patience, "the host's entry", func() bool { return s.server.Query("SELECT count(*) FROM h.ledgers") == "1" })
-	stagetest.Equal(t, "the history before the erasures", s.stored(), "")
+	checktest.Equal(t, "the history before the erasures", s.stored(), "")
 	close(erased)
 	hosttest.Eventually(t, patience, "the run", func() bool { return s.stored() == "m" })
 }
 
 func TestWaitForErasuresEndsWithTheHost(t *testing.T) {
 	h := &History{}
-	stagetest.Equal(t, "a host without erasures may hand over", h.awaitErasures(t.Context()), true)
+	checktest.Equal(t, "a host without erasures may hand over", h.awaitErasures(t.Context()), true)
 	h.HoldUntil(make(chan struct{}))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	stagetest.Equal(t, "a host that stops before its erasures may hand over", h.awaitErasures(ended), false)
+	checktest.Equal(t, "a host that stops before its erasures may hand over", h.awaitErasures(ended), false)
 }
 
 func TestEraseWaitsForRunsOnTheirWay(t *testing.T) {
@@ -76,7 +76,7 @@ func TestEraseWaitsForRunsOnTheirWay(t *testing.T) {
 	s := siteWithDatabase(t)
 	a, eves := s.host("a"), success("eve")
 	e := pghistory.Erasure{Customer: "eve", Until: time.Now().Add(time.Hour), Covers: func(string, string) bool { return true }}
-	stagetest.Equal(t, "the erased runs without a database", stagetest.Must(newSite(t, alone, "").host("a").Erase(t.Context(), e))(t), 0)
+	checktest.Equal(t, "the erased runs without a database", checktest.Must(newSite(t, alone, "").host("a").Erase(t.Context(), e))(t), 0)
 	if _, err := a.Erase(t.Context(), e); err == nil || !strings.HasPrefix(err.Error(), "the history: the schema h lacks its tables") {
 		t.Errorf("Erase() without tables = %v, want an error that names the history", err)
 	}
@@ -94,12 +94,12 @@ func TestEraseWaitsForRunsOnTheirWay(t *testing.T) {
 	count := e
 	count.DryRun = true
 	for range 5 { // each count takes as long as an erasure that does not wait
-		stagetest.Equal(t, "the runs while others are on their way", stagetest.Must(a.Erase(t.Context(), count))(t), 1)
+		checktest.Equal(t, "the runs while others are on their way", checktest.Must(a.Erase(t.Context(), count))(t), 1)
 	}
 	a.sender.adding.Unlock()
 	check(t, <-erased)
-	stagetest.Equal(t, "the history", s.stored(), "other")
-	stagetest.Equal(t, "the erased runs of a command", stagetest.Must(s.command(nil).Erase(t.Context(), e))(t), 0)
+	checktest.Equal(t, "the history", s.stored(), "other")
+	checktest.Equal(t, "the erased runs of a command", checktest.Must(s.command(nil).Erase(t.Context(), e))(t), 0)
 }
 
 func TestHostCatchesUpWhenTheDatabaseWorksAgain(t *testing.T) {
@@ -109,11 +109,11 @@ func TestHostCatchesUpWhenTheDatabaseWorksAgain(t *testing.T) {
 	a.record(success("m"))
 	const unread = "the history cannot be read now, so this has only what the hosts' own ledgers have"
 	ids, missing := a.answer(ledger.Filter{})
-	stagetest.Equal(t, "the runs and what is missing", [][]string{ids, missing}, [][]string{{"m"}, {unread}})
+	checktest.Equal(t, "the runs and what is missing", [][]string{ids, missing}, [][]string{{"m"}, {unread}})
 	a.log.Expect(t, `level=DEBUG msg="cannot read the history"`)
-	stagetest.Equal(t, "what the charts lack", stagetest.Must(a.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Hour}))(t).Missing,
+	checktest.Equal(t, "what the charts lack", checktest.Must(a.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Hour}))(t).Missing,
 		missing)
-	stagetest.Equal(t, "what a command lacks", command.Unmarked(t.Context(), time.Now()), missing)
+	checktest.Equal(t, "what a command lacks", command.Unmarked(t.Context(), time.Now()), missing)
 	command.log.Expect(t, `level=WARN msg="cannot read the history"`)
 	if got := a.storeFailed(pghistory.ErrSlow); !strings.HasPrefix(got, "the history was not searched to its end") {
 		t.Errorf("the note about a slow search is %q", got)
@@ -121,7 +121,7 @@ func TestHostCatchesUpWhenTheDatabaseWorksAgain(t *testing.T) {
 
 	brief, cancel := context.WithTimeout(t.Context(), sendEvery)
 	defer cancel()
-	stagetest.Equal(t, "a hand-over succeeds", a.sender.handOver(brief, a.ledger), false)
+	checktest.Equal(t, "a hand-over succeeds", a.sender.handOver(brief, a.ledger), false)
 	a.log.Expect(t, `the next host with this ledger will send them" error=`)
 	a.start()
 	hosttest.Eventually(t, patience, "the problem", func() bool {
@@ -131,7 +131,7 @@ func TestHostCatchesUpWhenTheDatabaseWorksAgain(t *testing.T) {
 	})
 	s.migrated()
 	hosttest.Eventually(t, patience, "the end of the problem", func() bool { return a.part.Problems(nil) == nil })
-	stagetest.Equal(t, "the history", s.stored(), "m")
+	checktest.Equal(t, "the history", s.stored(), "m")
 }
 
 func TestSenderSaysHowFarItIsBehind(t *testing.T) {
@@ -145,8 +145,8 @@ func TestSenderSaysHowFarItIsBehind(t *testing.T) {
 			if text != "" {
 				want = append(want, problems.New("history", "", "", text, since))
 			}
-			stagetest.Equal(t, "the problems", a.part.Problems(nil), want)
-			stagetest.Equal(t, "the lag", stagetest.Must(registry.Gather())(t)[0].GetMetric()[0].GetGauge().GetValue(), lag)
+			checktest.Equal(t, "the problems", a.part.Problems(nil), want)
+			checktest.Equal(t, "the lag", checktest.Must(registry.Gather())(t)[0].GetMetric()[0].GetGauge().GetValue(), lag)
 		}
 		began := time.Now()
 		pass(time.Minute)
@@ -192,13 +192,13 @@ func TestIdleHostOnlyTellsThatItLives(t *testing.T) {
 		r.server.Exec("UPDATE h.ledgers SET seen = '2000-01-01'; UPDATE h.segments SET seen = '2000-01-01'")
 		s.told = time.Now().Add(-c.toldAgo)
 		check(t, s.send(t.Context(), l))
-		stagetest.Equal(t, fmt.Sprint("the ledger and its segment are written ", c.toldAgo, " after the last time"),
+		checktest.Equal(t, fmt.Sprint("the ledger and its segment are written ", c.toldAgo, " after the last time"),
 			r.server.Query("SELECT ledgers.seen > '2001-01-01', segments.seen > '2001-01-01' FROM h.ledgers, h.segments"), c.want)
 	}
-	stagetest.Equal(t, "the host remembers that it has told the database", s.told.After(began), true)
+	checktest.Equal(t, "the host remembers that it has told the database", s.told.After(began), true)
 
 	r.server.Exec("UPDATE h.format SET version = 2")
-	stagetest.Equal(t, "a host without new runs stops without the database", s.handOver(t.Context(), l), true)
+	checktest.Equal(t, "a host without new runs stops without the database", s.handOver(t.Context(), l), true)
 	s.told = time.Time{}
 	if err := s.send(t.Context(), l); err == nil {
 		t.Error("send() to a newer database = nil, want an error")
@@ -212,10 +212,10 @@ func TestHostDeletesOldRuns(t *testing.T) {
 	old.Finished = old.Finished.Add(-3 * day)
 	a.record(old, success("new"))
 	check(t, a.sender.send(t.Context(), a.ledger))
-	stagetest.Equal(t, "the history", s.stored(), "new old")
+	checktest.Equal(t, "the history", s.stored(), "new old")
 	short := newSite(t, bare, fmt.Sprintf("history = { url = %q, schema = 'h', keep = '1d' }", s.server.URL))
 	b := short.host("b").start()
-	stagetest.Equal(t, "how long runs should be found", b.roster.keep(), day)
+	checktest.Equal(t, "how long runs should be found", b.roster.keep(), day)
 	hosttest.Eventually(t, patience, "the old run to be deleted", func() bool { return s.stored() == "new" })
 	b.stop()
 
@@ -232,8 +232,8 @@ func TestSettings(t *testing.T) {
 		url + "history.keep = '400d'\nhistory.schema = 'h'": {URL: "postgres://past@127.0.0.1/app", Schema: "h", Keep: maxKeep},
 		url + "history.max = '2GiB'":                        {URL: "postgres://past@127.0.0.1/app", Schema: "guesthand_history", Keep: 30 * day, Max: 2 << 30},
 	} {
-		got, set := OptionsOf(stagetest.Must(parse(t, alone, text))(t))
-		stagetest.Equal(t, "the options of "+text, []any{got, set}, []any{want, true})
+		got, set := OptionsOf(checktest.Must(parse(t, alone, text))(t))
+		checktest.Equal(t, "the options of "+text, []any{got, set}, []any{want, true})
 	}
 	for text, want := range map[string]string{
 		"history.keep = '7d'":            "has no url",

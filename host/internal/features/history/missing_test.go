@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func goneFor(from, until, hosts string) []string {
@@ -29,21 +29,21 @@ func TestAnswerNamesTheHostsThatAreGone(t *testing.T) {
 		stops.record(success("last"))
 		pass(2 * time.Second)
 		search := ledger.Filter{Text: "x", Deep: true}
-		stagetest.Equal(t, "if all hosts answer, what is missing", asking.lacks(search, "stops", "killed"), nil)
+		checktest.Equal(t, "if all hosts answer, what is missing", asking.lacks(search, "stops", "killed"), nil)
 		stops.stop()
-		stagetest.Equal(t, "after a stop, what is missing", asking.lacks(search, "killed"), goneFor("00:00:11", "00:00:22", "stops"))
-		stagetest.Equal(t, "what a later time lacks", asking.lacks(ledger.Filter{Since: time.Now()}, "killed"), nil)
-		stagetest.Equal(t, "what a finished message lacks", asking.lacks(ledger.Filter{ID: "own"}), nil)
+		checktest.Equal(t, "after a stop, what is missing", asking.lacks(search, "killed"), goneFor("00:00:11", "00:00:22", "stops"))
+		checktest.Equal(t, "what a later time lacks", asking.lacks(ledger.Filter{Since: time.Now()}, "killed"), nil)
+		checktest.Equal(t, "what a finished message lacks", asking.lacks(ledger.Filter{ID: "own"}), nil)
 
 		killed.kill()
-		stagetest.Equal(t, "after a kill, what is missing", asking.lacks(search), goneFor("00:00:00", "00:00:24", "killed, stops"))
+		checktest.Equal(t, "after a kill, what is missing", asking.lacks(search), goneFor("00:00:00", "00:00:24", "killed, stops"))
 		pass(time.Hour)
 		want := goneFor("00:00:00", "00:00:33", "killed, stops")
-		stagetest.Equal(t, "an hour later, what is missing", stagetest.Must(asking.Runs(t.Context(), ledger.Filter{}))(t).Missing, want)
-		stagetest.Equal(t, "what the charts lack",
-			stagetest.Must(asking.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Minute}))(t).Missing, want)
+		checktest.Equal(t, "an hour later, what is missing", checktest.Must(asking.Runs(t.Context(), ledger.Filter{}))(t).Missing, want)
+		checktest.Equal(t, "what the charts lack",
+			checktest.Must(asking.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Minute}))(t).Missing, want)
 		later := ledger.HistoryFilter{Step: ledger.Minute, Since: second(60)}
-		stagetest.Equal(t, "what later charts lack", stagetest.Must(asking.Periods(t.Context(), later))(t).Missing, nil)
+		checktest.Equal(t, "what later charts lack", checktest.Must(asking.Periods(t.Context(), later))(t).Missing, nil)
 	})
 }
 
@@ -57,8 +57,8 @@ func TestChartsLackNothingBeforeTheirOldestPeriod(t *testing.T) {
 		pass(ledger.KeptFor(ledger.Minute) + time.Second)
 		b := s.host("b")
 		for step, want := range map[time.Duration][]string{ledger.Minute: nil, ledger.Hour: goneFor("00:00:00", "00:00:01", "a")} {
-			stagetest.Equal(t, fmt.Sprint("what the charts by ", step, " lack"),
-				stagetest.Must(b.Periods(t.Context(), ledger.HistoryFilter{Step: step}))(t).Missing, want)
+			checktest.Equal(t, fmt.Sprint("what the charts by ", step, " lack"),
+				checktest.Must(b.Periods(t.Context(), ledger.HistoryFilter{Step: step}))(t).Missing, want)
 		}
 	})
 }
@@ -80,7 +80,7 @@ func TestAnswerSaysWhatTheConfigurationLeavesOut(t *testing.T) {
 	} {
 		a := newSite(t, c.driver, "").host("a")
 		a.record(success("m"))
-		stagetest.Equal(t, fmt.Sprintf("what %+v lacks at a broker of the kind %s", c.f, c.driver), a.lacks(c.f), c.want)
+		checktest.Equal(t, fmt.Sprintf("what %+v lacks at a broker of the kind %s", c.f, c.driver), a.lacks(c.f), c.want)
 	}
 }
 
@@ -92,11 +92,11 @@ func TestCommandNamesTheHostOfItsLedger(t *testing.T) {
 		const older = "an older guesthand has run messages from 1999-12-31T23:59:58Z to 2000-01-01T00:00:00Z, " +
 			"and has not kept their trees: "
 		command := s.command(a.ledger)
-		stagetest.Equal(t, "the note of the host", a.Unmarked(t.Context(), second(-2)), []string{older + "a"})
-		stagetest.Equal(t, "the note without a roster", command.Unmarked(t.Context(), second(-2)), []string{older + "this host"})
+		checktest.Equal(t, "the note of the host", a.Unmarked(t.Context(), second(-2)), []string{older + "a"})
+		checktest.Equal(t, "the note without a roster", command.Unmarked(t.Context(), second(-2)), []string{older + "this host"})
 		a.start().stop()
 		for at, want := range map[time.Time][]string{second(-2).Add(-1): nil, second(-1): {older + "a"}, second(-1).Add(1): nil} {
-			stagetest.Equal(t, fmt.Sprint("the note for a run at ", at), command.Unmarked(t.Context(), at), want)
+			checktest.Equal(t, fmt.Sprint("the note for a run at ", at), command.Unmarked(t.Context(), at), want)
 		}
 	})
 }
@@ -108,9 +108,9 @@ func TestWhenAnAnswerMayLackRuns(t *testing.T) {
 	first, retried, last := run(1, ledger.Acked, nil), run(1, ledger.Retried, nil), run(2, ledger.Acked, nil)
 	id, tree, sinceFirst := ledger.Filter{ID: "m"}, ledger.Filter{Tree: "oak", Limit: 10}, question{since: second(1)}
 	for name, c := range map[string]struct {
-		f     ledger.Filter
-		rows  []ledger.Row
-		want  question
+		f          ledger.Filter
+		rows       []ledger.Row
+		want       question
 		incomplete bool
 	}{
 		"no runs": {ledger.Filter{Since: second(1), Before: second(2)}, nil,
@@ -127,7 +127,7 @@ func TestWhenAnAnswerMayLackRuns(t *testing.T) {
 		"the member of a cohort": {tree, []ledger.Row{run(1, "", &ledger.Links{Cohort: "c"})}, question{tree: true}, true},
 	} {
 		got, incomplete := questionOf(c.f, c.rows)
-		stagetest.Equal(t, "the question and the doubt for "+name, []any{got, incomplete}, []any{c.want, c.incomplete})
+		checktest.Equal(t, "the question and the doubt for "+name, []any{got, incomplete}, []any{c.want, c.incomplete})
 	}
 }
 
@@ -147,11 +147,11 @@ func TestWhichGapsConcernAQuestion(t *testing.T) {
 		"old runs, for a named time": {question{dated: true}, expired, true},
 	} {
 		s := survey{question: c.q, oldest: second(20)}
-		stagetest.Equal(t, "the gap concerns the question: "+name,
+		checktest.Equal(t, "the gap concerns the question: "+name,
 			s.concerns(ledger.Gap{Kind: c.kind, From: second(10), Until: second(20)}), c.want)
 	}
 	s := survey{oldest: second(21)}
-	stagetest.Equal(t, "a gap that is too old to keep concerns a question", s.concerns(ledger.Gap{Kind: gone, Until: second(20)}), false)
+	checktest.Equal(t, "a gap that is too old to keep concerns a question", s.concerns(ledger.Gap{Kind: gone, Until: second(20)}), false)
 }
 
 func TestSentencesCoverAllGapsOfAKind(t *testing.T) {
@@ -160,17 +160,17 @@ func TestSentencesCoverAllGapsOfAKind(t *testing.T) {
 		at := time.Duration(10 + (i+3)%6) // neither the first nor the last gap is at an end
 		s.note(host, ledger.Gap{Kind: gone, From: second(at), Until: second(at + 10)})
 	}
-	stagetest.Equal(t, "the sentence for five hosts", s.sentences(), goneFor("00:00:10", "00:00:26", "a, b, c, d, e"))
+	checktest.Equal(t, "the sentence for five hosts", s.sentences(), goneFor("00:00:10", "00:00:26", "a, b, c, d, e"))
 	s.note("f", ledger.Gap{Kind: gone, From: second(12), Until: second(12)})
-	stagetest.Equal(t, "the sentence for six hosts", s.sentences(), goneFor("00:00:10", "00:00:26", "a, b, c, d, e and 1 more"))
+	checktest.Equal(t, "the sentence for six hosts", s.sentences(), goneFor("00:00:10", "00:00:26", "a, b, c, d, e and 1 more"))
 
 	s = survey{question: question{empty: true}, oldest: second(20), found: map[ledger.GapKind]*finding{},
 		inStore: map[string]pghistory.Ledger{"l": {Handed: second(22)}}}
 	s.add(&entry{About: ledger.About{ID: "new", First: second(20), Last: second(30)}}, true)
 	s.add(&entry{Stopped: true}, true)
-	stagetest.Equal(t, "the sentences for ledgers without old runs", s.sentences(), nil)
+	checktest.Equal(t, "the sentences for ledgers without old runs", s.sentences(), nil)
 	s.add(&entry{About: ledger.About{ID: "l", First: second(19), Deleted: second(25)}, Host: "a"}, true)
-	stagetest.Equal(t, "the sentences for old and deleted runs", s.sentences(), []string{
+	checktest.Equal(t, "the sentences for old and deleted runs", s.sentences(), []string{
 		"runs that ended before 2000-01-01T00:00:21Z may have been deleted for their age",
 		"runs from 2000-01-01T00:00:22Z to 2000-01-01T00:00:26Z are missing, " +
 			"because a ledger has deleted them before the history had them: a"})
@@ -182,7 +182,7 @@ func TestStoredRunIsAddedUnlessAHostHasIt(t *testing.T) {
 	stored[0].ID, stored[1].ID, stored[2].Worker, stored[3].Queue = pghistory.Text(own.ID), "other", "b", "other"
 	stored[4].Attempt, stored[5].Finished = 2, second(1).Add(1)
 	want := append([]ledger.Row(nil), stored[1:]...)
-	stagetest.Equal(t, "the runs", onlyStored([]ledger.Row{own}, stored), want)
+	checktest.Equal(t, "the runs", onlyStored([]ledger.Row{own}, stored), want)
 }
 
 func TestListsLeaveOutLargeResults(t *testing.T) {
@@ -190,7 +190,7 @@ func TestListsLeaveOutLargeResults(t *testing.T) {
 	large.Result, large.Alias = make([]byte, 64<<10), "task"
 	a.record(large)
 	for id, want := range map[string]int{"": 0, "m": len(large.Result), "task": len(large.Result)} {
-		rows := stagetest.Must(a.Runs(t.Context(), ledger.Filter{ID: id}))(t).Items
+		rows := checktest.Must(a.Runs(t.Context(), ledger.Filter{ID: id}))(t).Items
 		if len(rows) != 1 || len(rows[0].Result) != want {
 			t.Errorf("the filter for the id %q has %d runs, want one with a result of %d bytes", id, len(rows), want)
 		}
@@ -198,5 +198,5 @@ func TestListsLeaveOutLargeResults(t *testing.T) {
 	failure := errors.New("no ledger")
 	_, err := a.Join(t.Context(), ledger.Filter{},
 		func() (none ask.Gathered[ledger.Row], _ []string, _ error) { return none, nil, failure })
-	stagetest.Equal(t, "the error of the hosts", err, failure)
+	checktest.Equal(t, "the error of the hosts", err, failure)
 }

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // second returns a time on the clock of a bubble.
@@ -63,9 +63,9 @@ func TestHostRenewsItsEntry(t *testing.T) {
 		a.ledger.Record(success("not written yet"))
 		a.stop()
 		a.log.Expect(t, "")
-		about := stagetest.Must(a.ledger.Describe(t.Context()))(t)
-		stagetest.Equal(t, "the last run", about.Last, second(39))
-		stagetest.Equal(t, "the roster", s.entries(),
+		about := checktest.Must(a.ledger.Describe(t.Context()))(t)
+		checktest.Equal(t, "the last run", about.Last, second(39))
+		checktest.Equal(t, "the roster", s.entries(),
 			[]entry{{About: about, Host: "a", Process: "process of a", Noted: second(39), Stopped: true}})
 	})
 }
@@ -77,11 +77,11 @@ func TestOnlyARunningHostOnASharedBrokerHasAnEntry(t *testing.T) {
 			s.host("never started").stop()
 			s.command(s.newLedger()).stop()
 			s.host("a").start().stop()
-			stagetest.Equal(t, "the entries at a broker of the kind "+driver, len(s.entries()), want)
+			checktest.Equal(t, "the entries at a broker of the kind "+driver, len(s.entries()), want)
 		}
 		s := newSite(t, shared, "")
-		runs := []bool{s.command(nil).part.Run != nil, newSite(t, shared, "ledger.driver = 'none'").host("a").part.Run != nil}
-		stagetest.Equal(t, "a command and a host without a ledger have work", runs, []bool{false, false})
+		checktest.Equal(t, "a command and a host without a ledger have work",
+			[]bool{s.command(nil).part.Run != nil, newSite(t, shared, "ledger.driver = 'none'").host("a").part.Run != nil}, []bool{false, false})
 	})
 }
 
@@ -91,18 +91,18 @@ func TestStoredRoster(t *testing.T) {
 		s := newSite(t, shared, "")
 		s.storeRoster(`{"format":1,"ledgers":[{"id":"L","first":"1999-12-31T10:00:00Z","last":"1999-12-31T11:00:00Z",
 			"host":"old","process":"P","noted":"1999-12-31T12:00:00Z","stopped":true,"handed_over":true}]}`)
-		stagetest.Equal(t, "the roster", s.entries(),
+		checktest.Equal(t, "the roster", s.entries(),
 			[]entry{{About: ledger.About{ID: "L", First: second(-14 * 3600), Last: second(-13 * 3600)},
 				Host: "old", Process: "P", Noted: second(-12 * 3600), Stopped: true, HandedOver: true}})
 
 		s.storeRoster(`{"format":2}`)
 		a := s.host("a").start()
 		pass(time.Second)
-		stagetest.Equal(t, "what an answer lacks", a.lacks(ledger.Filter{}),
+		checktest.Equal(t, "what an answer lacks", a.lacks(ledger.Filter{}),
 			[]string{"the store does not say now whether hosts are gone or have lost runs"})
 		a.stop()
 		a.log.Expect(t, "could not note in the roster that this host stops")
-		stagetest.Equal(t, "a newer roster", string(stagetest.Must(s.bucket.Get(t.Context(), []byte("ledgers")))(t)), `{"format":2}`)
+		checktest.Equal(t, "a newer roster", string(checktest.Must(s.bucket.Get(t.Context(), []byte("ledgers")))(t)), `{"format":2}`)
 	})
 }
 
@@ -115,7 +115,7 @@ func TestRosterForgetsLedgersWhoseRunsNeedNotBeKept(t *testing.T) {
 				return entry{About: ledger.About{ID: id, Last: last}, Host: id, Stopped: true}
 			}
 			oldest := time.Now().Add(-keep)
-			s.storeRoster(string(stagetest.Must(json.Marshal(rosterValue{[]entry{until("old", oldest.Add(-1)),
+			s.storeRoster(string(checktest.Must(json.Marshal(rosterValue{[]entry{until("old", oldest.Add(-1)),
 				until("kept", oldest)}}))(t)))
 			s.host("a").start()
 			pass(time.Second)
@@ -123,7 +123,7 @@ func TestRosterForgetsLedgersWhoseRunsNeedNotBeKept(t *testing.T) {
 			for _, e := range s.entries() {
 				hosts = append(hosts, e.Host)
 			}
-			stagetest.Equal(t, fmt.Sprint("the hosts if the ledger keeps ", setting), hosts, []string{"kept", "a"})
+			checktest.Equal(t, fmt.Sprint("the hosts if the ledger keeps ", setting), hosts, []string{"kept", "a"})
 		})
 	}
 }
@@ -146,28 +146,28 @@ func TestShortenedRosterCoversWhatTheDatabaseLacks(t *testing.T) {
 	copy(all, []entry{stopped(5, 9), stopped(3, 4), {Stopped: true}, stopped(1, 20), stopped(6, 7), stopped(0, 30)})
 	all[3].HandedOver = true
 	sum := entry{About: ledger.About{ID: earlierHosts, First: second(3), Last: second(9)}, Host: earlierHosts, Stopped: true}
-	stagetest.Equal(t, "twenty entries", shortened(all), append([]entry{sum}, all[5:]...))
-	stagetest.Equal(t, "three entries", shortened(all[:3]), []entry{sum, all[2]})
+	checktest.Equal(t, "twenty entries", shortened(all), append([]entry{sum}, all[5:]...))
+	checktest.Equal(t, "three entries", shortened(all[:3]), []entry{sum, all[2]})
 
 	huge := entry{Host: strings.Repeat("x", maxRoster), About: ledger.About{ID: "huge"}}
 	var v rosterValue
-	check(t, json.Unmarshal(stagetest.Must(withEntry(all[:3], huge, time.Time{}))(t), &v))
-	stagetest.Equal(t, "the entries beside one that fills the roster", len(v.Ledgers), 2)
+	check(t, json.Unmarshal(checktest.Must(withEntry(all[:3], huge, time.Time{}))(t), &v))
+	checktest.Equal(t, "the entries beside one that fills the roster", len(v.Ledgers), 2)
 }
 
 func TestLatestNoteAboutALedgerCounts(t *testing.T) {
 	s := newSite(t, shared, "")
 	note := func(id, host string, at time.Duration) string {
-		return string(stagetest.Must(json.Marshal(entry{About: ledger.About{ID: id}, Host: host, Noted: second(at)}))(t))
+		return string(checktest.Must(json.Marshal(entry{About: ledger.About{ID: id}, Host: host, Noted: second(at)}))(t))
 	}
 	s.storeRoster(fmt.Sprintf(`{"ledgers":[%s,%s]}`, note("1", "broker", 2), note("2", "broker", 1)))
 	inStore := map[string]pghistory.Ledger{"1": {Entry: []byte(note("1", "database", 1))}, "2": {Entry: []byte(note("2", "database", 2))},
 		"3": {Entry: []byte(note("3", "database", 0))}, "4": {}}
 	r, hosts := s.command(nil).roster, map[string]string{}
-	for id, e := range stagetest.Must(r.read(t.Context(), inStore))(t) {
+	for id, e := range checktest.Must(r.read(t.Context(), inStore))(t) {
 		hosts[id] = e.Host
 	}
-	stagetest.Equal(t, "where the notes are from", hosts, map[string]string{"1": "broker", "2": "database", "3": "database"})
+	checktest.Equal(t, "where the notes are from", hosts, map[string]string{"1": "broker", "2": "database", "3": "database"})
 	if _, err := r.read(t.Context(), map[string]pghistory.Ledger{"1": {Entry: []byte("{")}}); err == nil {
 		t.Error("read() of a damaged note = nil, want an error")
 	}
@@ -190,10 +190,10 @@ func TestRosterReachesTheDatabase(t *testing.T) {
 	a.kill()
 	for seen, want := range map[string]bool{"now()": false, "now() - interval '15s'": true} {
 		s.server.Exec("UPDATE h.ledgers SET seen = " + seen)
-		stagetest.Equal(t, "a host is gone if it was seen at "+seen, isGone(), want)
+		checktest.Equal(t, "a host is gone if it was seen at "+seen, isGone(), want)
 	}
 	a.stop()
-	stagetest.Equal(t, "the entry after the stop", s.server.Query(hosts), "a|true|")
-	stagetest.Equal(t, "a host that has just stopped is gone", isGone(), true)
-	stagetest.Equal(t, "the runs of a host that had to wait for erasures", s.stored(), "")
+	checktest.Equal(t, "the entry after the stop", s.server.Query(hosts), "a|true|")
+	checktest.Equal(t, "a host that has just stopped is gone", isGone(), true)
+	checktest.Equal(t, "the runs of a host that had to wait for erasures", s.stored(), "")
 }

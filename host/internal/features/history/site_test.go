@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
@@ -22,7 +23,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
@@ -62,10 +62,10 @@ func (b *flakyBucket) Get(ctx context.Context, key []byte) ([]byte, error) {
 }
 
 func newSite(t *testing.T, driver, text string) *site {
-	broker := stagetest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
+	broker := checktest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
 	t.Cleanup(func() { check(t, broker.Close(context.Background())) })
-	b := stagetest.Must(broker.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket}))(t)
-	return &site{T: t, config: stagetest.Must(parse(t, driver, text))(t), bucket: &flakyBucket{Bucket: b.(feature.Bucket)}}
+	b := checktest.Must(broker.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket}))(t)
+	return &site{T: t, config: checktest.Must(parse(t, driver, text))(t), bucket: &flakyBucket{Bucket: b.(feature.Bucket)}}
 }
 
 // siteWithDatabase returns a site whose broker keeps no values, and whose database has no tables yet.
@@ -80,7 +80,7 @@ func (s *site) migrated() *site {
 	o, _ := OptionsOf(s.config)
 	store := pghistory.New(o)
 	defer store.Close()
-	stagetest.Must(store.Migrate(s.Context()))(s.T)
+	checktest.Must(store.Migrate(s.Context()))(s.T)
 	return s
 }
 
@@ -94,13 +94,13 @@ type process struct {
 	t      *testing.T
 	part   feature.Part
 	ledger *ledger.Ledger
-	log    *stagetest.Log
+	log    *checktest.Log
 	// kill ends Part.Run, and stop also closes the feature.
 	kill, stop func()
 }
 
 func (s *site) newLedger() *ledger.Ledger {
-	l := stagetest.Must(ledger.Open(s.Context(), ledger.Options{Path: filepath.Join(s.TempDir(), "ledger.db")}))(s.T)
+	l := checktest.Must(ledger.Open(s.Context(), ledger.Options{Path: filepath.Join(s.TempDir(), "ledger.db")}))(s.T)
 	s.Cleanup(func() { check(s.T, l.Close(context.Background())) })
 	return l
 }
@@ -113,9 +113,9 @@ func (s *site) host(name string) *process {
 func (s *site) command(l *ledger.Ledger) *process { return s.open("command", nil, l) }
 
 func (s *site) open(name string, host *feature.Host, l *ledger.Ledger) *process {
-	p := &process{t: s.T, ledger: l, log: &stagetest.Log{}, kill: func() {}}
+	p := &process{t: s.T, ledger: l, log: &checktest.Log{}, kill: func() {}}
 	current := func() *config.Config { return s.config }
-	p.part = stagetest.Must(Feature.Open(s.Context(), &feature.Site{Name: name, Config: current, Log: p.log.Logger(), Host: host,
+	p.part = checktest.Must(Feature.Open(s.Context(), &feature.Site{Name: name, Config: current, Log: p.log.Logger(), Host: host,
 		Owners: s.owners, Stores: s.stores,
 		Peers:  ask.Peers{Config: current, Fleets: map[string]*membership.Fleet{"b": nil}},
 		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return s.bucket },
@@ -157,7 +157,7 @@ func (p *process) record(rows ...ledger.Row) {
 // answer returns the ids of the runs of a filter, and what may be missing. asked are the other hosts that have answered.
 func (p *process) answer(f ledger.Filter, asked ...string) (ids, missing []string) {
 	p.t.Helper()
-	all := stagetest.Must(p.Join(p.t.Context(), f, func() (own ask.Gathered[ledger.Row], processes []string, err error) {
+	all := checktest.Must(p.Join(p.t.Context(), f, func() (own ask.Gathered[ledger.Row], processes []string, err error) {
 		for _, name := range asked {
 			processes = append(processes, "process of "+name)
 		}

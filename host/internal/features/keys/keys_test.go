@@ -13,13 +13,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/keys"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -62,7 +62,7 @@ func (s site) deploy(key, job string) {
 	s.T.Helper()
 	var body bytes.Buffer
 	form := multipart.NewWriter(&body)
-	stagetest.OK(s.T, "writing the form", errors.Join(form.WriteField("secrets", `{"A":"the first secret","B":"the second secret"}`),
+	checktest.OK(s.T, "writing the form", errors.Join(form.WriteField("secrets", `{"A":"the first secret","B":"the second secret"}`),
 		form.WriteField("module", string(hosttest.Puppet(s.T))), form.Close()))
 	h := s.Start("deploys-"+job, with(key))
 	h.Call("POST /v1/handlers/"+job+"/versions?plan=basic&customer=acme", body.Bytes(), "Content-Type", form.FormDataContentType()).OK()
@@ -78,7 +78,7 @@ func rowOf(key string, n int) *journalcrypt.Row {
 func (s site) journal(key string, n int, text string) {
 	s.T.Helper()
 	row := rowOf(key, n)
-	stagetest.OK(s.T, "storing a journal",
+	checktest.OK(s.T, "storing a journal",
 		s.Bucket(journal.BucketName).Put(s.T.Context(), row.Key(0), row.Seal(0, []byte(text), true, true), 0))
 }
 
@@ -102,15 +102,15 @@ func shows(t *testing.T, h *featuretest.Host, want ...string) {
 			}
 		}
 	}
-	stagetest.Equal(t, "the problems", got, want)
+	checktest.Equal(t, "the problems", got, want)
 	registry, gauge := prometheus.NewRegistry(), -1.0
 	registry.MustRegister(h.Features().Metrics()...)
-	for _, family := range stagetest.Must(registry.Gather())(t) {
+	for _, family := range checktest.Must(registry.Gather())(t) {
 		if family.GetName() == "guesthand_wrong_key" {
 			gauge = family.GetMetric()[0].GetGauge().GetValue()
 		}
 	}
-	stagetest.Equal(t, "the metric", gauge, float64(min(1, len(want))))
+	checktest.Equal(t, "the metric", gauge, float64(min(1, len(want))))
 }
 
 func TestHostShowsWhatItsKeysCannotRead(t *testing.T) {
@@ -130,8 +130,8 @@ func TestHostShowsWhatItsKeysCannotRead(t *testing.T) {
 			{[]string{noStore}, nil},
 		} {
 			name := fmt.Sprint("host-", i)
-			wrong := stagetest.Must(featuretest.Of[keys.Keys](s.Command(name, c.texts...)).Check(t.Context(), nil))(t)
-			stagetest.Equal(t, fmt.Sprintf("the check with %q", c.texts), wrong, c.want)
+			wrong := checktest.Must(featuretest.Of[keys.Keys](s.Command(name, c.texts...)).Check(t.Context(), nil))(t)
+			checktest.Equal(t, fmt.Sprintf("the check with %q", c.texts), wrong, c.want)
 			h := s.Start(name, c.texts...)
 			s.Pass(3 * time.Second)
 			shows(t, h, c.want...)
@@ -169,7 +169,7 @@ func TestHostSamplesTheJournalsUntilItCanReadThem(t *testing.T) {
 		s.Pass(30 * time.Second)
 		shows(t, h)
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the samples", samples.Load(), 4)
+		checktest.Equal(t, "the samples", samples.Load(), 4)
 	})
 }
 
@@ -178,10 +178,10 @@ func TestCheckReadsTheJournalsOnlyForDurableHandlers(t *testing.T) {
 		s.journal("OTHER", 1, "steps")
 		k := featuretest.Of[keys.Keys](s.Command("a"))
 		plain, sidecar := map[string]config.Handler{"x": {}}, map[string]config.Handler{"x": {Durable: &config.Durable{}}}
-		stagetest.Equal(t, "the check of a plain handler", stagetest.Must(k.Check(t.Context(), plain))(t), nil)
-		stagetest.Equal(t, "the check of a durable handler", stagetest.Must(k.Check(t.Context(), sidecar))(t), []string{wrongJournals})
+		checktest.Equal(t, "the check of a plain handler", checktest.Must(k.Check(t.Context(), plain))(t), nil)
+		checktest.Equal(t, "the check of a durable handler", checktest.Must(k.Check(t.Context(), sidecar))(t), []string{wrongJournals})
 		keyless := featuretest.Of[keys.Keys](s.Command("b", noStore))
-		stagetest.Equal(t, "the check without a key", stagetest.Must(keyless.Check(t.Context(), sidecar))(t), nil)
+		checktest.Equal(t, "the check without a key", checktest.Must(keyless.Check(t.Context(), sidecar))(t), nil)
 		for _, c := range []struct {
 			bucket   string
 			handlers map[string]config.Handler
@@ -198,9 +198,9 @@ func TestKeyIsInUseForDeploysAndDurableHandlers(t *testing.T) {
 	plain, durable := map[string]config.Handler{"x": {}}, map[string]config.Handler{"x": {}, "y": {Durable: &config.Durable{}}}
 	deploys := &config.Config{}
 	deploys.Store.Handlers = true
-	got := []bool{keys.InUse(&config.Config{Handlers: plain}, plain), keys.InUse(deploys, nil),
-		keys.InUse(&config.Config{Handlers: durable}, nil),
-		keys.InUse(&config.Config{}, durable)}
-	stagetest.Equal(t, "in use without either, for deploys, for a configured handler and for a sidecar", got,
+	checktest.Equal(t, "in use without either, for deploys, for a configured handler and for a sidecar",
+		[]bool{keys.InUse(&config.Config{Handlers: plain}, plain), keys.InUse(deploys, nil),
+			keys.InUse(&config.Config{Handlers: durable}, nil),
+			keys.InUse(&config.Config{}, durable)},
 		[]bool{false, true, true, true})
 }

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/features/keys"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journalcrypt"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
@@ -38,21 +38,21 @@ func TestRekeyMakesTheOldKeyNeedless(t *testing.T) {
 			s.journal("FIRST", n, fingerprints("FIRST", "SLEEPER")+fingerprints("FIRST", "PLAIN"))
 		}
 		h := s.Start("a", with("SECOND", "FIRST"), durable, "handlers.job.secrets.KEY = 'env:PLAIN'")
-		stagetest.Equal(t, "the answer", featuretest.Read[keys.Result](h.Call(rekey, nil)),
+		checktest.Equal(t, "the answer", featuretest.Read[keys.Result](h.Call(rekey, nil)),
 			keys.Result{Jobs: 1, Secrets: 2, JournalParts: 3, OldWriters: none, Done: true})
 		again := h.Call(rekey, keys.Request{KeyID: seal.Key(secretOf("SECOND")).ID()})
-		stagetest.Equal(t, "a second answer", strings.TrimSpace(again.Body),
+		checktest.Equal(t, "a second answer", strings.TrimSpace(again.Body),
 			`{"jobs":0,"secrets":0,"journal_parts":0,"unreadable":0,"old_writers":[],"done":true}`)
 		h.Stop()
 
 		row := rowOf("SECOND", 0)
-		piece := stagetest.Must(row.Open(0, stagetest.Must(s.Bucket(journal.BucketName).Get(t.Context(), row.Key(0)))(t)))(t)
-		stagetest.Equal(t, "the journal", string(piece.Text), fingerprints("SECOND", "SLEEPER")+fingerprints("FIRST", "PLAIN"))
+		piece := checktest.Must(row.Open(0, checktest.Must(s.Bucket(journal.BucketName).Get(t.Context(), row.Key(0)))(t)))(t)
+		checktest.Equal(t, "the journal", string(piece.Text), fingerprints("SECOND", "SLEEPER")+fingerprints("FIRST", "PLAIN"))
 		last := s.Start("last", with("SECOND"), durable)
 		m := featuretest.Message("m", "", "0")
 		m.Job = "sync"
 		last.Put(m)
-		stagetest.Equal(t, "the run with the new key alone", last.Ended("m").Outcome, "success")
+		checktest.Equal(t, "the run with the new key alone", last.Ended("m").Outcome, "success")
 		shows(t, last)
 	})
 }
@@ -63,10 +63,10 @@ func TestRekeyCountsWhatItCannotRead(t *testing.T) {
 		s.journal("OTHER", 1, "steps")
 		s.journal("OTHER", 2, "steps")
 		s.journal("FIRST", 3, "steps")
-		stagetest.OK(t, "storing newer records",
+		checktest.OK(t, "storing newer records",
 			s.Bucket(catalog.BucketName).Put(t.Context(), []byte("records.00"), []byte(`{"format":99}`), 0))
-		done := stagetest.Must(featuretest.Of[keys.Keys](s.Command("a", with("SECOND", "FIRST"))).Rekey(t.Context(), keys.Request{}))(t)
-		stagetest.Equal(t, "the answer", done, keys.Result{JournalParts: 1, Unreadable: 4, OldWriters: none})
+		done := checktest.Must(featuretest.Of[keys.Keys](s.Command("a", with("SECOND", "FIRST"))).Rekey(t.Context(), keys.Request{}))(t)
+		checktest.Equal(t, "the answer", done, keys.Result{JournalParts: 1, Unreadable: 4, OldWriters: none})
 	})
 }
 
@@ -77,7 +77,7 @@ func TestRekeyAddsUpAllBrokers(t *testing.T) {
 		s.journal("FIRST", 1, "steps")
 		s.journal("OTHER", 2, "steps")
 		command := s.Command("a", noStore, with("SECOND", "FIRST"), "brokers.c.driver = 'memory'\nqueues.other.broker = 'c'")
-		stagetest.Equal(t, "the answer", stagetest.Must(featuretest.Of[keys.Keys](command).Rekey(t.Context(), keys.Request{}))(t),
+		checktest.Equal(t, "the answer", checktest.Must(featuretest.Of[keys.Keys](command).Rekey(t.Context(), keys.Request{}))(t),
 			keys.Result{Jobs: 1, Secrets: 2, JournalParts: 1, Unreadable: 2, OldWriters: none})
 	})
 }
@@ -100,13 +100,13 @@ func TestRekeyLooksAtTheKeysOfAllHosts(t *testing.T) {
 			b := s.Start(fmt.Sprint("b", i), c.texts...)
 			s.Pass(3 * time.Second)
 			if answer := a.Call(rekey, nil); c.refusal == "" {
-				stagetest.Equal(t, fmt.Sprintf("the answer beside %q", c.texts), featuretest.Read[keys.Result](answer), c.want)
+				checktest.Equal(t, fmt.Sprintf("the answer beside %q", c.texts), featuretest.Read[keys.Result](answer), c.want)
 			} else {
 				answer.Refused(http.StatusConflict, c.refusal)
 				answer.Refused(http.StatusConflict, `"code":"keys"`)
 				row := rowOf("FIRST", 1)
-				_, err := row.Open(0, stagetest.Must(s.Bucket(journal.BucketName).Get(t.Context(), row.Key(0)))(t))
-				stagetest.OK(t, "reading the journal with the old key after a refusal", err)
+				_, err := row.Open(0, checktest.Must(s.Bucket(journal.BucketName).Get(t.Context(), row.Key(0)))(t))
+				checktest.OK(t, "reading the journal with the old key after a refusal", err)
 			}
 			b.Stop()
 		}
@@ -154,11 +154,11 @@ func TestRekeyNoticesHostsThatComeAndGoMeanwhile(t *testing.T) {
 		}
 		leaving := s.Start("leaving", with("FIRST", "SECOND"))
 		s.Pass(3 * time.Second)
-		done := stagetest.Must(during(func() {
+		done := checktest.Must(during(func() {
 			leaving.Stop()
 			s.Start("coming", with("FIRST", "SECOND"))
 		}))(t)
-		stagetest.Equal(t, "the answer", done, keys.Result{JournalParts: 1, OldWriters: []string{"coming", "leaving"}})
+		checktest.Equal(t, "the answer", done, keys.Result{JournalParts: 1, OldWriters: []string{"coming", "leaving"}})
 		if done, err := during(func() { s.Start("unready", with("FIRST")) }); !errors.Is(err, keys.ErrNotReady) || done.Done {
 			t.Errorf("Rekey() while a host without the key starts = %+v, %v; want ErrNotReady", done, err)
 		}

@@ -11,11 +11,11 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/pending"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -27,7 +27,7 @@ func parse(text string) (*config.Config, error) {
 
 // watch opens the feature on a host "a", whose configuration is in running.
 func watch(t *testing.T, running **config.Config, load func() (*config.Config, error)) (notes func() []problems.Problem) {
-	part := stagetest.Must(pending.Feature.Open(t.Context(),
+	part := checktest.Must(pending.Feature.Open(t.Context(),
 		&feature.Site{Name: "a", Config: func() *config.Config { return *running }}))(t)
 	part.Value.(*pending.Watch).Compare(load)
 	return part.Notes
@@ -36,7 +36,7 @@ func watch(t *testing.T, running **config.Config, load func() (*config.Config, e
 func TestComparisonIsReused(t *testing.T) {
 	for takes, rest := range map[time.Duration]time.Duration{10 * time.Millisecond: 200 * time.Millisecond, time.Second: 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			running, loads := stagetest.Must(parse(base))(t), 0
+			running, loads := checktest.Must(parse(base))(t), 0
 			notes := watch(t, &running, func() (*config.Config, error) {
 				loads++
 				time.Sleep(takes)
@@ -46,19 +46,19 @@ func TestComparisonIsReused(t *testing.T) {
 			time.Sleep(rest - 1)
 			want := problems.New(problems.Pending, "", "", "a change of drain is not in force yet; run guesthand reload", time.Time{})
 			want.Workers = []string{"a"}
-			stagetest.Equal(t, "the notes", notes(), []problems.Problem{want})
-			stagetest.Equal(t, "the loads within the rest", loads, 1)
+			checktest.Equal(t, "the notes", notes(), []problems.Problem{want})
+			checktest.Equal(t, "the loads within the rest", loads, 1)
 			time.Sleep(time.Nanosecond)
 			notes()
-			stagetest.Equal(t, "the loads after the rest", loads, 2)
-			running = stagetest.Must(parse("drain = 1\n" + base))(t)
-			stagetest.Equal(t, "the notes at once after a reload", len(notes()), 0)
+			checktest.Equal(t, "the loads after the rest", loads, 2)
+			running = checktest.Must(parse("drain = 1\n" + base))(t)
+			checktest.Equal(t, "the notes at once after a reload", len(notes()), 0)
 		})
 	}
 }
 
 func TestPlacesThatANoteNames(t *testing.T) {
-	running := stagetest.Must(parse(base))(t)
+	running := checktest.Must(parse(base))(t)
 	var ten []config.Issue
 	for _, key := range strings.Fields("a a b c d e f g h i j") {
 		ten = append(ten, config.Issue{Key: key})
@@ -74,9 +74,9 @@ func TestPlacesThatANoteNames(t *testing.T) {
 }
 
 func TestOnlyARegularFileIsReadAgain(t *testing.T) {
-	running := stagetest.Must(parse(base))(t)
+	running := checktest.Must(parse(base))(t)
 	running.File = t.TempDir()
-	stagetest.Equal(t, "the notes", watch(t, &running, func() (*config.Config, error) { return nil, os.ErrClosed })(), nil)
+	checktest.Equal(t, "the notes", watch(t, &running, func() (*config.Config, error) { return nil, os.ErrClosed })(), nil)
 }
 
 func TestChangedSecretsOfSidecars(t *testing.T) {
@@ -84,7 +84,7 @@ func TestChangedSecretsOfSidecars(t *testing.T) {
 		a := s.Start("a")
 		write := func(name, text string) {
 			path, old := filepath.Join(a.Config().Plugins, name), time.Now().Add(-time.Minute)
-			stagetest.OK(t, "writing "+name, errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Chtimes(path, old, old)))
+			checktest.OK(t, "writing "+name, errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Chtimes(path, old, old)))
 		}
 		write("secret", "the first value")
 		for _, job := range []string{"job", "effects"} {
@@ -93,9 +93,9 @@ func TestChangedSecretsOfSidecars(t *testing.T) {
 		a.Stop()
 		a = s.Start("a")
 		featuretest.Of[pending.Watch](a).Compare(func() (*config.Config, error) { return a.Config(), nil })
-		stagetest.Equal(t, "the notes before", a.Features().Notes(), nil)
+		checktest.Equal(t, "the notes before", a.Features().Notes(), nil)
 		write("secret", "the second value")
-		stagetest.Equal(t, "the note", a.Features().Notes()[0].Text,
+		checktest.Equal(t, "the note", a.Features().Notes()[0].Text,
 			"a change of a secret of the sidecar effects.toml, a secret of the sidecar job.toml is not in force yet; run guesthand reload")
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
@@ -46,11 +46,11 @@ func (f fleet) run(q *Quota) (stop func()) {
 }
 
 func (f fleet) stored() entry {
-	return stagetest.Must(decode(stagetest.Must(cas.Read(f.T.Context(), f.bucket, []byte("q")))(f.T)))(f.T)
+	return checktest.Must(decode(checktest.Must(cas.Read(f.T.Context(), f.bucket, []byte("q")))(f.T)))(f.T)
 }
 
 func (f fleet) store(e entry) {
-	stagetest.OK(f.T, "Put()", f.bucket.Put(f.T.Context(), []byte("q"), stagetest.Must(json.Marshal(e))(f.T), 0))
+	checktest.OK(f.T, "Put()", f.bucket.Put(f.T.Context(), []byte("q"), checktest.Must(json.Marshal(e))(f.T), 0))
 }
 
 func add(q *Quota, n int64) {
@@ -76,13 +76,13 @@ func TestLargeChangesAreSharedAtOnce(t *testing.T) {
 				add(q, tc.add)
 			}
 			pass(tc.wait)
-			stagetest.Equal(t, fmt.Sprintf("the stored bytes after %+v", tc), f.stored().Bytes["eve"], tc.want)
+			checktest.Equal(t, fmt.Sprintf("the stored bytes after %+v", tc), f.stored().Bytes["eve"], tc.want)
 		}
 		add(q, 2)
 		stop()
-		stagetest.Equal(t, "the entry after the stop", string(stagetest.Must(f.bucket.Get(t.Context(), []byte("q")))(t)),
+		checktest.Equal(t, "the entry after the stop", string(checktest.Must(f.bucket.Get(t.Context(), []byte("q")))(t)),
 			`{"format":1,"bytes":{"eve":7}}`)
-		stagetest.Equal(t, "the remembered senders", len(q.senders), 0)
+		checktest.Equal(t, "the remembered senders", len(q.senders), 0)
 		f.Log.Expect(t, "")
 	})
 }
@@ -98,9 +98,9 @@ func TestStoreThatFailsIsAskedRarely(t *testing.T) {
 		f.bucket.Fail(nil)
 		add(q, 1000)
 		pass(3 * time.Second)
-		stagetest.Equal(t, "the bytes before the next round", f.stored().Bytes, bytesOf{})
+		checktest.Equal(t, "the bytes before the next round", f.stored().Bytes, bytesOf{})
 		pass(time.Second)
-		stagetest.Equal(t, "the bytes after it", f.stored().Bytes, bytesOf{"eve": 1000})
+		checktest.Equal(t, "the bytes after it", f.stored().Bytes, bytesOf{"eve": 1000})
 		pass(time.Second)
 		f.bucket.Fail(errDown)
 		stop()
@@ -112,20 +112,20 @@ func TestEntryIsWrittenOnlyForAChange(t *testing.T) {
 	f := newFleet(t)
 	q := f.host("a")
 	f.share(q)
-	stagetest.Equal(t, "the entry without a change", stagetest.Must(cas.Read(t.Context(), f.bucket, []byte("q")))(t), nil)
+	checktest.Equal(t, "the entry without a change", checktest.Must(cas.Read(t.Context(), f.bucket, []byte("q")))(t), nil)
 	for i := range maxCustomers + 1 {
 		q.add("q", fmt.Sprint(i), -int64(i+1), unit)
 	}
 	f.share(q)
-	stagetest.Equal(t, "the customers, and the bytes of the smallest",
+	checktest.Equal(t, "the customers, and the bytes of the smallest",
 		[]int64{int64(len(f.stored().Bytes)), f.stored().Bytes["0"]}, []int64{4000, 0})
-	stagetest.Equal(t, "the customers that have bytes waiting", q.Waiting(), map[string]int64{})
+	checktest.Equal(t, "the customers that have bytes waiting", q.Waiting(), map[string]int64{})
 
 	f.store(entry{Format: 2})
-	stagetest.Equal(t, "the error for a newer entry", fmt.Sprint(q.exchangeAll(t.Context())),
+	checktest.Equal(t, "the error for a newer entry", fmt.Sprint(q.exchangeAll(t.Context())),
 		"the count has format 2, which needs a newer guesthand")
 	f.Config.Plans = nil
-	stagetest.OK(t, "the exchange without plans", q.exchangeAll(t.Context()))
+	checktest.OK(t, "the exchange without plans", q.exchangeAll(t.Context()))
 }
 
 func TestBytesCountDuringTheirExchange(t *testing.T) {
@@ -136,18 +136,18 @@ func TestBytesCountDuringTheirExchange(t *testing.T) {
 	add(q, 1)
 	f.share(q)
 	add(q, 2)
-	stagetest.OK(t, "the exchange", q.exchange(t.Context(), q.counts["q"], func(*entry) bool {
+	checktest.OK(t, "the exchange", q.exchange(t.Context(), q.counts["q"], func(*entry) bool {
 		add(q, 4)
-		stagetest.Equal(t, "the bytes meanwhile", q.Waiting(), map[string]int64{"eve": 7})
+		checktest.Equal(t, "the bytes meanwhile", q.Waiting(), map[string]int64{"eve": 7})
 		return false
 	}))
-	stagetest.Equal(t, "the bytes afterwards", q.Waiting(), map[string]int64{"eve": 7})
+	checktest.Equal(t, "the bytes afterwards", q.Waiting(), map[string]int64{"eve": 7})
 }
 
 // gauge is the bucket by which a broker tells its capacity.
 type gauge struct {
 	maximum int64
-	err  error
+	err     error
 }
 
 func (g gauge) Size(context.Context) (drivers.BucketSize, error) {
@@ -156,7 +156,7 @@ func (g gauge) Size(context.Context) (drivers.BucketSize, error) {
 
 func TestDefaultBoundFollowsTheSmallestBroker(t *testing.T) {
 	q := newFleet(t).host("a")
-	stagetest.Equal(t, "the bound at the start", q.bound("plain"), 256<<20)
+	checktest.Equal(t, "the bound at the start", q.bound("plain"), 256<<20)
 	for _, tc := range []struct {
 		a, b gauge
 		err  error
@@ -167,8 +167,8 @@ func TestDefaultBoundFollowsTheSmallestBroker(t *testing.T) {
 		{gauge{maximum: 1 << 30}, gauge{err: drivers.ErrUnsupported}, nil, 256 << 20},
 	} {
 		q.gauges = map[string]drivers.Sizer{"a": tc.a, "b": tc.b}
-		stagetest.Equal(t, "measure()", q.measure(t.Context()), tc.err)
-		stagetest.Equal(t, fmt.Sprintf("the bounds with %+v", tc), []int64{q.bound("plain"), q.bound("basic")}, []int64{tc.want, 10 * unit})
+		checktest.Equal(t, "measure()", q.measure(t.Context()), tc.err)
+		checktest.Equal(t, fmt.Sprintf("the bounds with %+v", tc), []int64{q.bound("plain"), q.bound("basic")}, []int64{tc.want, 10 * unit})
 	}
 }
 
@@ -177,7 +177,7 @@ func TestOneHostTakesACensusEveryThirtySeconds(t *testing.T) {
 		killed, a := f.host("killed"), f.host("a")
 		a.gauges["b"] = gauge{maximum: 2 << 20}
 		start(t, a.serve)
-		stagetest.Equal(t, "the default bound", a.bound("plain"), 1<<20)
+		checktest.Equal(t, "the default bound", a.bound("plain"), 1<<20)
 		pass(time.Second)
 		start(t, f.host("b").serve)
 		f.send(killed, 2, drivers.Message{Job: "job"})
@@ -185,7 +185,7 @@ func TestOneHostTakesACensusEveryThirtySeconds(t *testing.T) {
 		f.counts("before the census", a, "map[]")
 		pass(3 * time.Second)
 		f.counts("after it", a, "map[eve:2]")
-		stagetest.Equal(t, "the counter and the time of the next one", []any{f.stored().Counter, time.Until(f.stored().Next)},
+		checktest.Equal(t, "the counter and the time of the next one", []any{f.stored().Counter, time.Until(f.stored().Next)},
 			[]any{"a", 28 * time.Second})
 		f.Log.Expect(t, "")
 		f.bucket.Fail(errDown)
@@ -199,8 +199,8 @@ func TestCensusIgnoresAClockThatIsFarAhead(t *testing.T) {
 		inBubble(t, func(t *testing.T, f fleet) {
 			a := f.host("a")
 			f.store(entry{Bytes: bytesOf{"eve": 5}, Counter: "ahead", Next: time.Now().Add(ahead)})
-			stagetest.OK(t, "the census", a.census(t.Context(), a.counts["q"]))
-			stagetest.Equal(t, "the counter, and whether its bytes stay", []any{f.stored().Counter, len(f.stored().Bytes) > 0},
+			checktest.OK(t, "the census", a.census(t.Context(), a.counts["q"]))
+			checktest.Equal(t, "the counter, and whether its bytes stay", []any{f.stored().Counter, len(f.stored().Bytes) > 0},
 				[]any{want, want != "a"})
 		})
 	}
@@ -243,11 +243,11 @@ func TestLongCensus(t *testing.T) {
 				return nil
 			}}
 			err := a.census(t.Context(), a.counts["q"])
-			stagetest.Equal(t, "the census has failed", errors.Is(err, errDown), event == "an error")
-			stagetest.Equal(t, "the units after "+event, f.stored().Bytes["eve"]/unit,
+			checktest.Equal(t, "the census has failed", errors.Is(err, errDown), event == "an error")
+			checktest.Equal(t, "the units after "+event, f.stored().Bytes["eve"]/unit,
 				map[string]int64{"nothing": 6, "a send": 7, "a takeover": 1, "an error": 3}[event])
 			if event == "nothing" {
-				stagetest.Equal(t, "the rest", time.Until(f.stored().Next), 50*time.Since(began))
+				checktest.Equal(t, "the rest", time.Until(f.stored().Next), 50*time.Since(began))
 			}
 		})
 	}
@@ -259,9 +259,9 @@ func TestCensusOfAQueueThatCannotBeListed(t *testing.T) {
 	f.send(f.host("killed"), 1, drivers.Message{Job: "other"})
 	f.Queues["q"] = struct{ drivers.Queue }{f.Queues["q"]}
 	add(a, 3*unit)
-	stagetest.OK(t, "the census", a.census(t.Context(), a.counts["q"]))
+	checktest.OK(t, "the census", a.census(t.Context(), a.counts["q"]))
 	f.counts("the counts", a, "map[eve:3]")
-	stagetest.Equal(t, "the count without a bound for payloads", withinDepth(bytesOf{"eve": 1 << 30}, 1, 0), bytesOf{"eve": 1 << 30})
+	checktest.Equal(t, "the count without a bound for payloads", withinDepth(bytesOf{"eve": 1 << 30}, 1, 0), bytesOf{"eve": 1 << 30})
 }
 
 func TestUnchangedBacklogIsListedRarely(t *testing.T) {
@@ -271,7 +271,7 @@ func TestUnchangedBacklogIsListedRarely(t *testing.T) {
 		delay := func(n int) {
 			for range n {
 				sent := queue.Send(t.Context(), []drivers.Message{{Job: "job", Payload: payload, NotBefore: time.Now().Add(24 * time.Hour)}})
-				stagetest.OK(t, "the send", drivers.FirstError(sent))
+				checktest.OK(t, "the send", drivers.FirstError(sent))
 			}
 		}
 		f.Queues["q"] = slowList{Queue: queue, before: func() error { pages++; return nil }}
@@ -279,8 +279,8 @@ func TestUnchangedBacklogIsListedRarely(t *testing.T) {
 			t.Helper()
 			pages = 0
 			pass(after)
-			stagetest.OK(t, what, a.census(t.Context(), a.counts["q"]))
-			stagetest.Equal(t, what+" lists the queue", pages > 0, lists)
+			checktest.OK(t, what, a.census(t.Context(), a.counts["q"]))
+			checktest.Equal(t, what+" lists the queue", pages > 0, lists)
 			f.counts(what, a, want)
 		}
 		delay(backlog)

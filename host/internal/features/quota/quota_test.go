@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -56,7 +57,7 @@ func (f fleet) send(q *Quota, n int, m drivers.Message) (accepted int, last erro
 		ms[i] = m
 		ms[i].Payload = payload
 	}
-	for _, s := range stagetest.Must(q.Send(f.T.Context(), "q", ms, func(ctx context.Context, name string, ms []drivers.Message) ([]drivers.Sent, error) {
+	for _, s := range checktest.Must(q.Send(f.T.Context(), "q", ms, func(ctx context.Context, name string, ms []drivers.Message) ([]drivers.Sent, error) {
 		return f.Queues[name].Send(ctx, ms), nil
 	}))(f.T) {
 		if last = s.Err; last == nil {
@@ -68,7 +69,7 @@ func (f fleet) send(q *Quota, n int, m drivers.Message) (accepted int, last erro
 
 func (f fleet) share(hosts ...*Quota) {
 	for _, q := range append(hosts, hosts...) {
-		stagetest.OK(f.T, "the exchange", q.exchangeAll(f.T.Context()))
+		checktest.OK(f.T, "the exchange", q.exchangeAll(f.T.Context()))
 	}
 }
 
@@ -78,7 +79,7 @@ func (f fleet) counts(what string, q *Quota, want string) {
 	for customer, n := range q.Waiting() {
 		units[customer] = n / unit
 	}
-	stagetest.Equal(f.T, what, fmt.Sprint(units), want)
+	checktest.Equal(f.T, what, fmt.Sprint(units), want)
 }
 
 // ran returns a run of eve's handler that has succeeded, with a follow-up message for each job.
@@ -104,18 +105,18 @@ func TestSendsAreRefusedOverAllHosts(t *testing.T) {
 		t.Errorf("the second host accepts %d messages, and says: %v", accepted, err)
 	}
 	accepted, _ = f.send(b, 20, drivers.Message{Job: "own", Headers: drivers.Header{"Customer": {"eve"}, header: {"eve 1"}}})
-	stagetest.Equal(t, "the operator's messages", accepted, 20)
+	checktest.Equal(t, "the operator's messages", accepted, 20)
 	f.counts("the counts", b, "map[acme:1 eve:10]")
-	stagetest.Equal(t, "the problems", len(b.problems(nil)), 1)
+	checktest.Equal(t, "the problems", len(b.problems(nil)), 1)
 
 	ended := f.ran(drivers.Delivery{})
 	a.settled(ended)
 	ended.Finished = true
 	a.settled(ended)
 	f.share(a, b)
-	stagetest.Equal(t, "the problems after an end", len(b.problems(nil)), 0)
+	checktest.Equal(t, "the problems after an end", len(b.problems(nil)), 0)
 	accepted, _ = f.send(b, 2, drivers.Message{Job: "job"})
-	stagetest.Equal(t, "the messages after an end", accepted, 1)
+	checktest.Equal(t, "the messages after an end", accepted, 1)
 }
 
 func TestChangesOutlastAnOutageOfTheStore(t *testing.T) {
@@ -123,7 +124,7 @@ func TestChangesOutlastAnOutageOfTheStore(t *testing.T) {
 	a, b := f.host("a"), f.host("b")
 	f.send(a, 2, drivers.Message{Job: "job"})
 	f.bucket.Fail(drivers.ErrFull)
-	stagetest.Equal(t, "the error", errors.Is(a.exchangeAll(t.Context()), drivers.ErrFull), true)
+	checktest.Equal(t, "the error", errors.Is(a.exchangeAll(t.Context()), drivers.ErrFull), true)
 	f.counts("its own count", a, "map[eve:2]")
 	f.bucket.Fail(nil)
 	f.share(a, b)
@@ -137,14 +138,14 @@ func TestCensusHealsTheCount(t *testing.T) {
 	f.send(killed, 3, drivers.Message{Job: "job", NotBefore: time.Now().Add(time.Hour)})
 	f.send(killed, 1, drivers.Message{Job: "own", Headers: drivers.Header{abi.HeaderParent: {"m"}, header: {"eve 1"}}})
 	a.add("q", "acme", 7*unit, unit)
-	stagetest.OK(t, "the census", a.census(t.Context(), a.counts["q"]))
+	checktest.OK(t, "the census", a.census(t.Context(), a.counts["q"]))
 	f.counts("after the census", a, "map[eve:6]")
 
 	f.send(killed, 1, drivers.Message{Job: "other"})
-	stagetest.OK(t, "the census that is not due", b.census(t.Context(), b.counts["q"]))
+	checktest.OK(t, "the census that is not due", b.census(t.Context(), b.counts["q"]))
 	f.counts("before the next is due", b, "map[eve:6]")
-	stagetest.OK(t, "damaging the entry", f.bucket.Put(t.Context(), []byte("q"), []byte("{"), 0))
-	stagetest.OK(t, "the census after damage", b.census(t.Context(), b.counts["q"]))
+	checktest.OK(t, "damaging the entry", f.bucket.Put(t.Context(), []byte("q"), []byte("{"), 0))
+	checktest.OK(t, "the census after damage", b.census(t.Context(), b.counts["q"]))
 	f.counts("after damage", b, "map[acme:1 eve:6]")
 }
 
@@ -155,32 +156,32 @@ func TestRunsThatSendWait(t *testing.T) {
 	passes := func(a *stage.Attempt) bool { q.afterRun(a); return stage.Succeeded(a.End().End) }
 	f.send(q, 10, drivers.Message{Job: "job"})
 	first := f.ran(drivers.Delivery{}, "job", "own")
-	stagetest.Equal(t, "a run at the bound passes, so that the backlog can shrink", passes(first), true)
+	checktest.Equal(t, "a run at the bound passes, so that the backlog can shrink", passes(first), true)
 	f.counts("with a message for the operator's job", q, "map[eve:12]")
-	stagetest.Equal(t, "a message that is not known to send waits", waits(drivers.Delivery{}), false)
+	checktest.Equal(t, "a message that is not known to send waits", waits(drivers.Delivery{}), false)
 
 	held := f.ran(drivers.Delivery{}, "job", "job")
 	if passes(held) || len(held.FollowUps) > 0 || held.Decision().Verdict != drivers.Requeue || held.Decision().Failure {
 		t.Errorf("a run without room ends with %+v", held.Decision())
 	}
-	stagetest.Equal(t, "the next message of that job waits", waits(drivers.Delivery{}), true)
+	checktest.Equal(t, "the next message of that job waits", waits(drivers.Delivery{}), true)
 	besideCanary := f.ran(drivers.Delivery{})
 	besideCanary.Handler.Send = nil
 	_, w := q.rule(t.Context(), besideCanary)
-	stagetest.Equal(t, "it waits although only a canary may send", w != nil, true)
+	checktest.Equal(t, "it waits although only a canary may send", w != nil, true)
 	clear(q.senders)
 	again := stagetest.Again(held.Decision().Tally)
-	stagetest.Equal(t, "the interrupted message waits", waits(again), true)
+	checktest.Equal(t, "the interrupted message waits", waits(again), true)
 
 	child := drivers.Delivery{Headers: first.FollowUps[0].Headers}
-	stagetest.Equal(t, "a later generation passes", passes(f.ran(child, "job", "job")), true)
-	stagetest.Equal(t, "a run that sends no more than it frees passes", passes(f.ran(drivers.Delivery{}, "job")), true)
+	checktest.Equal(t, "a later generation passes", passes(f.ran(child, "job", "job")), true)
+	checktest.Equal(t, "a run that sends no more than it frees passes", passes(f.ran(drivers.Delivery{}, "job")), true)
 	own := f.ran(child, "job", "job")
 	own.Handler.Plan, own.Handler.Customer = "", ""
-	stagetest.Equal(t, "the operator's run passes", passes(own), true)
+	checktest.Equal(t, "the operator's run passes", passes(own), true)
 	f.counts("after these runs", q, "map[eve:17]")
 	q.add("q", "eve", -8*unit, unit)
-	stagetest.Equal(t, "the interrupted message waits although there is room", waits(again), false)
+	checktest.Equal(t, "the interrupted message waits although there is room", waits(again), false)
 }
 
 func TestMessagesAtOnceAreRefused(t *testing.T) {
@@ -190,7 +191,7 @@ func TestMessagesAtOnceAreRefused(t *testing.T) {
 	a := f.ran(drivers.Delivery{}, "job", "job")
 	a.Batch = "first"
 	for range 2 {
-		stagetest.OK(t, "the first batch", q.flush(t.Context(), a))
+		checktest.OK(t, "the first batch", q.flush(t.Context(), a))
 	}
 	f.counts("after a repeated batch", q, "map[eve:12]")
 	a.Batch = "second"
@@ -199,7 +200,7 @@ func TestMessagesAtOnceAreRefused(t *testing.T) {
 	}
 	a.FollowUps = nil
 	q.afterRun(stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent)}))
-	stagetest.Equal(t, "the cause of the run that has failed for it", a.End().Cause, abi.Interrupted)
+	checktest.Equal(t, "the cause of the run that has failed for it", a.End().Cause, abi.Interrupted)
 }
 
 func TestHeadersWithTheHostsPrefixCount(t *testing.T) {
@@ -207,10 +208,10 @@ func TestHeadersWithTheHostsPrefixCount(t *testing.T) {
 	for _, name := range []string{"Guesthand-Padding", abi.HeaderMaxAttempts} {
 		f := newFleet(t)
 		accepted, _ := f.send(f.host("a"), 10, drivers.Message{Job: "job", Headers: drivers.Header{name: {padding}}})
-		stagetest.Equal(t, "the accepted messages with a large "+name, accepted, 2)
+		checktest.Equal(t, "the accepted messages with a large "+name, accepted, 2)
 	}
 	usual := drivers.Header{abi.HeaderID: {strings.Repeat("i", drivers.MaxName)}, abi.HeaderJob: {"job"}}
-	stagetest.Equal(t, "the size with the headers of a driver", sizeOf(usual, len(payload)), unit)
+	checktest.Equal(t, "the size with the headers of a driver", sizeOf(usual, len(payload)), unit)
 }
 
 func TestEntryKeepsTheLargestCustomers(t *testing.T) {
@@ -224,7 +225,7 @@ func TestEntryKeepsTheLargestCustomers(t *testing.T) {
 }
 
 func TestCountOfAQueueThatCannotBeListed(t *testing.T) {
-	stagetest.Equal(t, "the count", fmt.Sprint(withinDepth(bytesOf{"leaked": 1 << 30, "small": 5, "negative": -5}, 2, 1<<10)),
+	checktest.Equal(t, "the count", fmt.Sprint(withinDepth(bytesOf{"leaked": 1 << 30, "small": 5, "negative": -5}, 2, 1<<10)),
 		"map[leaked:4096 small:5]")
 }
 
@@ -241,5 +242,5 @@ func TestKeysOfFollowUpsAreBounded(t *testing.T) {
 			t.Errorf("the run ends with %q", a.End().Text)
 		}
 	}
-	stagetest.Equal(t, "the runs that have passed", passed, 10*unit/keySize)
+	checktest.Equal(t, "the runs that have passed", passed, 10*unit/keySize)
 }

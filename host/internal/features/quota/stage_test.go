@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
@@ -26,9 +27,9 @@ func ofGeneration(n int) drivers.Delivery {
 
 func TestSenderCountsOnlyBesideAParent(t *testing.T) {
 	for text, want := range map[string]string{"eve 1": "eve1", "eve 0": "0", "eve x": "0", "eve 99999999999999999999": "0"} {
-		stagetest.Equal(t, "senderOf() "+text, fmt.Sprint(senderOf(drivers.Header{abi.HeaderParent: {"p"}, header: {text}})), want)
+		checktest.Equal(t, "senderOf() "+text, fmt.Sprint(senderOf(drivers.Header{abi.HeaderParent: {"p"}, header: {text}})), want)
 	}
-	stagetest.Equal(t, "the size", sizeOf(drivers.Header{"Name": {"a", "bc"}, "guesthand-": {"own"}}, 5), 5+11+1024)
+	checktest.Equal(t, "the size", sizeOf(drivers.Header{"Name": {"a", "bc"}, "guesthand-": {"own"}}, 5), 5+11+1024)
 }
 
 func TestEachGenerationHasMoreRoom(t *testing.T) {
@@ -43,22 +44,22 @@ func TestEachGenerationHasMoreRoom(t *testing.T) {
 		s := q.stage()
 		below := at(tc.refused - 1)
 		s.AfterRun(below)
-		stagetest.Equal(t, "the mark of a follow-up message", below.FollowUps[0].Headers[header],
+		checktest.Equal(t, "the mark of a follow-up message", below.FollowUps[0].Headers[header],
 			[]string{fmt.Sprint("eve ", generation+1)})
 		over := at(tc.refused)
 		s.AfterRun(over)
-		stagetest.Equal(t, "the causes", []abi.Cause{below.End().Cause, over.End().Cause}, []abi.Cause{abi.Returned, abi.Interrupted})
+		checktest.Equal(t, "the causes", []abi.Cause{below.End().Cause, over.End().Cause}, []abi.Cause{abi.Returned, abi.Interrupted})
 
 		clear(q.stopped)
 		_, wait := s.EarlyRule(t.Context(), at(tc.waits-1))
-		stagetest.Equal(t, "the wait below the margin", wait, nil)
+		checktest.Equal(t, "the wait below the margin", wait, nil)
 		_, wait = s.EarlyRule(t.Context(), at(tc.waits))
-		stagetest.Equal(t, "the wait at the margin", wait, &admit.Wait{Why: admit.Limit, Own: true})
-		stagetest.Equal(t, "the problems", len(q.problems(nil)), 1)
+		checktest.Equal(t, "the wait at the margin", wait, &admit.Wait{Why: admit.Limit, Own: true})
+		checktest.Equal(t, "the problems", len(q.problems(nil)), 1)
 		own := at(tc.refused)
 		own.Handler.Plan = ""
 		_, wait = s.EarlyRule(t.Context(), own)
-		stagetest.Equal(t, "the wait of the operator's handler", wait, nil)
+		checktest.Equal(t, "the wait of the operator's handler", wait, nil)
 	}
 }
 
@@ -66,7 +67,7 @@ func TestWhatARunWithoutRoomBecomes(t *testing.T) {
 	failed := engine.Result{End: stagetest.Returned(abi.Permanent)}
 	refusedBatch := func(q *Quota, a *stage.Attempt) {
 		a.Batch = "batch"
-		stagetest.Equal(t, "the batch is refused", errors.Is(q.flush(t.Context(), a), ErrFull), true)
+		checktest.Equal(t, "the batch is refused", errors.Is(q.flush(t.Context(), a), ErrFull), true)
 		a.FollowUps = nil
 	}
 	for name, tc := range map[string]struct {
@@ -88,10 +89,10 @@ func TestWhatARunWithoutRoomBecomes(t *testing.T) {
 		f := newFleet(t)
 		q, a := f.host("a"), f.ran(drivers.Delivery{}, "job")
 		add(q, 20*unit)
-		stagetest.OK(t, "flush() at the end of a run", q.flush(t.Context(), a))
+		checktest.OK(t, "flush() at the end of a run", q.flush(t.Context(), a))
 		tc.change(q, a)
 		q.afterRun(a)
-		stagetest.Equal(t, "the cause of "+name, a.End().Cause, tc.want)
+		checktest.Equal(t, "the cause of "+name, a.End().Cause, tc.want)
 		f.counts("the counts", q, "map[eve:20]")
 	}
 }
@@ -107,7 +108,7 @@ func TestOperatorsRunPassesNoSenderOn(t *testing.T) {
 	f.Config.Plans = nil
 	a = f.ran(drivers.Delivery{}, "job")
 	a.Batch, a.Finished, a.Job = "batch", true, "other"
-	stagetest.OK(t, "flush()", q.flush(t.Context(), a))
+	checktest.OK(t, "flush()", q.flush(t.Context(), a))
 	q.afterRun(a)
 	q.settled(a)
 	f.send(q, 1, drivers.Message{Job: "job"})
@@ -127,13 +128,13 @@ func TestKeysComeBackWithinADay(t *testing.T) {
 			return q.flush(t.Context(), a)
 		}
 		passes := func(keys int) bool { return flush("basic", keys) == nil }
-		stagetest.Equal(t, "too many keys are refused permanently", stage.Permanent(flush("basic", 201)), true)
-		stagetest.Equal(t, "all keys, and one more", []bool{passes(200), passes(1)}, []bool{true, false})
-		stagetest.OK(t, "the operator's keys", flush("", 1))
+		checktest.Equal(t, "too many keys are refused permanently", stage.Permanent(flush("basic", 201)), true)
+		checktest.Equal(t, "all keys, and one more", []bool{passes(200), passes(1)}, []bool{true, false})
+		checktest.OK(t, "the operator's keys", flush("", 1))
 		time.Sleep(12*time.Hour + time.Minute)
-		stagetest.Equal(t, "101 and 100 keys after half a day", []bool{passes(101), passes(100)}, []bool{false, true})
+		checktest.Equal(t, "101 and 100 keys after half a day", []bool{passes(101), passes(100)}, []bool{false, true})
 		f.Config.Plans["basic"] = config.Plan{Customer: config.CustomerLimits{Waiting: 20 * unit}}
-		stagetest.Equal(t, "the keys of a higher bound", passes(400), true)
+		checktest.Equal(t, "the keys of a higher bound", passes(400), true)
 	})
 }
 
@@ -143,19 +144,19 @@ func TestFailedSendsDoNotCount(t *testing.T) {
 	ms := []drivers.Message{{ID: "a", Job: "job", Payload: payload}, {ID: "b", Job: "other", Payload: payload}, {ID: "c", Job: "own"}}
 	add(q, unit)
 	_, err := q.Send(t.Context(), "q", ms, func(context.Context, string, []drivers.Message) ([]drivers.Sent, error) { return nil, errDown })
-	stagetest.Equal(t, "the error of the broker", err, errDown)
+	checktest.Equal(t, "the error of the broker", err, errDown)
 	f.counts("the counts after it", q, "map[eve:1]")
 
 	add(q, 9*unit)
-	sent := stagetest.Must(q.Send(t.Context(), "q", ms, func(context.Context, string, []drivers.Message) ([]drivers.Sent, error) {
+	sent := checktest.Must(q.Send(t.Context(), "q", ms, func(context.Context, string, []drivers.Message) ([]drivers.Sent, error) {
 		return []drivers.Sent{{ID: "b", Err: errDown}, {ID: "c"}}, nil
 	}))(t)
-	stagetest.Equal(t, "the answers", fmt.Sprint(sent[0].ID, " ", sent[0].Err, sent[1:]),
+	checktest.Equal(t, "the answers", fmt.Sprint(sent[0].ID, " ", sent[0].Err, sent[1:]),
 		fmt.Sprint("a the customer has too many bytes waiting: eve has "+
 			"about 0.1 MiB of unfinished messages, and plan basic allows 100KiB; send again when some have ended, or raise waiting under "+
 			"[plans.basic.customer] ", []drivers.Sent{{ID: "b", Err: errDown}, {ID: "c"}}))
 	f.counts("the counts after these", q, "map[eve:10]")
-	stagetest.Equal(t, "the answers without a send", len(stagetest.Must(q.Send(t.Context(), "q", ms[:1], nil))(t)), 1)
+	checktest.Equal(t, "the answers without a send", len(checktest.Must(q.Send(t.Context(), "q", ms[:1], nil))(t)), 1)
 }
 
 func TestStoppedCustomerIsAProblemForThreeMinutes(t *testing.T) {
@@ -168,17 +169,17 @@ func TestStoppedCustomerIsAProblemForThreeMinutes(t *testing.T) {
 			return all
 		}
 		f.send(q, 10, drivers.Message{Job: "job"})
-		stagetest.Equal(t, "the problems before a refusal", since(), nil)
+		checktest.Equal(t, "the problems before a refusal", since(), nil)
 		for range 2 {
 			f.send(q, 1, drivers.Message{Job: "job"})
 			time.Sleep(3 * time.Minute)
-			stagetest.Equal(t, "the problems while refusals go on", since(), []time.Duration{0})
+			checktest.Equal(t, "the problems while refusals go on", since(), []time.Duration{0})
 		}
 		time.Sleep(time.Minute)
 		f.send(q, 1, drivers.Message{Job: "job"})
-		stagetest.Equal(t, "the problems after a gap", since(), []time.Duration{7 * time.Minute})
+		checktest.Equal(t, "the problems after a gap", since(), []time.Duration{7 * time.Minute})
 		time.Sleep(3*time.Minute + 1)
-		stagetest.Equal(t, "the problems in the end", since(), nil)
+		checktest.Equal(t, "the problems in the end", since(), nil)
 	})
 }
 
@@ -187,16 +188,16 @@ func TestWhatAHostAndACommandOpen(t *testing.T) {
 brokers = { b.driver = "values", bare.driver = "bare" }
 queues = { q.broker = "b", far.broker = "bare" }`
 	kinds := []*drivers.Kind{{Name: "values", Values: true}, {Name: "bare"}}
-	c := stagetest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, kinds))(t)
+	c := checktest.Must(config.Parse("config.toml", []byte(text), os.LookupEnv, kinds))(t)
 	var buckets []string
 	site := &feature.Site{Config: func() *config.Config { return c }, Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket {
 		buckets = append(buckets, broker+"/"+o.Name)
 		return nil
 	}}
-	stagetest.Equal(t, "the stages of a command", stagetest.Must(open(t.Context(), site))(t).Stages, nil)
+	checktest.Equal(t, "the stages of a command", checktest.Must(open(t.Context(), site))(t).Stages, nil)
 	site.Host = &feature.Host{}
-	q := stagetest.Must(open(t.Context(), site))(t).Value.(*Quota)
-	stagetest.Equal(t, "the counts, the gauges and the buckets of a host",
+	q := checktest.Must(open(t.Context(), site))(t).Value.(*Quota)
+	checktest.Equal(t, "the counts, the gauges and the buckets of a host",
 		fmt.Sprint(slices.Sorted(maps.Keys(q.counts)), slices.Sorted(maps.Keys(q.gauges)),
 			slices.Compact(buckets)), "[far q] [b] [b/guesthand.waiting]")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
@@ -14,7 +15,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func fateOf(h *featuretest.Host, m drivers.Sent, wait string) string {
@@ -38,14 +38,14 @@ func TestTicketsOfAnErasedCustomer(t *testing.T) {
 			go func() { waited <- fateOf(a, sent[0], "&wait=1m") }()
 			s.Pass(5 * time.Second)
 			a.Call("DELETE /v1/customers/eve", nil).OK()
-			stagetest.Equal(t, "the wait that began before the erasure", <-waited, "cancelled erased")
+			checktest.Equal(t, "the wait that began before the erasure", <-waited, "cancelled erased")
 			for i, want := range []string{"cancelled erased", "cancelled erased", "unknown erased", "unknown erased"} {
-				stagetest.Equal(t, "the state of "+sent[i].ID, fateOf(a, sent[i], ""), want)
-				stagetest.Equal(t, "a wait for "+sent[i].ID, fateOf(a, sent[i], "&wait=1m"), "cancelled erased")
-				label := stagetest.Must(a.Lookup().Kept("q").Latest(t.Context(), "q", "", sent[i].ID))(t)
-				stagetest.Equal(t, sent[i].ID+" has a label", label != nil, false)
+				checktest.Equal(t, "the state of "+sent[i].ID, fateOf(a, sent[i], ""), want)
+				checktest.Equal(t, "a wait for "+sent[i].ID, fateOf(a, sent[i], "&wait=1m"), "cancelled erased")
+				label := checktest.Must(a.Lookup().Kept("q").Latest(t.Context(), "q", "", sent[i].ID))(t)
+				checktest.Equal(t, sent[i].ID+" has a label", label != nil, false)
 			}
-			stagetest.Equal(t, "the other customer's message", fateOf(a, sent[4], ""), "running")
+			checktest.Equal(t, "the other customer's message", fateOf(a, sent[4], ""), "running")
 		})
 	}
 }
@@ -74,7 +74,7 @@ func TestWhichResultsAndLabelsAnErasureMeans(t *testing.T) {
 			"of another host before the reading": {ledger.Row{Finished: read, Worker: "other"}, false, false},
 		} {
 			c.row.Customer = "eve"
-			stagetest.Equal(t, "a result "+name, selection(nil, c.own).End(&c.row), c.want)
+			checktest.Equal(t, "a result "+name, selection(nil, c.own).End(&c.row), c.want)
 		}
 		label := func(job, id string, sent time.Time) resultstore.Label {
 			return resultstore.Label{Ref: resultstore.Ref{Job: job, ID: id}, Sent: sent}
@@ -93,7 +93,7 @@ func TestWhichResultsAndLabelsAnErasureMeans(t *testing.T) {
 			"whose message is dropped":          {label("job", "dropped", mark), nil, false, true},
 			"of another message":                {label("job", "other", mark), nil, false, false},
 		} {
-			stagetest.Equal(t, "a label "+name, selection(c.places, false).Label(c.label, c.ended), c.want)
+			checktest.Equal(t, "a label "+name, selection(c.places, false).Label(c.label, c.ended), c.want)
 		}
 	})
 }
@@ -104,6 +104,6 @@ func TestErasureSparesAnotherCustomersMessageWithTheSameID(t *testing.T) {
 		sent := a.Put(featuretest.Message("order-1", "eve", "0"), featuretest.Message("order-1", "acme", "0"))
 		s.Pass(5 * time.Second)
 		a.Call("DELETE /v1/customers/eve", nil).OK()
-		stagetest.Equal(t, "the states", []string{fateOf(a, sent[0], ""), fateOf(a, sent[1], "")}, []string{"unknown erased", "succeeded"})
+		checktest.Equal(t, "the states", []string{fateOf(a, sent[0], ""), fateOf(a, sent[1], "")}, []string{"unknown erased", "succeeded"})
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/results"
@@ -19,7 +20,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -36,7 +36,7 @@ func refOf(sent drivers.Sent) resultstore.Ref {
 // outcome returns the outcome that a host has for a message, or "".
 func outcome(t *testing.T, in interface{ Features() feature.Parts }, sent drivers.Sent) string {
 	t.Helper()
-	if end := stagetest.Must(featuretest.Of[results.Results](in).StoreOf("q").End(t.Context(), refOf(sent)))(t); end != nil {
+	if end := checktest.Must(featuretest.Of[results.Results](in).StoreOf("q").End(t.Context(), refOf(sent)))(t); end != nil {
 		return end.Row.Outcome
 	}
 	return ""
@@ -66,7 +66,7 @@ func TestEachMessageOfASendHasItsOwnAnswer(t *testing.T) {
 	featuretest.Run(t, "", func(t *testing.T, s *featuretest.Site) {
 		a, b := s.Start("a"), s.Start("b")
 		r := featuretest.Of[results.Results](a)
-		sent := stagetest.Must(r.Send(t.Context(), "q", []drivers.Message{
+		sent := checktest.Must(r.Send(t.Context(), "q", []drivers.Message{
 			{ID: "forged", Job: "job", Headers: drivers.Header{abi.HeaderParent: {"p"}}},
 			featuretest.Message("first", "", "0"),
 			{ID: "wrong", Job: "job", Headers: drivers.Header{abi.HeaderResult: {"all"}}},
@@ -77,12 +77,12 @@ func TestEachMessageOfASendHasItsOwnAnswer(t *testing.T) {
 		for _, one := range sent {
 			got = append(got, fmt.Sprintf("%s %t %s", one.ID, errors.Is(one.Err, drivers.ErrInvalid), outcome(t, b, one)))
 		}
-		stagetest.Equal(t, "the ids, refusals and outcomes", got,
+		checktest.Equal(t, "the ids, refusals and outcomes", got,
 			[]string{"forged true ", "first false success", "wrong true ", "second false permanent"})
-		stagetest.Equal(t, "the runs", len(stagetest.Must(a.AllRuns(t.Context(), ledger.Filter{}))(t).Items), 2)
+		checktest.Equal(t, "the runs", len(checktest.Must(a.AllRuns(t.Context(), ledger.Filter{}))(t).Items), 2)
 
 		_, err := r.Send(t.Context(), "absent", []drivers.Message{{Job: "job"}})
-		stagetest.Equal(t, "an unknown queue is refused, and has no store", []bool{err != nil, r.StoreOf("absent") == nil},
+		checktest.Equal(t, "an unknown queue is refused, and has no store", []bool{err != nil, r.StoreOf("absent") == nil},
 			[]bool{true, true})
 	})
 }
@@ -107,13 +107,13 @@ func TestWhereResultsAreKept(t *testing.T) {
 					places = append(places, place[:strings.Index(place, `"`)])
 				}
 			}
-			stagetest.Equal(t, "the places of the stores with "+text, places, want.places)
+			checktest.Equal(t, "the places of the stores with "+text, places, want.places)
 			if want.places == nil {
-				stagetest.Equal(t, "the store", featuretest.Of[results.Results](a).StoreOf("q"), nil)
+				checktest.Equal(t, "the store", featuretest.Of[results.Results](a).StoreOf("q"), nil)
 				return
 			}
-			stagetest.Equal(t, "the outcome", outcome(t, a, sent), "permanent")
-			stagetest.Equal(t, "another host has the outcome", outcome(t, s.Command("b"), sent) != "", want.shared)
+			checktest.Equal(t, "the outcome", outcome(t, a, sent), "permanent")
+			checktest.Equal(t, "another host has the outcome", outcome(t, s.Command("b"), sent) != "", want.shared)
 		})
 	}
 }
@@ -126,11 +126,11 @@ func TestReplayOutdatesAResult(t *testing.T) {
 		a.Stop()
 		command := s.Command("a")
 		store := featuretest.Of[results.Results](command).StoreOf("q")
-		end, letters := stagetest.Must(store.End(t.Context(), refOf(sent)))(t), stagetest.Must(command.Dead(t.Context(), "q"))(t)
-		stagetest.Equal(t, "Replayed() before", stagetest.Must(store.Replayed(t.Context(), end))(t), false)
+		end, letters := checktest.Must(store.End(t.Context(), refOf(sent)))(t), checktest.Must(command.Dead(t.Context(), "q"))(t)
+		checktest.Equal(t, "Replayed() before", checktest.Must(store.Replayed(t.Context(), end))(t), false)
 		s.Pass(time.Second)
-		stagetest.OK(t, "the replay", letters.ReplayDead(t.Context(), stagetest.Must(letters.GetDead(t.Context(), "m"))(t)[0].Entry))
-		stagetest.Equal(t, "Replayed() afterwards", stagetest.Must(store.Replayed(t.Context(), end))(t), true)
+		checktest.OK(t, "the replay", letters.ReplayDead(t.Context(), checktest.Must(letters.GetDead(t.Context(), "m"))(t)[0].Entry))
+		checktest.Equal(t, "Replayed() afterwards", checktest.Must(store.Replayed(t.Context(), end))(t), true)
 	})
 }
 
@@ -141,11 +141,11 @@ func TestCommandKeepsTheEndsOfCancelledMessages(t *testing.T) {
 		waited.Carry.Failures = 2
 		r.KeepCancelled("q", []*drivers.Delivery{{ID: "without a ticket"}, waited})
 		r.KeepCancelled("absent", []*drivers.Delivery{waited})
-		row := stagetest.Must(r.StoreOf("q").End(t.Context(), refOf(drivers.Sent{ID: "m", Ticket: "t"})))(t).Row
-		stagetest.Equal(t, "the end",
+		row := checktest.Must(r.StoreOf("q").End(t.Context(), refOf(drivers.Sent{ID: "m", Ticket: "t"})))(t).Row
+		checktest.Equal(t, "the end",
 			[]any{row.ID, row.Key, row.Queue, row.Job, row.Attempt, row.Outcome, row.Code, row.Settlement, time.Since(row.Finished)},
 			[]any{"m", "k", "q", "effects", 2, "cancelled", -1, ledger.Acked, time.Duration(0)})
-		stagetest.Equal(t, "the ends", stagetest.Must(r.EraseShared(t.Context(), counting))(t), 1)
+		checktest.Equal(t, "the ends", checktest.Must(r.EraseShared(t.Context(), counting))(t), 1)
 	})
 }
 
@@ -158,9 +158,9 @@ func TestStoreThatTakesNoResults(t *testing.T) {
 		r := featuretest.Of[results.Results](a)
 		unkept := func(want int) {
 			t.Helper()
-			stagetest.Equal(t, "the metric", a.Collect("guesthand_results_unkept"),
+			checktest.Equal(t, "the metric", a.Collect("guesthand_results_unkept"),
 				[]string{fmt.Sprint(`guesthand_results_unkept{broker="b"} `, want)})
-			stagetest.Equal(t, "the problems", len(a.ProblemsOf(problems.Unkept)), min(1, want))
+			checktest.Equal(t, "the problems", len(a.ProblemsOf(problems.Unkept)), min(1, want))
 		}
 		unkept(0)
 		s.FailBucket(bucket, errDown)
@@ -170,12 +170,12 @@ func TestStoreThatTakesNoResults(t *testing.T) {
 		if text := a.ProblemsOf(problems.Unkept)[0].Text; !strings.Contains(text, "broker b does not take results") {
 			t.Errorf("the problem is %q", text)
 		}
-		stagetest.Equal(t, "the problems while the broker is away", a.Features().Problems(map[string]error{"b": errDown}), nil)
-		stagetest.Equal(t, "the ends in the file", stagetest.Must(r.EraseHere(t.Context(), counting))(t), 1)
+		checktest.Equal(t, "the problems while the broker is away", a.Features().Problems(map[string]error{"b": errDown}), nil)
+		checktest.Equal(t, "the ends in the file", checktest.Must(r.EraseHere(t.Context(), counting))(t), 1)
 		s.Fail(nil)
 		s.Pass(time.Minute)
 		unkept(0)
-		stagetest.Equal(t, "the outcome on another host", outcome(t, s.Command("b"), sent), "success")
+		checktest.Equal(t, "the outcome on another host", outcome(t, s.Command("b"), sent), "success")
 	})
 }
 
@@ -185,7 +185,7 @@ func TestErasureAtAllBrokers(t *testing.T) {
 		a := s.Start("a")
 		r := featuretest.Of[results.Results](a)
 		sent := a.Put(featuretest.Message("erased", "acme", "0"), featuretest.Message("spared", "bolt", "0"))
-		stagetest.Must(a.Send(t.Context(), "far", []drivers.Message{featuretest.Message("far", "acme", "0")}))(t)
+		checktest.Must(a.Send(t.Context(), "far", []drivers.Message{featuretest.Message("far", "acme", "0")}))(t)
 		s.Pass(time.Second)
 		erasure := resultstore.Erasure{End: func(r *ledger.Row) bool { return r.Customer == "acme" },
 			Label: func(_ resultstore.Label, ended bool) bool { return ended }}
@@ -196,9 +196,9 @@ func TestErasureAtAllBrokers(t *testing.T) {
 			t.Errorf("EraseShared() = %v, want the store's error with its broker", err)
 		}
 		s.Fail(nil)
-		stagetest.Equal(t, "the erased ends", stagetest.Must(r.EraseShared(t.Context(), erasure))(t), 2)
+		checktest.Equal(t, "the erased ends", checktest.Must(r.EraseShared(t.Context(), erasure))(t), 2)
 		command := s.Command("b")
-		stagetest.Equal(t, "the outcomes", []string{outcome(t, command, sent[0]), outcome(t, command, sent[1])},
+		checktest.Equal(t, "the outcomes", []string{outcome(t, command, sent[0]), outcome(t, command, sent[1])},
 			[]string{"cancelled", "success"})
 	})
 }
@@ -211,7 +211,7 @@ func TestErrorOfAnErasureNamesTheFile(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err := featuretest.Of[results.Results](a).EraseHere(ended, counting)
-		stagetest.Equal(t, "the error", fmt.Sprint(err), "the file of results: context canceled")
+		checktest.Equal(t, "the error", fmt.Sprint(err), "the file of results: context canceled")
 	})
 }
 
@@ -221,7 +221,7 @@ func TestOlderHostsAreKnownWithinTwoSeconds(t *testing.T) {
 		s.Start("b")
 		older := func(what string, want bool) {
 			t.Helper()
-			stagetest.Equal(t, "HasOlderHosts() "+what, featuretest.Of[results.Results](a).HasOlderHosts(t.Context(), "q"), want)
+			checktest.Equal(t, "HasOlderHosts() "+what, featuretest.Of[results.Results](a).HasOlderHosts(t.Context(), "q"), want)
 		}
 		s.Pretend("damaged", `{"results":"x"}`)
 		older("beside a new host", false)
@@ -234,7 +234,7 @@ func TestOlderHostsAreKnownWithinTwoSeconds(t *testing.T) {
 		s.FailBucket(membership.Bucket, errDown)
 		s.Pass(2 * time.Second)
 		older("while the store is down", true)
-		stagetest.Equal(t, "the lines about that", strings.Count(a.Log.String(), "could not read the versions of the other hosts"), 1)
+		checktest.Equal(t, "the lines about that", strings.Count(a.Log.String(), "could not read the versions of the other hosts"), 1)
 		s.Fail(nil)
 		s.Pass(2 * time.Second)
 		older("after it has left", false)
@@ -242,7 +242,7 @@ func TestOlderHostsAreKnownWithinTwoSeconds(t *testing.T) {
 		s.Pass(2 * time.Second)
 		older("beside a host that keeps no results", true)
 		alone := featuretest.Of[results.Results](s.Start("d", "brokers.b.driver = 'alone'"))
-		stagetest.Equal(t, "HasOlderHosts() at a broker for one host", alone.HasOlderHosts(t.Context(), "q"), false)
+		checktest.Equal(t, "HasOlderHosts() at a broker for one host", alone.HasOlderHosts(t.Context(), "q"), false)
 	})
 }
 
@@ -253,13 +253,15 @@ func TestCustomersShareTheRoomForResults(t *testing.T) {
 		a.DeployFor("basic", "eve", "greedy", hosttest.Puppet(t))
 		store, own := featuretest.Of[results.Results](a).StoreOf("q"), a.Put(featuretest.Message("m", "", "0"))[0]
 		a.Ended("m")
-		greedy := func(i int) resultstore.Ref { return resultstore.Ref{Queue: "q", Job: "greedy", ID: "m", Ticket: fmt.Sprint(i)} }
+		greedy := func(i int) resultstore.Ref {
+			return resultstore.Ref{Queue: "q", Job: "greedy", ID: "m", Ticket: fmt.Sprint(i)}
+		}
 		for i := range 200 {
 			store.Keep([]resultstore.End{{Ref: greedy(i), Row: ledger.Row{Result: make([]byte, 10<<10)}}})
 			store.Settled(greedy(i))
 			s.Pass(100 * time.Millisecond)
 		}
-		stagetest.Equal(t, "the customer's oldest result", stagetest.Must(store.End(t.Context(), greedy(0)))(t), nil)
-		stagetest.Equal(t, "the operator's older outcome", outcome(t, a, own), "success")
+		checktest.Equal(t, "the customer's oldest result", checktest.Must(store.End(t.Context(), greedy(0)))(t), nil)
+		checktest.Equal(t, "the operator's older outcome", outcome(t, a, own), "success")
 	})
 }

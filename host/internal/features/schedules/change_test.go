@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -20,12 +20,12 @@ func TestScheduleSendsFromItsStartUntilItsEnd(t *testing.T) {
 		put(a.Client, "User:42", `"every":"7s","payload":"0","overlap":"skip","start":"2000-01-01 00:00:20","end":"2000-01-01 00:00:34"`).OK()
 		s.Pass(5 * time.Minute)
 		var keys []string
-		for _, r := range stagetest.Must(a.AllRuns(t.Context(), ledger.Filter{}))(t).Items {
+		for _, r := range checktest.Must(a.AllRuns(t.Context(), ledger.Filter{}))(t).Items {
 			keys = append(keys, strings.TrimPrefix(r.Key, "schedule/User:42@9466848"))
 		}
-		stagetest.Equal(t, "the seconds of the messages", keys, []string{"34", "27", "20"})
+		checktest.Equal(t, "the seconds of the messages", keys, []string{"34", "27", "20"})
 		d := featuretest.Read[schedules.Detail](a.Call("GET /v1/schedules/User:42", nil))
-		stagetest.Equal(t, "the ended schedule", []any{d.Next, d.Upcoming, d.Warnings, len(a.ProblemsOf("schedule"))},
+		checktest.Equal(t, "the ended schedule", []any{d.Next, d.Upcoming, d.Warnings, len(a.ProblemsOf("schedule"))},
 			[]any{time.Time{}, []time.Time{}, []string{"the schedule has no further time before its end"}, 0})
 	})
 }
@@ -34,24 +34,24 @@ func TestOlderHostsNeverGetAScheduleThatTheyWouldSendWrongly(t *testing.T) {
 	featuretest.Run(t, tokens, func(t *testing.T, s *featuretest.Site) {
 		a, newer := s.Start("a"), map[string]string{"a:b": "", "B": "", "c": `,"start":"2030-01-01"`, "d": `,"end":"2030-01-01"`}
 		readsIt := func(name string) bool {
-			return stored.Check("", stagetest.Must(s.Bucket(schedules.Bucket).Get(t.Context(), []byte("schedule/"+name)))(t), 1) == nil
+			return stored.Check("", checktest.Must(s.Bucket(schedules.Bucket).Get(t.Context(), []byte("schedule/"+name)))(t), 1) == nil
 		}
 		leave := s.Pretend("old", `{"worker":"old"}`)
 		put(a.Client, "plain", `"every":"1d"`).OK()
 		for name, fields := range newer {
 			put(a.Client, name, `"every":"1d"`+fields).Refused(409, "host old runs an older guesthand")
 		}
-		stagetest.Equal(t, "whether it reads a plain one, and the problems", []any{readsIt("plain"), len(a.ProblemsOf(problems.OlderHost))}, []any{true, 0})
+		checktest.Equal(t, "whether it reads a plain one, and the problems", []any{readsIt("plain"), len(a.ProblemsOf(problems.OlderHost))}, []any{true, 0})
 		leave()
 		for name, fields := range newer {
 			put(a.Client, name, `"every":"1d"`+fields).OK()
 			a.Call("POST /v1/schedules/"+name+"/pause", nil).OK()
-			stagetest.Equal(t, "whether an older host reads "+name, readsIt(name), false)
+			checktest.Equal(t, "whether an older host reads "+name, readsIt(name), false)
 		}
 		defer s.Pretend("old", `{"worker":"old"}`)()
-		stagetest.Equal(t, "the problems when it returns", len(a.ProblemsOf(problems.OlderHost)), 1)
+		checktest.Equal(t, "the problems when it returns", len(a.ProblemsOf(problems.OlderHost)), 1)
 		put(a.Client, "c", `"every":"1d"`).OK()
-		stagetest.Equal(t, "whether it reads one that has lost its start", readsIt("c"), true)
+		checktest.Equal(t, "whether it reads one that has lost its start", readsIt("c"), true)
 	})
 }
 
@@ -80,7 +80,7 @@ func TestSettingAnUnchangedScheduleReadsItOnce(t *testing.T) {
 		})
 		again := put(a.Client, "s", fields)
 		s.Fail(nil)
-		stagetest.Equal(t, "the answer and the calls to the store", []any{again.Body, calls}, []any{first.Body, []string{"schedule/s"}})
+		checktest.Equal(t, "the answer and the calls to the store", []any{again.Body, calls}, []any{first.Body, []string{"schedule/s"}})
 	})
 }
 
@@ -89,7 +89,7 @@ func TestWarningsOfAStoredSchedule(t *testing.T) {
 		a := s.Start("a")
 		for fields, want := range map[string]string{`"job":"job"`: "[]", `"job":"jbo"`: `[this host has no handler "jbo"`, `"timezone":"EST"`: `["EST" has no`} {
 			got := fmt.Sprint(featuretest.Read[schedules.Detail](put(a.Client, "s", `"cron":"0 6 1 1 *",`+fields)).Warnings)
-			stagetest.Equal(t, "whether "+got+" begins with "+want, strings.HasPrefix(got, want), true)
+			checktest.Equal(t, "whether "+got+" begins with "+want, strings.HasPrefix(got, want), true)
 		}
 		put(a.Client, "s", `"headers":{`+strings.Repeat(`"a":["b"],`, 200_000)).Refused(413, "may have 32768 bytes")
 	})

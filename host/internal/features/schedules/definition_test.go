@@ -11,8 +11,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestMeaningOfADefinition(t *testing.T) {
@@ -30,13 +30,13 @@ func TestMeaningOfADefinition(t *testing.T) {
 		`"every":"` + strings.Repeat("0", 254) + `1m","missed":"none"`: "every 1m0s none false 24h0m0s 1m0s",
 	} {
 		var d Definition
-		stagetest.OK(t, "reading the definition", json.Unmarshal([]byte(`{"queue":"q","job":"j",`+fields+"}"), &d))
+		checktest.OK(t, "reading the definition", json.Unmarshal([]byte(`{"queue":"q","job":"j",`+fields+"}"), &d))
 		s, err := d.parse("s")
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprintf("%s %s %t %s %s", s.Times, s.Missed, s.Skip, s.SkipFor, s.Times.ShortestGap(time.Unix(1e9, 0)))
 		}
-		stagetest.Equal(t, "the meaning of "+fields, got, want)
+		checktest.Equal(t, "the meaning of "+fields, got, want)
 	}
 }
 
@@ -50,11 +50,11 @@ func TestBoundsOfADefinition(t *testing.T) {
 		}
 	}
 	d.Payload = make([]byte, MaxContent-27)
-	stagetest.OK(t, "checkContent() at the bound", d.checkContent())
+	checktest.OK(t, "checkContent() at the bound", d.checkContent())
 	d.Payload = append(d.Payload, 0)
-	stagetest.Equal(t, "one more byte is too large", errors.Is(d.checkContent(), drivers.ErrTooLarge), true)
+	checktest.Equal(t, "one more byte is too large", errors.Is(d.checkContent(), drivers.ErrTooLarge), true)
 	for _, wrong := range []Definition{{Headers: drivers.Header{"Schedule-Time": {"now"}}}, {Customer: "a\nb"}} {
-		stagetest.Equal(t, fmt.Sprintf("%+v is invalid", wrong), errors.Is(wrong.checkContent(), drivers.ErrInvalid), true)
+		checktest.Equal(t, fmt.Sprintf("%+v is invalid", wrong), errors.Is(wrong.checkContent(), drivers.ErrInvalid), true)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestSchedulesOfTheConfiguration(t *testing.T) {
 		`every = "1s", timezone = "UTC"`:                  "every 1s  last false 0s; has no effect with every",
 		`cron = "*/90 0 1 1 *"`:                           `*/90 0 1 1 * UTC  last false 0s; "*/90 0 1 1 *" does not come every 90 minutes`,
 	} {
-		c := stagetest.Must(parseSettings(`s = { queue = "q", job = "j", ` + keys + " }"))(t)
+		c := checktest.Must(parseSettings(`s = { queue = "q", job = "j", ` + keys + " }"))(t)
 		s := c.Schedules["s"]
 		got := fmt.Sprintf("%s %s %s %t %s", s.Times, s.Payload, s.Missed, s.Skip, s.SkipFor)
 		for _, w := range c.Warnings {

@@ -8,16 +8,16 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
 
 // awaiting returns a host whose schedule "s" waits for a message, and that message's end.
-func (w *world) awaiting() (*Schedules, ending, *stagetest.Log) {
-	s, log := w.idle(), &stagetest.Log{}
+func (w *world) awaiting() (*Schedules, ending, *checktest.Log) {
+	s, log := w.idle(), &checktest.Log{}
 	s.site.Log, s.ends = log.Logger(), make(chan ending, 2)
 	w.do(s, set, "s", `"every":"10s","overlap":"skip"`)
 	w.until(10)
@@ -36,7 +36,7 @@ func TestEndIsNotedOnlyForTheSchedulesOwnMessage(t *testing.T) {
 		inBubble(t, func(t *testing.T, w *world) {
 			s, end, _ := w.awaiting()
 			s.noteEnd(t.Context(), ending{tc.queue, tc.job, tc.id, end.headers}, true)
-			stagetest.Equal(t, fmt.Sprintf("the end of %+v is noted", tc), w.noted("end"), tc.want)
+			checktest.Equal(t, fmt.Sprintf("the end of %+v is noted", tc), w.noted("end"), tc.want)
 		})
 	}
 }
@@ -48,7 +48,7 @@ func TestCustomerCannotEndAScheduleOfTheConfiguration(t *testing.T) {
 			writes := 0
 			end := ending{"q", job, "id", drivers.Header{schedule.HeaderName: {"fixed"}}}
 			w.check(w.idle().note(t.Context(), end, func(drivers.Bucket) error { writes++; return nil }))
-			stagetest.Equal(t, "the writes for a message of the job "+job, writes, want)
+			checktest.Equal(t, "the writes for a message of the job "+job, writes, want)
 		}
 	})
 }
@@ -62,11 +62,11 @@ func TestOnlyFinishedMessagesOfSchedulesAreEnds(t *testing.T) {
 		}
 		settle(nil, true)
 		settle(end.headers, false)
-		stagetest.Equal(t, "the ends", len(s.ends), 0)
+		checktest.Equal(t, "the ends", len(s.ends), 0)
 		for range 3 {
 			settle(end.headers, true)
 		}
-		stagetest.Equal(t, "the end", <-s.ends, end)
+		checktest.Equal(t, "the end", <-s.ends, end)
 		log.Expect(t, "because too many wait")
 	})
 }
@@ -84,13 +84,13 @@ func TestEndIsNotedAfterAnOutage(t *testing.T) {
 			b.readsOf("schedule/s")
 			s.ended(end)
 			w.until(14.5)
-			stagetest.Equal(t, "the tries", b.readsOf("schedule/s"), 5)
+			checktest.Equal(t, "the tries", b.readsOf("schedule/s"), 5)
 			b.fail("", "", nil)
 			if stops {
 				stop()
 			}
 			w.until(16)
-			stagetest.Equal(t, "the end is noted", w.noted("end"), true)
+			checktest.Equal(t, "the end is noted", w.noted("end"), true)
 			log.Expect(t, "")
 
 			stop()
@@ -99,7 +99,7 @@ func TestEndIsNotedAfterAnOutage(t *testing.T) {
 			s.ended(end)
 			w.check(s.noteEnds(ctx))
 			log.Expect(t, "so its schedule may skip times")
-			stagetest.Equal(t, "an end without a time is given up", s.noteEnd(t.Context(), ending{queue: "q"}, false), true)
+			checktest.Equal(t, "an end without a time is given up", s.noteEnd(t.Context(), ending{queue: "q"}, false), true)
 		})
 	}
 }
@@ -116,11 +116,11 @@ func TestCohortsOfAMessageAreNoted(t *testing.T) {
 		w.check(opened(drivers.Header{"Schedule-Overlap": {"skip"}}))
 		log.Expect(t, "so its schedule does not wait for them")
 		b.fail("Replace", "schedule/s", errDown)
-		stagetest.Equal(t, "the error while the store is down", opened(end.headers), errDown)
+		checktest.Equal(t, "the error while the store is down", opened(end.headers), errDown)
 		b.fail("", "", nil)
 		w.check(opened(end.headers))
 		s.noteEnd(t.Context(), end, true)
-		stagetest.Equal(t, "the notes", fmt.Sprintf("%s", w.entry("s").Notes),
+		checktest.Equal(t, "the notes", fmt.Sprintf("%s", w.entry("s").Notes),
 			`map[cohorts:{"due":"2000-01-01T00:00:10Z","cohorts":["c"]} end:{"due":"2000-01-01T00:00:10Z"}]`)
 	})
 }
@@ -173,9 +173,9 @@ func TestWhenABrokerIsSearched(t *testing.T) {
 			var own search
 			for _, second := range []float64{0, 10, 20.9, 21} {
 				w.until(second)
-				stagetest.Equal(t, "the message is gone", s.isGone(t.Context(), &own, "q", tc.id), false)
+				checktest.Equal(t, "the message is gone", s.isGone(t.Context(), &own, "q", tc.id), false)
 			}
-			stagetest.Equal(t, "the searches if "+name, tc.queue.searches, tc.want)
+			checktest.Equal(t, "the searches if "+name, tc.queue.searches, tc.want)
 		})
 	}
 }

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const tokens = `
@@ -69,40 +69,40 @@ func TestLifeOfAStoredSchedule(t *testing.T) {
 				Customer: "acme"},
 			Definition: schedules.Definition{Every: "10s", Queue: "q", Job: "job", Customer: "acme", Payload: []byte("headers"),
 				Headers: drivers.Header{"Kind": {"tick"}}}}
-		stagetest.Equal(t, "the answer",
+		checktest.Equal(t, "the answer",
 			detail(put(a.As("SENDER"), "s", `"every":"10s","payload":"headers","customer":"acme","headers":{"Kind":["tick"]}`)), want)
-		stagetest.Equal(t, "what an operator sees", detail(b.Call("GET /v1/schedules/s", nil)), want)
+		checktest.Equal(t, "what an operator sees", detail(b.Call("GET /v1/schedules/s", nil)), want)
 		want.Definition.Payload, want.Definition.Headers = nil, nil
 		for _, token := range []string{"READER", "SENDER"} {
-			stagetest.Equal(t, "what "+token+" sees", detail(b.As(token).Call("GET /v1/schedules/s", nil)), want)
+			checktest.Equal(t, "what "+token+" sees", detail(b.As(token).Call("GET /v1/schedules/s", nil)), want)
 		}
 
 		until(s, 15)
 		got := page(b.Client, "").Items[0]
 		want.Next, want.Last, want.Message, want.Outcome = at(20), at(10), got.Message, "success"
-		stagetest.Equal(t, "the status after a run", got, want.Status)
+		checktest.Equal(t, "the status after a run", got, want.Status)
 		for _, header := range []string{"Kind=tick", "Customer=acme", "Schedule-Name=s", "Schedule-Time=2000-01-01T00:00:10Z"} {
-			stagetest.Equal(t, "the message has "+header, strings.Contains(string(a.Ended(got.Message).Result), header), true)
+			checktest.Equal(t, "the message has "+header, strings.Contains(string(a.Ended(got.Message).Result), header), true)
 		}
-		stagetest.Equal(t, "the key of the message", a.Ended(got.Message).Key, "schedule/s@946684810")
+		checktest.Equal(t, "the key of the message", a.Ended(got.Message).Key, "schedule/s@946684810")
 
 		now, paused := time.Now().UTC(), detail(a.As("SENDER").Call("POST /v1/schedules/s/pause", nil))
-		stagetest.Equal(t, "the paused schedule", []any{paused.Paused, paused.Next, len(paused.Definition.Payload)},
+		checktest.Equal(t, "the paused schedule", []any{paused.Paused, paused.Next, len(paused.Definition.Payload)},
 			[]any{now, time.Time{}, 0})
 		extra := a.Ended(featuretest.Read[api.Started](a.Call("POST /v1/schedules/s/run", nil)).ID)
-		stagetest.Equal(t, "a run by hand", []string{extra.Customer, extra.Key}, []string{"acme", ""})
+		checktest.Equal(t, "a run by hand", []string{extra.Customer, extra.Key}, []string{"acme", ""})
 		until(s, 42)
 		resumed := detail(b.Call("POST /v1/schedules/s/resume", nil))
-		stagetest.Equal(t, "the resumed schedule", []any{resumed.Paused, resumed.Next, resumed.Last, string(resumed.Definition.Payload)},
+		checktest.Equal(t, "the resumed schedule", []any{resumed.Paused, resumed.Next, resumed.Last, string(resumed.Definition.Payload)},
 			[]any{time.Time{}, at(50), at(10), "headers"})
-		stagetest.Equal(t, "the removal", featuretest.Read[schedules.Removed](a.Call("DELETE /v1/schedules/s", nil)).Schedule, "s")
+		checktest.Equal(t, "the removal", featuretest.Read[schedules.Removed](a.Call("DELETE /v1/schedules/s", nil)).Schedule, "s")
 		for _, route := range []string{"GET %s", "DELETE %s", "POST %s/pause", "POST %s/run"} {
 			b.Call(fmt.Sprintf(route, "/v1/schedules/s"), nil).Refused(http.StatusNotFound,
 				"there is no [schedules.s], and no such schedule")
 		}
-		stagetest.Equal(t, "the list", b.Call("GET /v1/schedules", nil).Body, `{"items":[]}`+"\n")
+		checktest.Equal(t, "the list", b.Call("GET /v1/schedules", nil).Body, `{"items":[]}`+"\n")
 		warnings := detail(put(a.Client, "odd", `"cron":"*/90 0 1 1 *"`)).Warnings
-		stagetest.Equal(t, "a doubtful expression has a warning",
+		checktest.Equal(t, "a doubtful expression has a warning",
 			strings.Contains(fmt.Sprint(warnings), "does not come every 90 minutes"), true)
 	})
 }
@@ -133,9 +133,9 @@ func TestRefusedSchedules(t *testing.T) {
 			put(a.Client, "s", `"every":"1h"`).Refused(http.StatusInsufficientStorage, "the store has no room for the change")
 		}
 		s.Fail(nil)
-		stagetest.Equal(t, "the schedules", listed(a.Client, ""), "fixed")
+		checktest.Equal(t, "the schedules", listed(a.Client, ""), "fixed")
 		got := featuretest.Read[schedules.Detail](put(shop.Client, "s", every+`"payload":"{\"shop\":\"acme\"}"`))
-		stagetest.Equal(t, "the customer in a payload", got.Customer, "acme")
+		checktest.Equal(t, "the customer in a payload", got.Customer, "acme")
 		put(a.Client, "high", every+`"headers":{"Guesthand-Priority":["high"]}`).OK()
 	})
 }
@@ -149,23 +149,23 @@ func TestFiltersAndPagesOfTheList(t *testing.T) {
 		for query, want := range map[string]string{"": "daily fixed hourly own", "job=effects": "hourly", "customer=acme": "daily",
 			"search=ly": "daily hourly", "search=ffect": "hourly", "search=cm": "daily", "after=fixed": "hourly own",
 			"limit=3": "daily fixed hourly ...", "limit=4": "daily fixed hourly own"} {
-			stagetest.Equal(t, "the list for "+query, listed(a.Client, query), want)
+			checktest.Equal(t, "the list for "+query, listed(a.Client, query), want)
 		}
-		stagetest.Equal(t, "the list of a limited token", listed(a.As("SHOP"), ""), "own")
+		checktest.Equal(t, "the list of a limited token", listed(a.As("SHOP"), ""), "own")
 		a.Call("GET /v1/schedules?limit=x", nil).Refused(400, "limit")
 
 		b := s.Start("b", strings.Replace(yearly, "fixed", "daily", 1))
-		stagetest.Equal(t, "a page that ends with a name of two schedules", listed(b.Client, "limit=1"), "daily daily ...")
-		stagetest.Equal(t, "the schedules that a command finds", len(stagetest.Must(s.Command("c").Schedules(t.Context()))(t)), 4)
+		checktest.Equal(t, "a page that ends with a name of two schedules", listed(b.Client, "limit=1"), "daily daily ...")
+		checktest.Equal(t, "the schedules that a command finds", len(checktest.Must(s.Command("c").Schedules(t.Context()))(t)), 4)
 
 		s.FailBucket(schedules.Bucket, errDown)
 		for _, one := range page(a.Client, "").Items {
-			stagetest.Equal(t, "the error of "+one.Schedule, one.Error, map[bool]string{true: errDown.Error()}[one.Stored])
+			checktest.Equal(t, "the error of "+one.Schedule, one.Error, map[bool]string{true: errDown.Error()}[one.Stored])
 		}
 		a.Call("GET /v1/schedules?search=nothing", nil).Refused(http.StatusBadGateway, errDown.Error())
 		s.Fail(nil)
-		stagetest.OK(t, "deleting an entry", s.Bucket(schedules.Bucket).Delete(t.Context(), []byte("schedule/own")))
-		stagetest.Equal(t, "the list before the host knows of a removal", listed(a.Client, ""), "daily fixed hourly")
+		checktest.OK(t, "deleting an entry", s.Bucket(schedules.Bucket).Delete(t.Context(), []byte("schedule/own")))
+		checktest.Equal(t, "the list before the host knows of a removal", listed(a.Client, ""), "daily fixed hourly")
 	})
 }
 
@@ -181,22 +181,22 @@ func TestHostsSendEachTimeOfTheConfigurationOnce(t *testing.T) {
 		a.Stop()
 		until(s, 45)
 		keys := map[string]int{}
-		for _, row := range stagetest.Must(s.Start("a", tick).AllRuns(t.Context(), ledger.Filter{}))(t).Items {
+		for _, row := range checktest.Must(s.Start("a", tick).AllRuns(t.Context(), ledger.Filter{}))(t).Items {
 			keys[strings.TrimPrefix(row.Key, "schedule/tick@9466848")]++
 		}
-		stagetest.Equal(t, "the runs by their seconds", keys, map[string]int{"10": 1, "20": 1, "30": 1, "40": 1})
+		checktest.Equal(t, "the runs by their seconds", keys, map[string]int{"10": 1, "20": 1, "30": 1, "40": 1})
 		all := page(b.Client, "").Items
-		stagetest.Equal(t, "the list", all, []schedules.Status{
+		checktest.Equal(t, "the list", all, []schedules.Status{
 			{Schedule: "fixed", Times: "@yearly UTC", Queue: "q", Job: "job", Next: at(0).AddDate(1, 0, 0)},
 			{Schedule: "tick", Times: "every 10s", Queue: "far", Job: "job", Next: at(50), Last: at(40), Message: all[1].Message,
 				Outcome: "success"}})
 
-		row := b.Ended(stagetest.Must(b.RunSchedule(t.Context(), "fixed"))(t))
-		stagetest.Equal(t, "a run by hand has the schedule's name", strings.Contains(string(row.Result), "Schedule-Name=fixed"), true)
+		row := b.Ended(checktest.Must(b.RunSchedule(t.Context(), "fixed"))(t))
+		checktest.Equal(t, "a run by hand has the schedule's name", strings.Contains(string(row.Result), "Schedule-Name=fixed"), true)
 		put(b.Client, "s", `"every":"1h"`).Refused(http.StatusUnprocessableEntity, "no broker keeps the schedules for all queues")
 		b.Call("DELETE /v1/schedules/s", nil).Refused(http.StatusUnprocessableEntity, "no broker keeps the schedules for all queues")
-		stagetest.Equal(t, "the erased schedules",
-			stagetest.Must(featuretest.Of[schedules.Schedules](b).Erase(t.Context(), &feature.Erasure{Customer: "acme"}))(t), 0)
+		checktest.Equal(t, "the erased schedules",
+			checktest.Must(featuretest.Of[schedules.Schedules](b).Erase(t.Context(), &feature.Erasure{Customer: "acme"}))(t), 0)
 	})
 }
 
@@ -206,7 +206,7 @@ func TestSchedulesOfACustomersHandler(t *testing.T) {
 		a.DeployFor("basic", "acme", "own", hosttest.Puppet(t))
 		put(b.Client, "s", `"job":"own","every":"59s"`).Refused(422, "59s apart, but schedule_interval of plan basic asks for at least 1m")
 		for i := range 20 {
-			stagetest.Equal(t, "the customer",
+			checktest.Equal(t, "the customer",
 				featuretest.Read[schedules.Detail](put(b.Client, fmt.Sprint("s", i), `"job":"own","every":"1m"`)).Customer, "acme")
 		}
 		put(b.Client, "s", `"job":"own","every":"1m"`).Refused(422, "allows the customer acme 20 schedules")
@@ -219,10 +219,10 @@ func TestSchedulesOfACustomersHandler(t *testing.T) {
 
 		erase := func(dryRun bool) int {
 			e := &feature.Erasure{Customer: "acme", Limit: api.Caller{Places: []string{"q/own*"}}, DryRun: dryRun}
-			return stagetest.Must(featuretest.Of[schedules.Schedules](a).Erase(t.Context(), e))(t)
+			return checktest.Must(featuretest.Of[schedules.Schedules](a).Erase(t.Context(), e))(t)
 		}
-		stagetest.Equal(t, "a dry run, the erasure and its repeat", []int{erase(true), erase(false), erase(false)}, []int{20, 20, 0})
-		stagetest.Equal(t, "what is left", listed(b.Client, ""), "operator spared")
+		checktest.Equal(t, "a dry run, the erasure and its repeat", []int{erase(true), erase(false), erase(false)}, []int{20, 20, 0})
+		checktest.Equal(t, "what is left", listed(b.Client, ""), "operator spared")
 	})
 }
 
@@ -240,19 +240,19 @@ func TestHostOfAnotherProgram(t *testing.T) {
 			routes := schedules.Feature.Routes
 			return routes[slices.IndexFunc(routes, func(r api.Route) bool { return r.Operation.ID == operation })].Handle(r)
 		}
-		stagetest.Equal(t, "the list of a limited token", stagetest.Must(call("listSchedules", "", "other"))(t),
+		checktest.Equal(t, "the list of a limited token", checktest.Must(call("listSchedules", "", "other"))(t),
 			any(page(a.Client, "search=own")))
 		for name, want := range map[string]error{"own": nil, "fixed": drivers.ErrNotFound} {
 			if _, err := call("runSchedule", name, "other"); !errors.Is(err, want) {
 				t.Errorf("a limited token runs %s: %v, want %v", name, err, want)
 			}
 		}
-		stagetest.Equal(t, "the job of a run", a.Ended(stagetest.Must(call("runSchedule", "fixed"))(t).(api.Started).ID).Job, "job")
+		checktest.Equal(t, "the job of a run", a.Ended(checktest.Must(call("runSchedule", "fixed"))(t).(api.Started).ID).Job, "job")
 	})
 }
 
 func TestRemoteEscapesTheName(t *testing.T) {
 	remote := schedules.Remote{Do: func(_ context.Context, method, path string, _, _ any) error { return errors.New(method + " " + path) }}
-	stagetest.Equal(t, "the request", remote.Call(t.Context(), "POST", "../a", "/run", nil, nil).Error(),
+	checktest.Equal(t, "the request", remote.Call(t.Context(), "POST", "../a", "/run", nil, nil).Error(),
 		"POST /v1/schedules/%2E%2E%2Fa/run")
 }

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
@@ -29,7 +29,7 @@ func (w *world) second(n int) time.Time { return w.began.Add(time.Duration(n) * 
 
 func (w *world) entry(name string) *entry {
 	w.t.Helper()
-	return stagetest.Must(readEntry(w.t.Context(), w.bucket, name))(w.t)
+	return checktest.Must(readEntry(w.t.Context(), w.bucket, name))(w.t)
 }
 
 // watched counts the reads of each key, and fails the calls that its fault refuses.
@@ -106,8 +106,8 @@ func TestOnlyDueSchedulesAreTakenAndOnlyOnce(t *testing.T) {
 	now := time.Now()
 	due := &slot{next: now}
 	s := &store{slots: map[string]*slot{"due": due, "later": {next: now.Add(1)}, "never": {}}}
-	stagetest.Equal(t, "takeDue()", s.takeDue(now), []*slot{due})
-	stagetest.Equal(t, "takeDue() while the schedule is running", s.takeDue(now), nil)
+	checktest.Equal(t, "takeDue()", s.takeDue(now), []*slot{due})
+	checktest.Equal(t, "takeDue() while the schedule is running", s.takeDue(now), nil)
 }
 
 func TestHostWaitsForItsOwnSlowSend(t *testing.T) {
@@ -119,7 +119,7 @@ func TestHostWaitsForItsOwnSlowSend(t *testing.T) {
 		w.until(10.5)
 		b.readsOf("schedule/s")
 		w.until(17.5)
-		stagetest.Equal(t, "the reads during the send", b.readsOf("schedule/s"), 0)
+		checktest.Equal(t, "the reads during the send", b.readsOf("schedule/s"), 0)
 		w.until(21)
 		w.hasSent("s", "10 20")
 	})
@@ -137,7 +137,7 @@ func TestStoreIsReadOnlyWhenATimeHasCome(t *testing.T) {
 			b.readsOf(key)
 		}
 		w.until(290)
-		stagetest.Equal(t, "the reads",
+		checktest.Equal(t, "the reads",
 			[]int{b.readsOf("schedule/s"), b.readsOf("schedule/paused"), b.readsOf(changesKey)}, []int{2, 0, 130})
 		w.hasSent("s", "100 200")
 	})
@@ -157,10 +157,10 @@ func TestHostWorksOnFewSchedulesOfAQueueAtOnce(t *testing.T) {
 		}
 		go s.serveStored(t.Context())
 		w.until(12)
-		stagetest.Equal(t, "the sends while the broker hangs", sending.Load(), 32)
+		checktest.Equal(t, "the sends while the broker hangs", sending.Load(), 32)
 		close(release)
 		w.until(13)
-		stagetest.Equal(t, "the sends afterwards", sending.Load(), 40)
+		checktest.Equal(t, "the sends afterwards", sending.Load(), 40)
 	})
 }
 
@@ -173,7 +173,7 @@ func texts(all []problems.Problem) (list []string) {
 
 func TestFailingScheduleRestsLongerEachTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
-		s, log := w.idle(), &stagetest.Log{}
+		s, log := w.idle(), &checktest.Log{}
 		s.site.Log, s.broker = log.Logger(), "b"
 		w.do(s, set, "s", `"every":"10s"`)
 		w.until(10)
@@ -181,19 +181,19 @@ func TestFailingScheduleRestsLongerEachTime(t *testing.T) {
 		w.failure = errDown
 		for n := 1; n <= 31; n++ {
 			s.work(t.Context(), sl)
-			stagetest.Equal(t, "the rest", time.Until(sl.next), time.Duration(min(n, 30))*time.Second)
-			stagetest.Equal(t, "the problems", len(s.problems(nil)), min(n-1, 1))
+			checktest.Equal(t, "the rest", time.Until(sl.next), time.Duration(min(n, 30))*time.Second)
+			checktest.Equal(t, "the problems", len(s.problems(nil)), min(n-1, 1))
 		}
-		stagetest.Equal(t, "the warnings", strings.Count(log.String(), "could not send a scheduled message"), 1)
-		stagetest.Equal(t, "the problem", texts(s.problems(nil)),
+		checktest.Equal(t, "the warnings", strings.Count(log.String(), "could not send a scheduled message"), 1)
+		checktest.Equal(t, "the problem", texts(s.problems(nil)),
 			[]string{"q 1 schedules cannot send their messages: s: the store is down"})
-		stagetest.Equal(t, "the problems while the broker is away", s.problems(map[string]error{"b": errDown}), nil)
+		checktest.Equal(t, "the problems while the broker is away", s.problems(map[string]error{"b": errDown}), nil)
 		w.failure = quota.ErrFull
 		s.work(t.Context(), sl)
-		stagetest.Equal(t, "the problems of a customer's backlog", s.problems(nil), nil)
+		checktest.Equal(t, "the problems of a customer's backlog", s.problems(nil), nil)
 		w.failure = nil
 		s.work(t.Context(), sl)
-		stagetest.Equal(t, "the slot after a success", []any{sl.failures, sl.failure, sl.next.UTC(), sl.last.UTC()},
+		checktest.Equal(t, "the slot after a success", []any{sl.failures, sl.failure, sl.next.UTC(), sl.last.UTC()},
 			[]any{0, nil, w.second(20), w.second(10)})
 	})
 }
@@ -211,7 +211,7 @@ func TestHeldScheduleIsLookedAtRarely(t *testing.T) {
 			e := w.entry("s")
 			e.OfPlan = tc.ofPlan
 			next, err := s.hold(e, w.second(tc.now))
-			stagetest.Equal(t, fmt.Sprintf("hold() with %+v", tc), fmt.Sprint(next.UTC(), err), fmt.Sprint(w.second(tc.next), " ", tc.err))
+			checktest.Equal(t, fmt.Sprintf("hold() with %+v", tc), fmt.Sprint(next.UTC(), err), fmt.Sprint(w.second(tc.next), " ", tc.err))
 		}
 	})
 }
@@ -232,7 +232,7 @@ func TestFirstLookAtAnEntry(t *testing.T) {
 		} {
 			e := w.entry("s")
 			tc.change(e)
-			stagetest.Equal(t, "nextLook() of "+name, e.nextLook(now).UTC(), tc.want)
+			checktest.Equal(t, "nextLook() of "+name, e.nextLook(now).UTC(), tc.want)
 		}
 	})
 }
@@ -252,7 +252,7 @@ func TestWhichTimesAreMissed(t *testing.T) {
 		"an old time is still sent": {990, false, &schedule.Claim{Due: at(600)}, at(600).Add(-1)},
 	} {
 		e := entry{Claimed: at(tc.claimed), State: schedule.State{Last: at(500), Claim: tc.claim}, parsed: schedule.Schedule{Skip: tc.skip}}
-		stagetest.Equal(t, "missedUntil() if "+name, e.missedUntil(at(1000)), tc.want)
+		checktest.Equal(t, "missedUntil() if "+name, e.missedUntil(at(1000)), tc.want)
 	}
 }
 
@@ -260,9 +260,9 @@ func TestSchedulesAreNotSearchedUntilOneIsDue(t *testing.T) {
 	now := time.Now()
 	first, hidden := &slot{next: now.Add(10 * time.Second)}, &slot{next: now}
 	s := &store{slots: map[string]*slot{"first": first, "later": {next: now.Add(time.Hour)}}}
-	stagetest.Equal(t, "takeDue()", s.takeDue(now), nil)
+	checktest.Equal(t, "takeDue()", s.takeDue(now), nil)
 	s.slots["hidden"] = hidden // only a search can find it
-	stagetest.Equal(t, "takeDue() before the first time", s.takeDue(first.next.Add(-1)), nil)
+	checktest.Equal(t, "takeDue() before the first time", s.takeDue(first.next.Add(-1)), nil)
 	delete(s.slots, "hidden")
-	stagetest.Equal(t, "takeDue() at the first time", s.takeDue(first.next), []*slot{first})
+	checktest.Equal(t, "takeDue() at the first time", s.takeDue(first.next), []*slot{first})
 }

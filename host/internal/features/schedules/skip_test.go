@@ -7,10 +7,10 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
@@ -37,7 +37,7 @@ func stands(s *featuretest.Site, h *featuretest.Host, second, last, skipped int)
 	s.T.Helper()
 	until(s, second)
 	got := page(h.Client, "").Items[0]
-	stagetest.Equal(s.T, fmt.Sprint("the last time and the skipped ones at second ", second), []any{got.Last, got.Skipped},
+	checktest.Equal(s.T, fmt.Sprint("the last time and the skipped ones at second ", second), []any{got.Last, got.Skipped},
 		[]any{at(last), skipped})
 	return got.Message
 }
@@ -70,8 +70,8 @@ func TestScheduleGoesOnAfterItsMessageVanished(t *testing.T) {
 					a.Put(featuretest.Message("other", "", tc.other))
 				}
 				first := stands(s, a, 31, 10, 2)
-				q := stagetest.Must(s.Broker.OpenQueue(t.Context(), drivers.QueueOptions{Name: "q", SendOnly: true}))(t)
-				stagetest.Must(q.(drivers.Finder).DropWaiting(t.Context(), first))(t)
+				q := checktest.Must(s.Broker.OpenQueue(t.Context(), drivers.QueueOptions{Name: "q", SendOnly: true}))(t)
+				checktest.Must(q.(drivers.Finder).DropWaiting(t.Context(), first))(t)
 				stands(s, a, tc.next+1, tc.next, 0)
 			})
 		})
@@ -81,7 +81,7 @@ func TestScheduleGoesOnAfterItsMessageVanished(t *testing.T) {
 func TestMessageOnAnotherHostHasNotVanished(t *testing.T) {
 	const text = "queues.q.lease = '5s'\nhandlers.job.timeout = '1h'"
 	skipping(t, text, "job", "sleep 45000", func(t *testing.T, s *featuretest.Site, a *featuretest.Host) {
-		stagetest.OK(t, "the pause", a.Pause(t.Context(), worker.Pause{Queue: "q", Here: true}))
+		checktest.OK(t, "the pause", a.Pause(t.Context(), worker.Pause{Queue: "q", Here: true}))
 		s.Start("b")
 		stands(s, a, 53, 10, 4)
 		stands(s, a, 63, 60, 0)
@@ -94,14 +94,14 @@ func openCohorts(t *testing.T, h *featuretest.Host, ids ...string) {
 		Headers: drivers.Header{"Schedule-Name": {"s"}, "Schedule-Time": {"2000-01-01T00:00:10Z"}, "Schedule-Overlap": {"skip"}}}}
 	for _, id := range ids {
 		closing := drivers.Message{Job: "effects"}
-		stagetest.OK(t, "MarkClosing()", cohort.MarkClosing(&closing, id, cohort.Settings{}))
+		checktest.OK(t, "MarkClosing()", cohort.MarkClosing(&closing, id, cohort.Settings{}))
 		member := drivers.Message{ID: id, Job: "effects", NotBefore: time.Now().Add(time.Hour),
 			Headers: drivers.Header{abi.HeaderCohort: {id}}}
 		a.FollowUps = append(a.FollowUps, stage.FollowUp{Queue: "q", Message: closing}, stage.FollowUp{Queue: "q", Message: member})
 	}
 	for _, part := range h.Features() {
 		if _, ok := part.Value.(*cohorts.Cohorts); ok {
-			stagetest.OK(t, "Publish()", part.Stages[0].Publish(t.Context(), a))
+			checktest.OK(t, "Publish()", part.Stages[0].Publish(t.Context(), a))
 		}
 	}
 }
@@ -113,15 +113,15 @@ func TestScheduleWaitsForItsCohorts(t *testing.T) {
 		stands(s, a, 11, 10, 0)
 		openCohorts(t, a, first, second)
 		stands(s, a, 31, 10, 2)
-		stagetest.OK(t, "ending the delay", a.Promote(t.Context(), "q", second))
+		checktest.OK(t, "ending the delay", a.Promote(t.Context(), "q", second))
 		s.Pass(2 * time.Second)
-		stagetest.Must(a.DeleteCohort(t.Context(), second))(t)
+		checktest.Must(a.DeleteCohort(t.Context(), second))(t)
 		stands(s, a, 41, 10, 3)
-		stagetest.Must(a.CancelCohort(t.Context(), first))(t)
+		checktest.Must(a.CancelCohort(t.Context(), first))(t)
 		s.FailBucket(cohort.BucketName, errDown)
 		stands(s, a, 51, 10, 3)
 		s.Fail(nil)
 		s.Until("the next message", func() bool { return page(a.Client, "").Items[0].Last.After(at(10)) })
-		stagetest.Equal(t, "the state of the cohort", stagetest.Must(a.Cohort(t.Context(), first))(t).State, "cancelled")
+		checktest.Equal(t, "the state of the cohort", checktest.Must(a.Cohort(t.Context(), first))(t).State, "cancelled")
 	})
 }

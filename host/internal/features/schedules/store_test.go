@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
 
@@ -25,7 +25,7 @@ func names(s *Schedules) (list []string) {
 
 func (w *world) changes() []change {
 	w.t.Helper()
-	return decodeList(stagetest.Must(w.bucket.Get(w.t.Context(), []byte(changesKey)))(w.t))
+	return decodeList(checktest.Must(w.bucket.Get(w.t.Context(), []byte(changesKey)))(w.t))
 }
 
 func TestListHasEachChangeOnce(t *testing.T) {
@@ -39,12 +39,12 @@ func TestListHasEachChangeOnce(t *testing.T) {
 			w.do(s, pausing(true), "s", "")
 		}
 		w.do(s, remove, "s", "")
-		stagetest.Equal(t, "the list", w.changes(), []change{{now, "s", false}, {now + 1, "s", false}, {now + 2, "s", true}})
+		checktest.Equal(t, "the list", w.changes(), []change{{now, "s", false}, {now + 1, "s", false}, {now + 2, "s", true}})
 		for i := range 300 {
 			w.do(s, set, "s", fmt.Sprintf(`"every":"%ds"`, i+1))
 		}
 		list := w.changes()
-		stagetest.Equal(t, "the length and the ends of a full list", []int64{int64(len(list)), list[0].At, list[255].At},
+		checktest.Equal(t, "the length and the ends of a full list", []int64{int64(len(list)), list[0].At, list[255].At},
 			[]int64{256, now + 47, now + 302})
 	})
 }
@@ -53,17 +53,17 @@ func TestListHasEachChangeOnce(t *testing.T) {
 func TestListedChangeIsAwaitedForTenSeconds(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *world) {
 		a, b := w.idle(), w.idle()
-		changing := func() bool { return stagetest.Must(b.store.refresh(t.Context()))(t) }
+		changing := func() bool { return checktest.Must(b.store.refresh(t.Context()))(t) }
 		w.do(a, set, "s", `"every":"10s"`)
-		stagetest.Equal(t, "the polls after a change", []bool{changing(), changing()}, []bool{true, false})
+		checktest.Equal(t, "the polls after a change", []bool{changing(), changing()}, []bool{true, false})
 		w.do(a, remove, "s", "")
-		stagetest.Equal(t, "the polls after a removal", []bool{changing(), changing()}, []bool{true, false})
-		stagetest.Must(a.store.announce(t.Context(), change{Name: "s"}))(t)
+		checktest.Equal(t, "the polls after a removal", []bool{changing(), changing()}, []bool{true, false})
+		checktest.Must(a.store.announce(t.Context(), change{Name: "s"}))(t)
 		changing()
 		w.until(10)
-		stagetest.Equal(t, "the polls while the change may come", []bool{changing(), changing()}, []bool{true, true})
+		checktest.Equal(t, "the polls while the change may come", []bool{changing(), changing()}, []bool{true, true})
 		w.until(10.1)
-		stagetest.Equal(t, "the polls afterwards", []bool{changing(), changing()}, []bool{true, false})
+		checktest.Equal(t, "the polls afterwards", []bool{changing(), changing()}, []bool{true, false})
 	})
 }
 
@@ -86,7 +86,7 @@ func TestStoreThatFails(t *testing.T) {
 				t.Errorf("%s of %s fails, and the error is %v", tc.call, tc.key, err)
 			}
 			b.fail("", "", nil)
-			stagetest.Equal(t, "the entry and its copy", [][]byte{w.entry("s").text, s.store.entries(all)[0].text},
+			checktest.Equal(t, "the entry and its copy", [][]byte{w.entry("s").text, s.store.entries(all)[0].text},
 				[][]byte{before, before})
 		})
 	}
@@ -103,11 +103,11 @@ func TestHostThatCannotFollowTheStore(t *testing.T) {
 			b.fail(tc.call, tc.key, errDown)
 			s, _ := w.start()
 			w.until(101)
-			stagetest.Equal(t, "the problems", texts(s.problems(nil)),
+			checktest.Equal(t, "the problems", texts(s.problems(nil)),
 				[]string{" 0 this host cannot follow the changes of schedules: the store is down"})
 			b.fail("", "", nil)
 			w.until(104)
-			stagetest.Equal(t, "the schedules and the problems afterwards", []int{len(names(s)), len(s.problems(nil))}, []int{5, 0})
+			checktest.Equal(t, "the schedules and the problems afterwards", []int{len(names(s)), len(s.problems(nil))}, []int{5, 0})
 		})
 	}
 }
@@ -120,12 +120,12 @@ func TestValuesOfANewerHostAreLeftAlone(t *testing.T) {
 		w.check(w.bucket.Clear(t.Context()))
 		w.check(w.bucket.Put(t.Context(), keyOf("s"), []byte(newer), 0))
 		w.poll(s)
-		stagetest.Equal(t, "the entry after a repair", string(stagetest.Must(w.bucket.Get(t.Context(), keyOf("s")))(t)), newer)
+		checktest.Equal(t, "the entry after a repair", string(checktest.Must(w.bucket.Get(t.Context(), keyOf("s")))(t)), newer)
 		if got := texts(s.problems(nil)); len(got) != 1 || !strings.HasPrefix(got[0], " 1 schedules do not run here; upgrade this host") {
 			t.Errorf("the problems are %q", got)
 		}
 		_, err := ask(s, api.Caller{Places: []string{"q"}}, remove, "s", "")
-		stagetest.Equal(t, "a limited token is refused a removal", errors.Is(err, errUnreadable), true)
+		checktest.Equal(t, "a limited token is refused a removal", errors.Is(err, errUnreadable), true)
 		w.check(w.bucket.Put(t.Context(), []byte(changesKey), []byte(newer), 0))
 		if _, err := s.store.refresh(t.Context()); err == nil ||
 			!strings.Contains(err.Error(), "key changes of bucket guesthand.timetable") {
@@ -146,7 +146,7 @@ func TestRepairKeepsLaterChanges(t *testing.T) {
 			w.do(w.idle(), set, name, `"every":"20s"`)
 		}
 		w.poll(s)
-		stagetest.Equal(t, "the intervals", []string{w.entry("edited").Every, w.entry("back").Every}, []string{"20s", "20s"})
+		checktest.Equal(t, "the intervals", []string{w.entry("edited").Every, w.entry("back").Every}, []string{"20s", "20s"})
 	})
 }
 
@@ -163,11 +163,11 @@ func TestRepairIsRepeatedAfterAFailure(t *testing.T) {
 			restore()
 			b.fail(tc.call, tc.key, errDown)
 			_, err := s.store.refresh(t.Context())
-			stagetest.Equal(t, "the error", fmt.Sprint(err), "write back the schedules that the store has lost: the store is down")
+			checktest.Equal(t, "the error", fmt.Sprint(err), "write back the schedules that the store has lost: the store is down")
 			b.fail("", "", nil)
 			other := w.idle()
 			w.poll(s, other)
-			stagetest.Equal(t, "the schedules", names(other), []string{"kept"})
+			checktest.Equal(t, "the schedules", names(other), []string{"kept"})
 		})
 	}
 }
@@ -176,11 +176,11 @@ func TestRemovalsAreRememberedWithinABound(t *testing.T) {
 	s := newStore(nil, nil, nil)
 	s.noteRemoval("s", 2)
 	s.noteRemoval("s", 1)
-	stagetest.Equal(t, "the removals", s.removed, map[string]int64{"s": 2})
+	checktest.Equal(t, "the removals", s.removed, map[string]int64{"s": 2})
 	for i := range maxStored + 5 {
 		s.noteRemoval(fmt.Sprint(i), 1)
 	}
-	stagetest.Equal(t, "their number", len(s.removed), maxStored)
+	checktest.Equal(t, "their number", len(s.removed), maxStored)
 }
 
 func TestRoomForSchedules(t *testing.T) {
@@ -206,7 +206,7 @@ func TestRoomForSchedules(t *testing.T) {
 				return err == nil
 			}
 			s.store.slots = map[string]*slot{"large": {entry: sized("large", (64<<20)*tc.percent/100-10)}, "new": {entry: sized("new", 99)}}
-			stagetest.Equal(t, "what fits by size",
+			checktest.Equal(t, "what fits by size",
 				[]bool{fits(nil, 10), fits(nil, 11), fits(sized("new", 11), 11), fits(sized("new", 10), 11)},
 				[]bool{true, false, true, false})
 			s.store.slots = map[string]*slot{}
@@ -216,7 +216,7 @@ func TestRoomForSchedules(t *testing.T) {
 			}
 			last := fits(nil, 0)
 			s.store.slots["last"] = one
-			stagetest.Equal(t, "what fits by number", []bool{last, fits(nil, 0), fits(sized("new", 0), 0)}, []bool{true, false, true})
+			checktest.Equal(t, "what fits by number", []bool{last, fits(nil, 0), fits(sized("new", 0), 0)}, []bool{true, false, true})
 		}
 	})
 }

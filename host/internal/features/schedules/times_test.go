@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
 
@@ -36,9 +36,9 @@ func TestStartAndEnd(t *testing.T) {
 		paris + `"end":"9999-01-01"`:                      `end is "9999-01-01"; write`,
 	} {
 		var d Definition
-		stagetest.OK(t, "reading the definition", json.Unmarshal([]byte("{"+fields+"}"), &d))
+		checktest.OK(t, "reading the definition", json.Unmarshal([]byte("{"+fields+"}"), &d))
 		if times, err := d.times(); err == nil {
-			stagetest.Equal(t, "the times of "+fields, firstTimes(times), want)
+			checktest.Equal(t, "the times of "+fields, firstTimes(times), want)
 		} else if !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", fields, err, want)
 		}
@@ -50,16 +50,16 @@ func TestStartAndEndInTheConfiguration(t *testing.T) {
 		`start = 2030-03-01T10:00:00, end = 2030-03-03`:    " 03-02T08:00:00 03-03T08:00:00",
 		`start = 2030-03-01T09:00:00Z, end = "2030-03-02"`: " 03-02T08:00:00",
 	} {
-		c := stagetest.Must(parseSettings(`"User:42" = { queue = "q", job = "j", cron = "0 9 * * *", timezone = "Europe/Paris", ` + keys + " }"))(t)
+		c := checktest.Must(parseSettings(`"User:42" = { queue = "q", job = "j", cron = "0 9 * * *", timezone = "Europe/Paris", ` + keys + " }"))(t)
 		_, got, _ := strings.Cut(firstTimes(c.Schedules["User:42"].Times), ": ")
-		stagetest.Equal(t, "the times of "+keys, " "+got, want)
+		checktest.Equal(t, "the times of "+keys, " "+got, want)
 	}
 }
 
 func TestWarningsAboutZones(t *testing.T) {
 	for zone, want := range map[string]string{"est": "America/New_York", "MST": "America/Denver", "Etc/GMT+0": "", "Europe/Paris": "",
 		"Etc/GMT+2": "is 2 hours behind UTC, and has no summer time; write Etc/GMT-2", "Etc/GMT-10": "10 hours ahead of UTC"} {
-		c := stagetest.Must(parseSettings(fmt.Sprintf(`s = { queue = "q", job = "j", cron = "@daily", timezone = %q }`, zone)))(t)
+		c := checktest.Must(parseSettings(fmt.Sprintf(`s = { queue = "q", job = "j", cron = "@daily", timezone = %q }`, zone)))(t)
 		got := ""
 		for _, w := range c.Warnings {
 			if w.Key == "schedules.s.timezone" {

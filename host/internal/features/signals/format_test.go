@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
 func storedPage(t *testing.T, b *book, key string) string {
 	t.Helper()
-	return string(stagetest.Must(b.bucket.Get(t.Context(), []byte(key)))(t))
+	return string(checktest.Must(b.bucket.Get(t.Context(), []byte(key)))(t))
 }
 
 // Never change these bytes.
@@ -26,17 +26,17 @@ func TestFormat1(t *testing.T) {
 		b := twoHosts(t)[0]
 		const before = `{"number":205,"traces":` +
 			`[{"at":"2000-01-01T00:00:00Z","name":"a","sender":"s","client":"c","waiting":2,"waited":["m"]}`
-		stagetest.OK(t, "Put()", b.bucket.Put(t.Context(), []byte("q"), []byte(before+"]}"), 0))
-		stagetest.OK(t, "add()", b.add(t.Context(), Trace{At: time.Now().UTC(), Name: "b"}))
-		stagetest.Equal(t, "the page", storedPage(t, b, "q"),
+		checktest.OK(t, "Put()", b.bucket.Put(t.Context(), []byte("q"), []byte(before+"]}"), 0))
+		checktest.OK(t, "add()", b.add(t.Context(), Trace{At: time.Now().UTC(), Name: "b"}))
+		checktest.Equal(t, "the page", storedPage(t, b, "q"),
 			before+`,{"at":"2000-01-01T00:00:00Z","name":"b","sender":"","waiting":0,"waited":null}]}`)
-		stagetest.Equal(t, "the key of its copy", b.keyOf(205), "q/5")
+		checktest.Equal(t, "the key of its copy", b.keyOf(205), "q/5")
 
 		for _, text := range []string{`{"format":2}`, "{"} {
-			stagetest.OK(t, "Put()", b.bucket.Put(t.Context(), []byte("q"), []byte(text), 0))
-			errs := []bool{b.add(t.Context(), Trace{}) != nil, b.each(t.Context(), nil) != nil}
-			stagetest.Equal(t, "add() and each() fail for "+text, errs, []bool{true, true})
-			stagetest.Equal(t, "the page afterwards", storedPage(t, b, "q"), text)
+			checktest.OK(t, "Put()", b.bucket.Put(t.Context(), []byte("q"), []byte(text), 0))
+			checktest.Equal(t, "add() and each() fail for "+text,
+				[]bool{b.add(t.Context(), Trace{}) != nil, b.each(t.Context(), nil) != nil}, []bool{true, true})
+			checktest.Equal(t, "the page afterwards", storedPage(t, b, "q"), text)
 		}
 	})
 }
@@ -47,10 +47,10 @@ func TestPageIsFullByItsBytes(t *testing.T) {
 		for size, want := range map[int]string{32<<10 - 1: `{"number":0,`, 32 << 10: `{"number":1,`} {
 			b := twoHosts(t)[0]
 			for _, name := range []string{strings.Repeat("n", size-frame), "next"} {
-				stagetest.OK(t, "add()", b.add(t.Context(), Trace{At: time.Now().UTC(), Name: name}))
+				checktest.OK(t, "add()", b.add(t.Context(), Trace{At: time.Now().UTC(), Name: name}))
 			}
-			stagetest.Equal(t, "the newest page", storedPage(t, b, "q")[:len(want)], want)
-			stagetest.Equal(t, "the traces", len(names(t, b)), 2)
+			checktest.Equal(t, "the newest page", storedPage(t, b, "q")[:len(want)], want)
+			checktest.Equal(t, "the traces", len(names(t, b)), 2)
 		}
 	})
 }
@@ -59,12 +59,12 @@ func TestTracesLastThirtyDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := twoHosts(t)[0]
 		for _, name := range []string{"old", "new"} {
-			stagetest.OK(t, "add()", b.add(t.Context(), Trace{At: time.Now(), Name: name}))
+			checktest.OK(t, "add()", b.add(t.Context(), Trace{At: time.Now(), Name: name}))
 			time.Sleep(15 * 24 * time.Hour)
 		}
-		stagetest.Equal(t, "the traces", names(t, b), []string{"new", "old"})
+		checktest.Equal(t, "the traces", names(t, b), []string{"new", "old"})
 		time.Sleep(time.Second)
-		stagetest.Equal(t, "the traces a second later", names(t, b), []string{"new"})
+		checktest.Equal(t, "the traces a second later", names(t, b), []string{"new"})
 	})
 }
 
@@ -98,7 +98,7 @@ func TestWaitingTracesShareAWriteAndItsError(t *testing.T) {
 			synctest.Wait()
 		}
 		adding.Wait()
-		stagetest.Equal(t, "the reads, the refusals and the traces",
+		checktest.Equal(t, "the reads, the refusals and the traces",
 			[]int{slow.reads, int(refused.Load()), len(names(t, b))}, []int{3, 150, 51})
 	})
 }

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/signals"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const settings = `
@@ -36,17 +36,17 @@ func TestTraceOfASignal(t *testing.T) {
 		hangUp()
 		featuretest.Of[signals.Signals](a).Note(gone, "q", "paid", bytes.Repeat([]byte("x"), 2000), waited)
 		want := signals.Trace{At: time.Now().UTC(), Name: "paid", Sender: "shop", Client: "127.0.0.1", Waiting: 11, Waited: waited[:10]}
-		stagetest.Equal(t, "what a reader sees", traces(b.As("READER"), ""), []signals.Trace{want})
+		checktest.Equal(t, "what a reader sees", traces(b.As("READER"), ""), []signals.Trace{want})
 		m := traces(b.Client, "")[0].Message
-		stagetest.Equal(t, "the kept bytes and the size of the payload", []int{len(m.Payload), m.Size}, []int{1024, 2000})
-		stagetest.Equal(t, "the traces of another queue", b.Call("GET /v1/queues/other/signals", nil).Body, `{"items":[]}`+"\n")
+		checktest.Equal(t, "the kept bytes and the size of the payload", []int{len(m.Payload), m.Size}, []int{1024, 2000})
+		checktest.Equal(t, "the traces of another queue", b.Call("GET /v1/queues/other/signals", nil).Body, `{"items":[]}`+"\n")
 
 		featuretest.Of[signals.Signals](s.Command("c")).Note(t.Context(), "q", "by hand", nil, nil)
 		sender := "c"
 		if u, err := user.Current(); err == nil {
 			sender = u.Username + " on c"
 		}
-		stagetest.Equal(t, "the trace of a command", traces(b.As("READER"), "limit=1"),
+		checktest.Equal(t, "the trace of a command", traces(b.As("READER"), "limit=1"),
 			[]signals.Trace{{At: time.Now().UTC(), Name: "by hand", Sender: sender, Waited: []string{}}})
 	})
 }
@@ -64,10 +64,10 @@ func TestSelectingTraces(t *testing.T) {
 			for _, one := range traces(a.Client, query.Values().Encode()) {
 				names = append(names, one.Name)
 			}
-			stagetest.Equal(t, fmt.Sprintf("the signals for %+v", query), strings.Join(names, " "), want)
+			checktest.Equal(t, fmt.Sprintf("the signals for %+v", query), strings.Join(names, " "), want)
 		}
-		all := stagetest.Must(featuretest.Of[signals.Signals](a).Signals(t.Context(), signals.Query{Queue: "q"}))(t)
-		stagetest.Equal(t, "the traces without a limit", len(all), 3)
+		all := checktest.Must(featuretest.Of[signals.Signals](a).Signals(t.Context(), signals.Query{Queue: "q"}))(t)
+		checktest.Equal(t, "the traces without a limit", len(all), 3)
 		a.Call("GET /v1/queues/q/signals?limit=0", nil).Refused(400, "is not a positive number")
 		a.Call("GET /v1/queues/absent/signals", nil).Refused(404, "absent")
 	})
@@ -79,11 +79,11 @@ func TestSecretsOfDurableHandlersAreMasked(t *testing.T) {
 		knows, lacks, name := s.Start("a", secret), s.Start("b"), "paid/"+featuretest.Env("SECRET")
 		masked := func(h *featuretest.Host) bool { return traces(h.Client, "")[0].Name != name }
 		featuretest.Of[signals.Signals](lacks).Note(t.Context(), "q", name, []byte(`{"card":1}`), nil)
-		stagetest.Equal(t, "who masks a name that was stored in the clear", []bool{masked(knows), masked(lacks)}, []bool{true, false})
-		stagetest.Equal(t, "a payload that only another handler redacts", string(traces(lacks.Client, "")[0].Message.Payload), `{"card":1}`)
+		checktest.Equal(t, "who masks a name that was stored in the clear", []bool{masked(knows), masked(lacks)}, []bool{true, false})
+		checktest.Equal(t, "a payload that only another handler redacts", string(traces(lacks.Client, "")[0].Message.Payload), `{"card":1}`)
 		for _, sender := range []interface{ Features() feature.Parts }{knows, s.Command("c", secret)} {
 			featuretest.Of[signals.Signals](sender).Note(t.Context(), "q", name, nil, nil)
-			stagetest.Equal(t, "the name is stored with a mask", masked(lacks), true)
+			checktest.Equal(t, "the name is stored with a mask", masked(lacks), true)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestSignalsWithoutAStore(t *testing.T) {
 		for _, err := range []error{nil, errors.New("the store is down")} {
 			s.FailBucket("guesthand.signals", err)
 			featuretest.Of[signals.Signals](a).Note(t.Context(), "q", "paid", nil, nil)
-			stagetest.Equal(t, "the host has warned", strings.Contains(a.Log.String(), "has left no trace"), err != nil)
+			checktest.Equal(t, "the host has warned", strings.Contains(a.Log.String(), "has left no trace"), err != nil)
 		}
 		a.Call("GET /v1/queues/q/signals", nil).Refused(http.StatusBadGateway, "the store is down")
 	})

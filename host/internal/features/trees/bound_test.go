@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/trees"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const bounded = "handlers.effects.send_total = 40"
@@ -30,7 +30,7 @@ func TestTreesWithinTheirBoundSucceed(t *testing.T) {
 			for range 2 { // a second send has its own bound
 				ticket := a.Put(drivers.Message{ID: "same", Job: "effects", Payload: []byte(payload)})[0].Ticket
 				s.Pass(5 * time.Second)
-				stagetest.Equal(t, "the counts of "+name, treeOf(a.Client, "id=same&queue=q&job=effects&ticket="+ticket).Counts,
+				checktest.Equal(t, "the counts of "+name, treeOf(a.Client, "id=same&queue=q&job=effects&ticket="+ticket).Counts,
 					trees.Counts{Total: 41, Succeeded: 41})
 			}
 		})
@@ -50,7 +50,7 @@ func TestTreesEndAtTheirBound(t *testing.T) {
 			if sent := got.Total - 1; !got.Ended || sent < 39 || sent > tc.maximum {
 				t.Errorf("with %+v, the tree has %+v; want that it ends after 39 to %d follow-up messages", tc, got.Counts, tc.maximum)
 			}
-			letters := stagetest.Must(stagetest.Must(a.Dead(t.Context(), "q"))(t).ListDead(t.Context(), "", 1))(t)
+			letters := checktest.Must(checktest.Must(a.Dead(t.Context(), "q"))(t).ListDead(t.Context(), "", 1))(t)
 			if len(letters) == 0 || !strings.Contains(letters[0].Reason, "more may follow") || !strings.HasPrefix(letters[0].ID, "m.") {
 				t.Errorf("with %+v, the dead letters are %v; want one that names the bound", tc, letters)
 			}

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/trees"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
@@ -39,26 +39,26 @@ func TestCancellationEndsATreeOnAllHosts(t *testing.T) {
 		s.Pass(5 * time.Second)
 		b := s.Start("b")
 		mark, began := treeOf(b.Client, "id=m").Mark, time.Now()
-		stagetest.Equal(t, "the answer", cancel(b.Client, "m.1"), trees.Cancelled{Mark: mark})
+		checktest.Equal(t, "the answer", cancel(b.Client, "m.1"), trees.Cancelled{Mark: mark})
 		s.Pass(time.Second)
 		got := treeOf(a.Client, "id=m")
-		stagetest.Equal(t, "the counts", got.Counts, trees.Counts{Total: 5, Succeeded: 1, Dead: 1, Cancelled: 3})
-		stagetest.Between(t, "the time of the cancellation", got.CancelledAt.Sub(began), -time.Millisecond, 5*time.Second)
+		checktest.Equal(t, "the counts", got.Counts, trees.Counts{Total: 5, Succeeded: 1, Dead: 1, Cancelled: 3})
+		checktest.Between(t, "the time of the cancellation", got.CancelledAt.Sub(began), -time.Millisecond, 5*time.Second)
 		spared := treeOf(a.Client, "id=spared")
-		stagetest.Equal(t, "the other tree", []any{spared.CancelledAt.IsZero(), spared.Counts},
+		checktest.Equal(t, "the other tree", []any{spared.CancelledAt.IsZero(), spared.Counts},
 			[]any{true, trees.Counts{Total: 3, Succeeded: 1, Waiting: 1, Running: 1}})
-		stagetest.Equal(t, "the audit log has the mark", strings.Contains(b.Log.String(), "tree="+mark), true)
-		stagetest.Equal(t, "a host has warned of delays", strings.Contains(b.Log.String(), "only at their time"), false)
+		checktest.Equal(t, "the audit log has the mark", strings.Contains(b.Log.String(), "tree="+mark), true)
+		checktest.Equal(t, "a host has warned of delays", strings.Contains(b.Log.String(), "only at their time"), false)
 
 		cancel(a.Client, "m")
-		stagetest.Equal(t, "the list after a repeat", string(stagetest.Must(s.Bucket(membership.Bucket).Get(t.Context(), []byte(listKey)))(t)),
+		checktest.Equal(t, "the list after a repeat", string(checktest.Must(s.Bucket(membership.Bucket).Get(t.Context(), []byte(listKey)))(t)),
 			fmt.Sprintf(`{"trees":[{"tree":%q,"at":%d}],"revisions":[%[2]d]}`, mark, got.CancelledAt.UnixMilli()))
 
 		// A replay must not make the dead letter vanish.
-		letters := stagetest.Must(a.Dead(t.Context(), "q"))(t)
-		stagetest.OK(t, "the replay", letters.ReplayDead(t.Context(), stagetest.Must(letters.GetDead(t.Context(), "m.0"))(t)[0].Entry))
+		letters := checktest.Must(a.Dead(t.Context(), "q"))(t)
+		checktest.OK(t, "the replay", letters.ReplayDead(t.Context(), checktest.Must(letters.GetDead(t.Context(), "m.0"))(t)[0].Entry))
 		s.Pass(time.Second)
-		if reason := stagetest.Must(letters.GetDead(t.Context(), "m.0"))(t)[0].Reason; !strings.Contains(reason, "its tree was cancelled") {
+		if reason := checktest.Must(letters.GetDead(t.Context(), "m.0"))(t)[0].Reason; !strings.Contains(reason, "its tree was cancelled") {
 			t.Errorf("after a replay, the dead letter has the reason %q", reason)
 		}
 	})
@@ -71,16 +71,16 @@ func TestLimitedTokenCancelsOnlyItsJobs(t *testing.T) {
 		s.Pass(time.Second)
 		cancel(a.As("FIRST"), "m")
 		s.Pass(time.Second)
-		stagetest.Equal(t, "the counts", treeOf(a.Client, "id=m").Counts, trees.Counts{Total: 3, Succeeded: 1, Waiting: 1, Running: 1})
+		checktest.Equal(t, "the counts", treeOf(a.Client, "id=m").Counts, trees.Counts{Total: 3, Succeeded: 1, Waiting: 1, Running: 1})
 		for token, want := range map[string]bool{"ADMIN": false, "FIRST": true, "JOBS": false} {
 			at := treeOf(a.As(token), "id="+treeOf(a.Client, "id=m").Mark).CancelledAt
-			stagetest.Equal(t, "the tree is cancelled for the token "+token, !at.IsZero(), want)
+			checktest.Equal(t, "the tree is cancelled for the token "+token, !at.IsZero(), want)
 		}
-		stagetest.OK(t, "ending the delay", a.Promote(t.Context(), "q", "m.0"))
+		checktest.OK(t, "ending the delay", a.Promote(t.Context(), "q", "m.0"))
 		s.Pass(time.Second)
 		cancel(a.As("JOBS"), "m.0")
 		s.Pass(time.Second)
-		stagetest.Equal(t, "the messages after both", ids(treeOf(a.Client, "id=m").FollowUps), []string{"m.0 succeeded", "m.1 cancelled"})
+		checktest.Equal(t, "the messages after both", ids(treeOf(a.Client, "id=m").FollowUps), []string{"m.0 succeeded", "m.1 cancelled"})
 	})
 }
 
@@ -100,7 +100,7 @@ func TestTokenOfAPlanCancelsOnlyItsHandlers(t *testing.T) {
 		a.As("ACME").Call("POST /v1/tree/cancel?id=m.2", nil).Refused(http.StatusNotFound, "no host or broker knows")
 		cancel(a.As("ACME"), "m.1")
 		s.Pass(time.Second)
-		stagetest.Equal(t, "the messages", ids(treeOf(a.Client, "id=m").FollowUps), []string{"m.0 waiting", "m.1 cancelled", "m.2 waiting"})
+		checktest.Equal(t, "the messages", ids(treeOf(a.Client, "id=m").FollowUps), []string{"m.0 waiting", "m.1 cancelled", "m.2 waiting"})
 	})
 }
 
@@ -113,7 +113,7 @@ func TestOlderHostPreventsACancellation(t *testing.T) {
 		failKey(s, "a", "host.old")
 		a.Call("POST /v1/tree/cancel?id=m", nil).Refused(http.StatusBadGateway, errDown.Error())
 		leave()
-		stagetest.Equal(t, "the tree is not cancelled", treeOf(a.Client, "id=m").CancelledAt.IsZero(), true)
+		checktest.Equal(t, "the tree is not cancelled", treeOf(a.Client, "id=m").CancelledAt.IsZero(), true)
 	})
 }
 
@@ -123,10 +123,10 @@ func TestDelaysStayWhileAHostIsSilent(t *testing.T) {
 		a := s.Start("a")
 		a.Put(delayed("m"))
 		s.Pretend("mute", `{"worker":"mute","trees":true}`)
-		stagetest.Equal(t, "the silent hosts", cancel(a.Client, "m").Silent, []string{"mute"})
+		checktest.Equal(t, "the silent hosts", cancel(a.Client, "m").Silent, []string{"mute"})
 		s.Pass(time.Second)
-		stagetest.Equal(t, "the state before its time", treeOf(a.Client, "id=m").State, trees.Running)
-		stagetest.Equal(t, "the outcome at its time", a.Ended("m").Outcome, trees.Stopped)
+		checktest.Equal(t, "the state before its time", treeOf(a.Client, "id=m").State, trees.Running)
+		checktest.Equal(t, "the outcome at its time", a.Ended("m").Outcome, trees.Stopped)
 	})
 }
 
@@ -139,8 +139,8 @@ func TestCancellationThatIsNotStoredFails(t *testing.T) {
 			a.Call("POST /v1/tree/cancel?id=m", nil).Refused(http.StatusBadGateway, "could not be marked as cancelled: the store is down")
 		}
 		s.Fail(nil)
-		stagetest.Equal(t, "the silent hosts after a repeat", cancel(a.Client, "m").Silent, nil)
-		stagetest.Equal(t, "the outcome", a.Ended("m").Outcome, trees.Stopped)
+		checktest.Equal(t, "the silent hosts after a repeat", cancel(a.Client, "m").Silent, nil)
+		checktest.Equal(t, "the outcome", a.Ended("m").Outcome, trees.Stopped)
 	})
 }
 
@@ -151,13 +151,13 @@ func TestHostThatMissesTheQuestionReadsTheList(t *testing.T) {
 		s.Pass(time.Second)
 		b := s.Start("b")
 		failKey(s, "a", listKey)
-		stagetest.Equal(t, "the silent hosts", cancel(b.Client, "m").Silent, []string{"a"})
+		checktest.Equal(t, "the silent hosts", cancel(b.Client, "m").Silent, []string{"a"})
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the warnings", strings.Count(a.Log.String(), "cannot read the cancelled trees"), 1)
-		stagetest.Equal(t, "the state meanwhile", treeOf(a.Client, "id=m").State, trees.Running)
+		checktest.Equal(t, "the warnings", strings.Count(a.Log.String(), "cannot read the cancelled trees"), 1)
+		checktest.Equal(t, "the state meanwhile", treeOf(a.Client, "id=m").State, trees.Running)
 		s.Fail(nil)
 		s.Pass(6 * time.Second)
-		stagetest.Equal(t, "the state afterwards", treeOf(a.Client, "id=m").State, trees.Stopped)
+		checktest.Equal(t, "the state afterwards", treeOf(a.Client, "id=m").State, trees.Stopped)
 	})
 }
 
@@ -169,14 +169,14 @@ func TestCommandCancelsWhileNoHostRuns(t *testing.T) {
 			a.Stop()
 			command, query := featuretest.Of[trees.Trees](s.Command("a")), trees.Query{ID: "m"}
 			reader := featuretest.Of[trees.Trees](s.Command("a"))
-			stagetest.Must(command.CancelTree(t.Context(), query))(t)
-			stagetest.Equal(t, "another command sees it", stagetest.Must(reader.Tree(t.Context(), query))(t).CancelledAt.IsZero(), false)
+			checktest.Must(command.CancelTree(t.Context(), query))(t)
+			checktest.Equal(t, "another command sees it", checktest.Must(reader.Tree(t.Context(), query))(t).CancelledAt.IsZero(), false)
 			failKey(s, "c", listKey)
-			stagetest.Equal(t, "the doubts while the store is down",
-				stagetest.Must(featuretest.Of[trees.Trees](s.Command("c")).Tree(t.Context(), query))(t).Missing,
+			checktest.Equal(t, "the doubts while the store is down",
+				checktest.Must(featuretest.Of[trees.Trees](s.Command("c")).Tree(t.Context(), query))(t).Missing,
 				[]string{"the store does not say now whether the tree is cancelled"})
 			a = s.Start("a")
-			stagetest.Equal(t, driver+": the outcomes", []string{a.Ended("m").Outcome, a.Ended("spared").Outcome},
+			checktest.Equal(t, driver+": the outcomes", []string{a.Ended("m").Outcome, a.Ended("spared").Outcome},
 				[]string{trees.Stopped, "success"})
 		})
 	}
@@ -200,7 +200,7 @@ func TestCancelledTreeLeavesADebouncedMessageOfAnother(t *testing.T) {
 		}
 		cancel(a.Client, "newest")
 		s.Pass(2 * time.Minute)
-		stagetest.Equal(t, "the messages", ids(append(treeOf(a.Client, "id=older").FollowUps, treeOf(a.Client, "id=newest").FollowUps...)),
+		checktest.Equal(t, "the messages", ids(append(treeOf(a.Client, "id=older").FollowUps, treeOf(a.Client, "id=newest").FollowUps...)),
 			[]string{"newest.0 cancelled", "older.0 succeeded"})
 	})
 }
@@ -213,13 +213,13 @@ func TestFullListDropsATreeThatIsOver(t *testing.T) {
 		dead, over := cancel(a.Client, "dead").Mark, cancel(a.Client, "over").Mark
 		s.Pass(time.Second)
 		b := s.Bucket(membership.Bucket)
-		stored := func() string { return string(stagetest.Must(b.Get(t.Context(), []byte(listKey)))(t)) }
+		stored := func() string { return string(checktest.Must(b.Get(t.Context(), []byte(listKey)))(t)) }
 		entries, _, _ := strings.Cut(stored(), `],"revisions"`)
 		padding := strings.Repeat("x", sharedlist.MaxBytes-len(entries)-60)
 		full := fmt.Sprintf(`%s,{"tree":%q,"at":%d}]}`, entries, padding, time.Now().UnixMilli())
-		stagetest.OK(t, "filling the list", errors.Join(b.Put(t.Context(), []byte(listKey), []byte(full), 0),
+		checktest.OK(t, "filling the list", errors.Join(b.Put(t.Context(), []byte(listKey), []byte(full), 0),
 			b.Put(t.Context(), []byte(listKey+".version"), []byte("full"), 0)))
 		cancel(a.Client, "next")
-		stagetest.Equal(t, "which trees stay", []bool{strings.Contains(stored(), dead), strings.Contains(stored(), over)}, []bool{true, false})
+		checktest.Equal(t, "which trees stay", []bool{strings.Contains(stored(), dead), strings.Contains(stored(), over)}, []bool{true, false})
 	})
 }

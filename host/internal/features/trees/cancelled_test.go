@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -35,17 +36,17 @@ func newList(t *testing.T) *cancelled {
 func TestCancellationOutlastsThirtyDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newList(t), &drivers.Delivery{ID: "m", Job: "job"}
-		stagetest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{Tree: tree.Root("q", d), At: time.Now().UnixMilli()}, nil))
+		checktest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{Tree: tree.Root("q", d), At: time.Now().UnixMilli()}, nil))
 		time.Sleep(2 * minLife)
 		limited := api.Caller{Places: []string{"q"}, Scope: ownership.Scope{Plans: []string{"basic"}, Customer: "acme"}}
-		stagetest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{"later", 7, limitOf(limited), ""}, nil))
-		stagetest.Equal(t, "the stored entry", string(stagetest.Must(json.Marshal(list{c.lists[0].Now().Trees[1:]}))(t)),
+		checktest.OK(t, "addTo()", addTo(t.Context(), c.lists[0], cancellation{"later", 7, limitOf(limited), ""}, nil))
+		checktest.Equal(t, "the stored entry", string(checktest.Must(json.Marshal(list{c.lists[0].Now().Trees[1:]}))(t)),
 			`{"trees":[{"tree":"later","at":7,"places":["q"],"plans":["basic"],"customer":"acme"}]}`)
-		stagetest.Equal(t, "a command decides for a plan", c.covers(limitOf(limited), "q", d), false)
+		checktest.Equal(t, "a command decides for a plan", c.covers(limitOf(limited), "q", d), false)
 
 		a := &stage.Attempt{Delivery: d, Queue: &stage.Queue{Name: "q"}}
-		stagetest.Equal(t, "arrive()", c.arrive(t.Context(), a), stage.EndUnlessDone(stage.Cancelled("")))
-		stagetest.Equal(t, "TreeCancelled()", []bool{a.TreeCancelled(tree.Root("q", d)), a.TreeCancelled("other")}, []bool{true, false})
+		checktest.Equal(t, "arrive()", c.arrive(t.Context(), a), stage.EndUnlessDone(stage.Cancelled("")))
+		checktest.Equal(t, "TreeCancelled()", []bool{a.TreeCancelled(tree.Root("q", d)), a.TreeCancelled("other")}, []bool{true, false})
 	})
 }
 
@@ -74,13 +75,13 @@ func TestOnlyAFullListDropsTrees(t *testing.T) {
 		c, entry := newList(t), func(i int) cancellation {
 			return cancellation{fmt.Sprintf("%020d", i), time.Now().Add(-tc.age).UnixMilli(), tc.of, ""}
 		}
-		stagetest.OK(t, "Change()", c.lists[0].Change(t.Context(), func(l *list) error {
+		checktest.OK(t, "Change()", c.lists[0].Change(t.Context(), func(l *list) error {
 			for i := range tc.n {
 				l.Trees = append(l.Trees, entry(i))
 			}
 			return nil
 		}))
-		stagetest.OK(t, name+": repeating a cancellation", addTo(t.Context(), c.lists[0], entry(1), nil))
+		checktest.OK(t, name+": repeating a cancellation", addTo(t.Context(), c.lists[0], entry(1), nil))
 		next := entry(-1)
 		next.limit = tc.next
 		err := addTo(t.Context(), c.lists[0], next, func(_ context.Context, mark string) bool { return strings.HasSuffix(mark, tc.over) })
@@ -128,7 +129,7 @@ func TestOnlyALaterReplayStaysDead(t *testing.T) {
 		want    verdict
 	}{{nil, 1001, stop}, {[]string{"1"}, 999, stop}, {[]string{"1"}, 1000, keepDead}} {
 		h := drivers.Header{abi.HeaderParent: {"p"}, tree.RootHeader: {mark}, abi.HeaderReplays: tc.replays}
-		stagetest.Equal(t, fmt.Sprintf("verdict() of %+v", tc),
+		checktest.Equal(t, fmt.Sprintf("verdict() of %+v", tc),
 			c.verdict("q", &drivers.Delivery{Headers: h, EnqueuedAt: time.Unix(tc.sent, 0)}), tc.want)
 	}
 }
@@ -137,7 +138,7 @@ func TestLimitsAreEqualOnlyInAllParts(t *testing.T) {
 	all := []limit{{}, {Places: []string{"q"}}, {Plans: []string{"basic"}}, {Customer: "acme"}}
 	for i, a := range all {
 		for k, b := range all {
-			stagetest.Equal(t, fmt.Sprintf("%+v equals %+v", a, b), a.equals(b), i == k)
+			checktest.Equal(t, fmt.Sprintf("%+v equals %+v", a, b), a.equals(b), i == k)
 		}
 	}
 }
@@ -145,11 +146,11 @@ func TestLimitsAreEqualOnlyInAllParts(t *testing.T) {
 func TestSearchForRoomSkipsWhatItHasSeen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var trees Trees // which could not look at a tree
-		stagetest.Equal(t, "has() at first", trees.staying.has("seen"), false)
+		checktest.Equal(t, "has() at first", trees.staying.has("seen"), false)
 		trees.staying.add("seen")
 		time.Sleep(searchAgain)
-		stagetest.Equal(t, "isOver()", trees.isOver(t.Context(), "seen"), false)
+		checktest.Equal(t, "isOver()", trees.isOver(t.Context(), "seen"), false)
 		time.Sleep(time.Second)
-		stagetest.Equal(t, "has() later", trees.staying.has("seen"), false)
+		checktest.Equal(t, "has() later", trees.staying.has("seen"), false)
 	})
 }

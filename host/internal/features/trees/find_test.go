@@ -11,11 +11,11 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/trees"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
@@ -59,8 +59,8 @@ func delayed(id string) drivers.Message {
 // produce sends messages without tickets, as a producer at the broker does.
 func produce(s *featuretest.Site, ms ...drivers.Message) {
 	s.T.Helper()
-	q := stagetest.Must(s.Broker.OpenQueue(s.T.Context(), drivers.QueueOptions{Name: "q", SendOnly: true}))(s.T)
-	stagetest.OK(s.T, "sending", drivers.FirstError(q.Send(s.T.Context(), ms)))
+	q := checktest.Must(s.Broker.OpenQueue(s.T.Context(), drivers.QueueOptions{Name: "q", SendOnly: true}))(s.T)
+	checktest.OK(s.T, "sending", drivers.FirstError(q.Send(s.T.Context(), ms)))
 	s.Pass(time.Second)
 }
 
@@ -100,11 +100,11 @@ func TestEachNameLeadsToTheWholeTree(t *testing.T) {
 			for _, h := range []*featuretest.Host{a, b} {
 				query := tc.query.Values().Encode()
 				got := treeOf(h.Client, query)
-				stagetest.Equal(t, "the tree of "+query, []any{got.Mark, got.State, got.Ended, got.CancelledAt.IsZero(), got.Counts},
+				checktest.Equal(t, "the tree of "+query, []any{got.Mark, got.State, got.Ended, got.CancelledAt.IsZero(), got.Counts},
 					[]any{mark, trees.Failed, false, true, trees.Counts{Total: 5, Dead: 1, Running: 1, Waiting: 1, Succeeded: 2}})
-				stagetest.Equal(t, "its doubts", append(got.Silent, got.Missing...), nil)
-				stagetest.Equal(t, "its failures", ids(got.Failures), []string{"m.1 dead"})
-				stagetest.Equal(t, "its follow-up messages", ids(got.FollowUps), tc.followUps)
+				checktest.Equal(t, "its doubts", append(got.Silent, got.Missing...), nil)
+				checktest.Equal(t, "its failures", ids(got.Failures), []string{"m.1 dead"})
+				checktest.Equal(t, "its follow-up messages", ids(got.FollowUps), tc.followUps)
 			}
 		}
 		for _, query := range []string{"id=m&job=job", "id=m&queue=other", "id=m.3&queue=other", "id=" + tree.Name("unknown")} {
@@ -136,9 +136,9 @@ func TestLimitedTokenSeesOnlyItsJobs(t *testing.T) {
 		s.Pass(5 * time.Second)
 		own := treeOf(a.As("JOBS"), "id=m.1")
 		counts := trees.Counts{Total: 3, Dead: 1, Waiting: 1, Succeeded: 1}
-		stagetest.Equal(t, "the jobs that it sees", own.Jobs, []trees.Job{{Queue: "q", Job: "job", Counts: counts}})
-		stagetest.Equal(t, "the counts by the mark", treeOf(a.As("JOBS"), "id="+own.Mark).Counts, counts)
-		stagetest.Equal(t, "the counts of the other token", treeOf(a.As("FIRST"), "id=m").Counts, trees.Counts{Total: 1, Succeeded: 1})
+		checktest.Equal(t, "the jobs that it sees", own.Jobs, []trees.Job{{Queue: "q", Job: "job", Counts: counts}})
+		checktest.Equal(t, "the counts by the mark", treeOf(a.As("JOBS"), "id="+own.Mark).Counts, counts)
+		checktest.Equal(t, "the counts of the other token", treeOf(a.As("FIRST"), "id=m").Counts, trees.Counts{Total: 1, Succeeded: 1})
 		for _, id := range []string{"m", treeOf(a.Client, "id=alone").Mark} {
 			a.As("JOBS").Call("GET /v1/tree?id="+id, nil).Refused(http.StatusNotFound, "no host or broker knows")
 		}
@@ -154,12 +154,12 @@ func TestIDOfSeveralTrees(t *testing.T) {
 				a.Put(m)
 				s.Pass(5 * time.Second)
 			}
-			both := stagetest.Must(a.Runs(t.Context(), ledger.Filter{ID: name}))(t)
+			both := checktest.Must(a.Runs(t.Context(), ledger.Filter{ID: name}))(t)
 			for i, row := range both {
 				a.Call("GET /v1/tree?id="+name, nil).Refused(http.StatusConflict, row.Tree+" (q/effects, succeeded at ")
-				stagetest.Equal(t, name+": the messages of a tree", treeOf(a.Client, "id="+row.Tree).Total, 3-i)
+				checktest.Equal(t, name+": the messages of a tree", treeOf(a.Client, "id="+row.Tree).Total, 3-i)
 			}
-			stagetest.Equal(t, "the runs", len(both), 2)
+			checktest.Equal(t, "the runs", len(both), 2)
 			a.Call("POST /v1/tree/cancel?id="+name+".0", nil).Refused(http.StatusConflict, "fits several trees: 2 messages have the id")
 		})
 	}
@@ -171,11 +171,11 @@ func TestMessageThatHasNotRun(t *testing.T) {
 		ticket := a.Put(delayed("m"), delayed("m"), delayed("once"))[0].Ticket
 		for _, query := range []string{"id=once", "id=m&queue=q&job=job&ticket=" + ticket} {
 			got := treeOf(a.Client, query)
-			stagetest.Equal(t, "the tree of "+query, []any{got.State, got.Counts, len(got.Missing)},
+			checktest.Equal(t, "the tree of "+query, []any{got.State, got.Counts, len(got.Missing)},
 				[]any{trees.Running, trees.Counts{Total: 1, Waiting: 1}, 0})
 		}
 		got := treeOf(a.Client, "id=m&queue=q&job=job&ticket=another")
-		stagetest.Equal(t, "the tree of an unknown ticket", []any{got.State, got.Ended, got.Total}, []any{trees.Unknown, false, 0})
+		checktest.Equal(t, "the tree of an unknown ticket", []any{got.State, got.Ended, got.Total}, []any{trees.Unknown, false, 0})
 	})
 }
 
@@ -184,7 +184,7 @@ func TestSingleMessageWithoutAMark(t *testing.T) {
 		a := s.Start("a")
 		produce(s, featuretest.Message("m", "", succeeds))
 		got := treeOf(a.Client, "id=m")
-		stagetest.Equal(t, "the tree", []any{got.Mark, got.State, got.Ended, got.Total, len(got.Missing)},
+		checktest.Equal(t, "the tree", []any{got.Mark, got.State, got.Ended, got.Total, len(got.Missing)},
 			[]any{"", trees.Succeeded, true, 1, 0})
 		a.Call("POST /v1/tree/cancel?id=m", nil).Refused(http.StatusConflict, `is succeeded, and no run of it belongs to a tree`)
 	})
@@ -196,7 +196,7 @@ func TestSilentHostIsNamed(t *testing.T) {
 		a.Put(sending("m", succeeds))
 		s.Pretend("mute", `{"worker":"mute","trees":true}`)
 		got := treeOf(a.Client, "id=m")
-		stagetest.Equal(t, "the tree", []any{got.Silent, got.Total}, []any{[]string{"mute"}, 2})
+		checktest.Equal(t, "the tree", []any{got.Silent, got.Total}, []any{[]string{"mute"}, 2})
 		a.Call("GET /v1/tree?id=absent", nil).Refused(http.StatusNotFound, "; no answer from mute")
 	})
 }
@@ -208,28 +208,28 @@ func TestCohortFromOutsideIsATree(t *testing.T) {
 	}{{"", 0}, {"", 1}, {"effects", 2}} {
 		featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
 			a := s.Start("a")
-			c := stagetest.Must(a.OpenCohort(t.Context(), host.NewCohort{Queue: "q", Then: drivers.Message{Job: tc.then}}))(t)
+			c := checktest.Must(a.OpenCohort(t.Context(), host.NewCohort{Queue: "q", Then: drivers.Message{Job: tc.then}}))(t)
 			members := []drivers.Message{featuretest.Message("", "", succeeds), featuretest.Message("", "", "sleep 60000")}
 			for range tc.waiting {
 				members = append(members, delayed(""))
 			}
-			stagetest.Must(a.AddMembers(t.Context(), c.ID, host.NewMembers{Messages: members, Seal: true}))(t)
+			checktest.Must(a.AddMembers(t.Context(), c.ID, host.NewMembers{Messages: members, Seal: true}))(t)
 			s.Pass(5 * time.Second)
 			waiting := tc.waiting + min(1, len(tc.then))
 			got := treeOf(a.Client, "id="+c.ID+".0")
-			stagetest.Equal(t, fmt.Sprintf("the counts with %+v", tc), got.Counts,
+			checktest.Equal(t, fmt.Sprintf("the counts with %+v", tc), got.Counts,
 				trees.Counts{Total: 2 + waiting, Succeeded: 1, Running: 1, Waiting: waiting})
-			stagetest.Equal(t, "the number of groups", len(got.Groups), 2+min(1, tc.waiting)+min(1, len(tc.then)))
-			stagetest.Equal(t, "the messages that the token of the members' job sees", treeOf(a.As("JOBS"), "id="+got.Mark).Total, 2)
+			checktest.Equal(t, "the number of groups", len(got.Groups), 2+min(1, tc.waiting)+min(1, len(tc.then)))
+			checktest.Equal(t, "the messages that the token of the members' job sees", treeOf(a.As("JOBS"), "id="+got.Mark).Total, 2)
 
 			s.FailBucket(cohort.BucketName, errDown)
-			stagetest.Equal(t, "the doubts while the store is down", treeOf(a.Client, "id="+got.Mark).Missing,
+			checktest.Equal(t, "the doubts while the store is down", treeOf(a.Client, "id="+got.Mark).Missing,
 				[]string{"the store does not say now which members of the cohort wait"})
 			s.Fail(nil)
 			s.Pass(3 * time.Minute)
 			for range 2 { // also without the cohort
 				got = treeOf(a.Client, "id="+got.Mark)
-				stagetest.Equal(t, "the tree at its end", []any{got.Ended, got.Counts, len(got.Missing)},
+				checktest.Equal(t, "the tree at its end", []any{got.Ended, got.Counts, len(got.Missing)},
 					[]any{true, trees.Counts{Total: 2 + waiting, Succeeded: 2 + waiting}, 0})
 				if _, err := a.DeleteCohort(t.Context(), c.ID); err != nil && !errors.Is(err, drivers.ErrNotFound) {
 					t.Fatal(err)

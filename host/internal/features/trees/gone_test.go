@@ -7,10 +7,10 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/trees"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func endOf(h *featuretest.Host, query string) string {
@@ -32,8 +32,8 @@ func TestErasedMessagesDoNotKeepATreeRunning(t *testing.T) {
 			a.Put(m, sending("another", sleeps, "later")) // the queue is never empty
 			s.Pass(5 * time.Second)
 			a.Call("DELETE /v1/customers/eve", nil).OK()
-			stagetest.Equal(t, fmt.Sprint("the tree with ", tc), endOf(a, "id=m"), fmt.Sprint("unknown gone true ", tc.n, "/", tc.n+2))
-			stagetest.Equal(t, "the other tree", endOf(a, "id=another"), "running  false 0/3")
+			checktest.Equal(t, fmt.Sprint("the tree with ", tc), endOf(a, "id=m"), fmt.Sprint("unknown gone true ", tc.n, "/", tc.n+2))
+			checktest.Equal(t, "the other tree", endOf(a, "id=another"), "running  false 0/3")
 		})
 	}
 }
@@ -45,7 +45,7 @@ func TestTreeOfAnErasedFirstMessageEnds(t *testing.T) {
 			q := trees.Query{ID: "m", Queue: "q", Job: "job", Ticket: a.Put(featuretest.Message("m", "eve", payload))[0].Ticket}
 			s.Pass(5 * time.Second)
 			a.Call("DELETE /v1/customers/eve", nil).OK()
-			stagetest.Equal(t, "the tree", endOf(a, q.Values().Encode()), want)
+			checktest.Equal(t, "the tree", endOf(a, q.Values().Encode()), want)
 		})
 	}
 }
@@ -59,20 +59,20 @@ func TestTreeEndsWhenTheHostOfItsLastRunHasLeft(t *testing.T) {
 		b := s.Start("b")
 		s.Pass(61 * time.Minute)
 		b.Stop()
-		stagetest.Equal(t, "the tree", endOf(s.Start("a"), "id=m"), "unknown gone true 1/2")
+		checktest.Equal(t, "the tree", endOf(s.Start("a"), "id=m"), "unknown gone true 1/2")
 	})
 }
 
 func TestClosingMessageWaitsInItsCohortUntilItIsErased(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
-		id := stagetest.Must(a.OpenCohort(t.Context(), host.NewCohort{Queue: "q", Then: featuretest.Message("", "eve", succeeds)}))(t).ID
-		stagetest.Must(a.AddMembers(t.Context(), id,
+		id := checktest.Must(a.OpenCohort(t.Context(), host.NewCohort{Queue: "q", Then: featuretest.Message("", "eve", succeeds)}))(t).ID
+		checktest.Must(a.AddMembers(t.Context(), id,
 			host.NewMembers{Messages: []drivers.Message{featuretest.Message("m", "", succeeds)}}))(t)
 		s.Pass(5 * time.Minute)
-		stagetest.Equal(t, "the tree of the open cohort", endOf(a, "id=m"), "running  false 0/2")
+		checktest.Equal(t, "the tree of the open cohort", endOf(a, "id=m"), "running  false 0/2")
 		a.Call("DELETE /v1/customers/eve", nil).OK()
-		stagetest.Equal(t, "the tree has ended", treeOf(a.Client, "id=m").Ended, true)
+		checktest.Equal(t, "the tree has ended", treeOf(a.Client, "id=m").Ended, true)
 	})
 }
 
@@ -80,9 +80,9 @@ func TestClosingMessageSaysWhatItWaitsFor(t *testing.T) {
 	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
 		s.Restless("the cohort is held")
 		a := s.Start("a")
-		id := stagetest.Must(a.OpenCohort(t.Context(),
+		id := checktest.Must(a.OpenCohort(t.Context(),
 			host.NewCohort{Queue: "q", Then: drivers.Message{Job: "effects"}, CohortSettings: host.CohortSettings{Hold: true}}))(t).ID
-		stagetest.Must(a.AddMembers(t.Context(), id,
+		checktest.Must(a.AddMembers(t.Context(), id,
 			host.NewMembers{Messages: []drivers.Message{featuretest.Message("m", "", dies), delayed("n")}, Seal: true}))(t)
 		lastLine := func() string {
 			groups := treeOf(a.Client, "id=m").Groups
@@ -90,12 +90,12 @@ func TestClosingMessageSaysWhatItWaitsFor(t *testing.T) {
 			return fmt.Sprint(g.Job, " ", g.State, " ", g.WaitsFor)
 		}
 		s.Pass(5 * time.Second)
-		stagetest.Equal(t, "the last line while a member waits", lastLine(), "effects waiting members")
+		checktest.Equal(t, "the last line while a member waits", lastLine(), "effects waiting members")
 		s.Pass(5 * time.Minute)
-		stagetest.Equal(t, "the last line after that member's end", lastLine(), "effects waiting dead letters")
+		checktest.Equal(t, "the last line after that member's end", lastLine(), "effects waiting dead letters")
 		a.Call("POST /v1/batches", map[string]string{"verb": "drop", "queue": "q"}).OK()
 		s.Pass(time.Minute)
-		stagetest.Equal(t, "the last line after the drop", lastLine(), "effects succeeded ")
+		checktest.Equal(t, "the last line after the drop", lastLine(), "effects succeeded ")
 	})
 }
 
@@ -110,7 +110,7 @@ func TestReplayTakesTheDeadLettersOfOneTree(t *testing.T) {
 			for id, want := range map[string]int{"parent": 2, "ticket": 1, "plain": 1} {
 				batch := featuretest.Read[host.Batch](a.Call("POST /v1/batches",
 					map[string]string{"verb": "replay", "queue": "q", "tree": treeOf(a.Client, "id="+id).Mark}))
-				stagetest.Equal(t, "the replayed letters of "+id, batch.Total, want)
+				checktest.Equal(t, "the replayed letters of "+id, batch.Total, want)
 				s.Pass(5 * time.Second)
 			}
 		}

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func at(second int) time.Time { return time.Unix(int64(second), 0).UTC() }
@@ -28,7 +28,7 @@ func TestStateAfterARow(t *testing.T) {
 		{ledger.DeadLettered, "permanent", Dead},
 		{ledger.Rejected, "reject", Rejected},
 	} {
-		stagetest.Equal(t, fmt.Sprintf("stateOf(%+v)", tc), stateOf(ledger.Row{Settlement: tc.settlement, Outcome: tc.outcome}), tc.want)
+		checktest.Equal(t, fmt.Sprintf("stateOf(%+v)", tc), stateOf(ledger.Row{Settlement: tc.settlement, Outcome: tc.outcome}), tc.want)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestMessageAfterItsRuns(t *testing.T) {
 			{Attempt: 2, Settlement: ledger.Failed, Finished: at(8)}}, Message{State: Dead, Error: "last", Ended: at(9)}},
 	} {
 		tc.want.Job, tc.want.Attempts, tc.want.Began = "name", 2, at(5)
-		stagetest.Equal(t, "the message if "+name, messagesOf(append(tc.later, first))[0].Message, tc.want)
+		checktest.Equal(t, "the message if "+name, messagesOf(append(tc.later, first))[0].Message, tc.want)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestUnrunMessagesAreSeenAsTheirSenderIs(t *testing.T) {
 	rows := []ledger.Row{{ID: "root", Queue: "q", Job: "split", Customer: "acme", Settlement: ledger.Acked, Started: at(1), Finished: at(2),
 		Links: &links}}
 	all := withUnrun(messagesOf(rows), func(_, job string) string { return "handler-of-" + job })
-	stagetest.Equal(t, "the named message", all[1].Message, Message{ID: "named", Queue: "q", Job: "part", State: Waiting, Began: at(2)})
+	checktest.Equal(t, "the named message", all[1].Message, Message{ID: "named", Queue: "q", Job: "part", State: Waiting, Began: at(2)})
 	for _, tc := range []struct {
 		place, customer string
 		want            int
@@ -68,7 +68,7 @@ func TestUnrunMessagesAreSeenAsTheirSenderIs(t *testing.T) {
 				seen += m.count
 			}
 		}
-		stagetest.Equal(t, fmt.Sprintf("the messages seen by %+v", tc), seen, tc.want)
+		checktest.Equal(t, fmt.Sprintf("the messages seen by %+v", tc), seen, tc.want)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestEachRunCountsItsOwnFurtherMessages(t *testing.T) {
 	m := &message{links: []*ledger.Links{new(sending(3, "a")), new(sending(2, "a")), new(sending(4, "b")),
 		{Opened: []string{"c"}, More: 1}}}
 	named, opened, counted := m.sent()
-	stagetest.Equal(t, "sent()", []any{len(named), opened, counted}, []any{2, []string{"c"}, 8})
+	checktest.Equal(t, "sent()", []any{len(named), opened, counted}, []any{2, []string{"c"}, 8})
 }
 
 func TestCountsAndStatesOfATree(t *testing.T) {
@@ -87,7 +87,7 @@ func TestCountsAndStatesOfATree(t *testing.T) {
 		}
 		return shape(all, "")
 	}
-	stagetest.Equal(t, "the counts", of(Dead, Rejected, Running, Waiting, Stopped, Merged, Succeeded, Unknown).Counts,
+	checktest.Equal(t, "the counts", of(Dead, Rejected, Running, Waiting, Stopped, Merged, Succeeded, Unknown).Counts,
 		Counts{36, 1, 2, 3, 4, 5, 6, 7, 8})
 	for states, want := range map[string]string{
 		"":                   "unknown false 0",
@@ -99,7 +99,7 @@ func TestCountsAndStatesOfATree(t *testing.T) {
 		"rejected cancelled": "failed true 1",
 	} {
 		got := of(strings.Fields(states)...)
-		stagetest.Equal(t, "the state, the end and the failures of "+states, fmt.Sprint(got.State, " ", got.Ended, len(got.Failures)), want)
+		checktest.Equal(t, "the state, the end and the failures of "+states, fmt.Sprint(got.State, " ", got.Ended, len(got.Failures)), want)
 	}
 }
 
@@ -113,10 +113,10 @@ func TestListsOfATreeAreBounded(t *testing.T) {
 	}
 	all.add("root", "split", "", ledger.Acked, 1, links)
 	got, _ := all.tree()
-	stagetest.Equal(t, "the lengths",
+	checktest.Equal(t, "the lengths",
 		[]int{got.Total, len(got.Failures), len(got.FollowUps), len(got.Jobs), len(got.Groups), got.MoreGroups},
 		[]int{251, 100, 200, 200, 200, 51})
-	stagetest.Equal(t, "the first jobs", got.Jobs[:2],
+	checktest.Equal(t, "the first jobs", got.Jobs[:2],
 		[]Job{{"q", "job-1", Counts{Total: 1, Dead: 1}}, {"q", "job-2", Counts{Total: 1, Rejected: 1}}})
 }
 
@@ -125,7 +125,7 @@ func TestGroupSpansItsMessages(t *testing.T) {
 		return &message{Message: Message{ID: id, Queue: queue, Job: "job", State: Dead, Began: at(began), Ended: at(ended)}, count: 1}
 	}
 	all := []*message{one("x", "other", 2, 3), one("a", "q", 4, 5), one("b", "q", 1, 9), one("", "q", 6, 7)}
-	stagetest.Equal(t, "the groups", shape(all, "").Groups, []Group{
+	checktest.Equal(t, "the groups", shape(all, "").Groups, []Group{
 		{0, "q", "job", Dead, 3, at(1), at(9), []Message{all[1].Message, all[2].Message}, ""},
 		{0, "other", "job", Dead, 1, at(2), at(3), []Message{all[0].Message}, ""}})
 }
@@ -136,18 +136,18 @@ func TestRowsOfAnIDByTheirTrees(t *testing.T) {
 	waiting := ledger.Row{Finished: at(3)}
 	failed := ledger.Row{Attempt: 1, Settlement: ledger.Retried}
 	repeated := ledger.Row{Attempt: 2, Settlement: ledger.Acked}
-	stagetest.Equal(t, "the trees", byTree([]ledger.Row{marked, single, failed, marked, waiting}),
+	checktest.Equal(t, "the trees", byTree([]ledger.Row{marked, single, failed, marked, waiting}),
 		[][]ledger.Row{{waiting}, {single}, {marked, marked}})
-	stagetest.Equal(t, "the runs of an older host", byTree([]ledger.Row{repeated, failed}), [][]ledger.Row{{repeated, failed}})
+	checktest.Equal(t, "the runs of an older host", byTree([]ledger.Row{repeated, failed}), [][]ledger.Row{{repeated, failed}})
 }
 
 func TestErrorsForAnID(t *testing.T) {
 	named := []ledger.Row{{Tree: "x", Queue: "q", Job: "handler", Name: "name", Finished: at(0)}}
 	single := []ledger.Row{{Queue: "q", Job: "job", Settlement: ledger.Acked, Finished: at(1)}}
-	stagetest.Equal(t, "ambiguous()", ambiguous("m", [][]ledger.Row{named, single, single, single, single, named}).Error(),
+	checktest.Equal(t, "ambiguous()", ambiguous("m", [][]ledger.Row{named, single, single, single, single, named}).Error(),
 		`the id fits several trees: 6 messages have the id "m"; give the id of a tree in its place: `+
 			"x (q/name, waiting at 1970-01-01T00:00:00Z)"+
 			strings.Repeat(", a single message (q/job, succeeded at 1970-01-01T00:00:01Z)", 4))
-	stagetest.Equal(t, "notFound()", notFound("m", ask.Gathered[ledger.Row]{Missing: []string{"a host is gone"}}).Error(),
+	checktest.Equal(t, "notFound()", notFound("m", ask.Gathered[ledger.Row]{Missing: []string{"a host is gone"}}).Error(),
 		`no host or broker knows a message or a tree "m"; a host is gone: `+drivers.ErrNotFound.Error())
 }

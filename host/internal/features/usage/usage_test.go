@@ -14,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
@@ -23,7 +24,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
@@ -66,10 +66,10 @@ func TestReportHasTheLatestUsageOfAllHosts(t *testing.T) {
 		gone.Stop()
 		bill(a, "x", "acme", 2)
 		bill(b, "x", "acme", 4)
-		stagetest.Equal(t, "the report", summary(report(a.Client, "customer=acme")), "7s, silent [], cut short []")
+		checktest.Equal(t, "the report", summary(report(a.Client, "customer=acme")), "7s, silent [], cut short []")
 		bill(b, "x", "acme", 8)
-		ofCommand := stagetest.Must(s.Command("command").Usage(t.Context(), meter.Query{Customer: "acme"}))(t)
-		stagetest.Equal(t, "the report of a command", summary(ofCommand), "15s, silent [], cut short []")
+		ofCommand := checktest.Must(s.Command("command").Usage(t.Context(), meter.Query{Customer: "acme"}))(t)
+		checktest.Equal(t, "the report of a command", summary(ofCommand), "15s, silent [], cut short []")
 	})
 }
 
@@ -78,16 +78,16 @@ func TestHostWritesItsUsageEveryTenSeconds(t *testing.T) {
 		a := s.Start("a")
 		bill(a, "x", "acme", 1)
 		s.Pass(time.Second)
-		stagetest.Must(a.Hosts(t.Context()))(t)
-		stagetest.Must(s.Command("command").Hosts(t.Context()))(t) // the question of another feature
+		checktest.Must(a.Hosts(t.Context()))(t)
+		checktest.Must(s.Command("command").Hosts(t.Context()))(t) // the question of another feature
 		store := meter.Store{Existing: s.Bucket(bucket)}
 		stored := func() float64 {
-			return stagetest.Must(meter.Read(t.Context(), meter.Sources{Storages: []meter.Storage{store}},
+			return checktest.Must(meter.Read(t.Context(), meter.Sources{Storages: []meter.Storage{store}},
 				meter.Query{Customer: "acme"}))(t).Total.CPUMS
 		}
-		stagetest.Equal(t, "the stored milliseconds before the first round", stored(), 0)
+		checktest.Equal(t, "the stored milliseconds before the first round", stored(), 0)
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the stored milliseconds after it", stored(), 1000)
+		checktest.Equal(t, "the stored milliseconds after it", stored(), 1000)
 		a.Call("GET /metrics", nil).Refused(http.StatusOK, `guesthand_store_refused_total{place="b",store="usage"} 0`)
 	})
 }
@@ -99,9 +99,9 @@ func TestReportNamesWhoCannotWrite(t *testing.T) {
 			s.Pass(2 * time.Second)
 			bill(b, "x", "acme", 1)
 			s.Fail(failing("b", bucket))
-			stagetest.Equal(t, "the report of the other host", summary(report(a.Client, "customer=acme")), "0s, silent [b], cut short []")
-			stagetest.Equal(t, "the silent hosts for a limited token", report(a.As("TEAM"), "").Silent, []string{api.HiddenReasons})
-			stagetest.Equal(t, "the host's own report", summary(report(b.Client, "customer=acme")),
+			checktest.Equal(t, "the report of the other host", summary(report(a.Client, "customer=acme")), "0s, silent [b], cut short []")
+			checktest.Equal(t, "the silent hosts for a limited token", report(a.As("TEAM"), "").Silent, []string{api.HiddenReasons})
+			checktest.Equal(t, "the host's own report", summary(report(b.Client, "customer=acme")),
 				"1s, silent [b (broker b: the broker is away)], cut short []")
 			s.Fail(failing("a", membership.Bucket))
 			if got := report(a.Client, "").Silent; len(got) != 1 || !strings.HasPrefix(got[0], "the hosts at broker b: ") {
@@ -136,7 +136,7 @@ acme = { token = "env:ACME", roles = ["read"], plans = ["basic"], customer = "ac
 			a.Put(m)
 			a.Ended(job)
 		}
-		stagetest.Must(a.Send(t.Context(), "other", []drivers.Message{featuretest.Message("m", "", "")}))(t)
+		checktest.Must(a.Send(t.Context(), "other", []drivers.Message{featuretest.Message("m", "", "")}))(t)
 		s.Pass(time.Second)
 		for token, want := range map[string]string{
 			"READER":  "/effects/ /job/ /sync/acme /sync/earlier other/effects/ q/effects/acme q/job/acme q/sync/acme",
@@ -149,7 +149,7 @@ acme = { token = "env:ACME", roles = ["read"], plans = ["basic"], customer = "ac
 			for _, i := range report(a.As(token), "by=queue,job,customer").Items {
 				got = append(got, i.Queue+"/"+i.Job+"/"+i.Customer)
 			}
-			stagetest.Equal(t, "the accounts for "+token, strings.Join(slices.Sorted(slices.Values(got)), " "), want)
+			checktest.Equal(t, "the accounts for "+token, strings.Join(slices.Sorted(slices.Values(got)), " "), want)
 		}
 	})
 }
@@ -175,11 +175,11 @@ func TestReportNamesTheBrokersThatCannotKeepUsage(t *testing.T) {
 	bare := memdriver.Kind
 	bare.Name, bare.Alone, bare.Values = "bare", nil, false
 	text := "brokers = { own.driver = 'memory', shared.driver = 'bare' }\nqueues = { a.broker = 'own', b.broker = 'shared' }"
-	c := stagetest.Must(config.Parse(filepath.Join(t.TempDir(), "config.toml"), []byte(text), os.LookupEnv,
+	c := checktest.Must(config.Parse(filepath.Join(t.TempDir(), "config.toml"), []byte(text), os.LookupEnv,
 		[]*drivers.Kind{&memdriver.Kind, &bare}))(t)
 	current := func() *config.Config { return c }
 	// The site has no Bucket, because neither broker may be asked for one.
 	site := &feature.Site{Config: current, Peers: ask.Peers{Config: current, Fleets: map[string]*membership.Fleet{"own": nil, "shared": nil}}}
-	u := stagetest.Must(usage.Feature.Open(t.Context(), site))(t).Value.(*usage.Usage)
-	stagetest.Equal(t, "the brokers without a store", stagetest.Must(u.Report(t.Context(), meter.Query{}))(t).Unshared, []string{"shared"})
+	u := checktest.Must(usage.Feature.Open(t.Context(), site))(t).Value.(*usage.Usage)
+	checktest.Equal(t, "the brokers without a store", checktest.Must(u.Report(t.Context(), meter.Query{}))(t).Unshared, []string{"shared"})
 }

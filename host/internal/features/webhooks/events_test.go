@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/webhooks"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // afterKeys is longer than the memory broker keeps an idempotency key.
@@ -30,7 +30,7 @@ func TestRepeatIsDroppedUntilItsIDIsForgotten(t *testing.T) {
 			b := s.Start("b", "webhooks.git.remember = "+remember)
 			for i, wait := range []time.Duration{afterKeys, 8 * time.Minute} {
 				s.Pass(wait)
-				stagetest.Equal(t, fmt.Sprint("repeat ", i, " with ", remember), received(push(b, "NEW", "odd/id=", "00")),
+				checktest.Equal(t, fmt.Sprint("repeat ", i, " with ", remember), received(push(b, "NEW", "odd/id=", "00")),
 					webhooks.Received{ID: first.ID, Duplicate: want[i]})
 			}
 		})
@@ -43,11 +43,11 @@ func TestStoreThatIsAwayLosesNoEvent(t *testing.T) {
 		push(a, "NEW", "known", "0").OK()
 		s.Pass(afterKeys)
 		s.FailBucket(webhooks.Bucket.Name, errors.New("the store is away"))
-		stagetest.Equal(t, "a new event", received(push(a, "NEW", "new", "0")), webhooks.Received{ID: "new"})
-		stagetest.Equal(t, "the runs", runs(s, a), 2)
+		checktest.Equal(t, "a new event", received(push(a, "NEW", "new", "0")), webhooks.Received{ID: "new"})
+		checktest.Equal(t, "the runs", runs(s, a), 2)
 		s.Fail(nil)
 		s.Pass(5 * time.Second)
-		stagetest.Equal(t, "a repeat after the outage", received(push(a, "NEW", "known", "0")).Duplicate, true)
+		checktest.Equal(t, "a repeat after the outage", received(push(a, "NEW", "known", "0")).Duplicate, true)
 	})
 }
 
@@ -71,10 +71,10 @@ func TestRestoreOfTheQueuesBrokerForgetsTheLostEvents(t *testing.T) {
 					push(a, "NEW", id, "0").OK()
 					s.Pass(time.Second)
 				}
-				got := []bool{received(push(a, "NEW", "kept", "0")).Duplicate, received(push(a, "NEW", "lost", "0")).Duplicate}
+				what := fmt.Sprintf("with %q, stopped: %t, the duplicates", store, stopped)
+				checktest.Equal(t, what, []bool{received(push(a, "NEW", "kept", "0")).Duplicate, received(push(a, "NEW", "lost", "0")).Duplicate}, []bool{true, false})
 				s.Pass(afterKeys)
-				got = append(got, received(push(a, "NEW", "lost", "0")).Duplicate)
-				stagetest.Equal(t, fmt.Sprintf("the duplicates with %q, stopped: %t", store, stopped), got, []bool{true, false, true})
+				checktest.Equal(t, what+" include the lost event after its repeat", received(push(a, "NEW", "lost", "0")).Duplicate, true)
 			})
 		}
 	}
@@ -86,11 +86,11 @@ func TestRepeatReplaysItsDeadLetter(t *testing.T) {
 		a, b := s.Start("a", "webhooks.slow.rate = '9/s'"), s.Start("b")
 		push(a, "NEW", "e", dies).OK()
 		s.Pass(afterKeys)
-		stagetest.Equal(t, "another body under an id that is not signed", received(push(a, "NEW", "e", "0")),
+		checktest.Equal(t, "another body under an id that is not signed", received(push(a, "NEW", "e", "0")),
 			webhooks.Received{ID: "e", Duplicate: true})
-		stagetest.Equal(t, "the runs", runs(s, a), 1)
-		stagetest.Equal(t, "the same body", received(push(a, "NEW", "e", dies)), webhooks.Received{ID: "e", Duplicate: true, Replayed: true})
-		stagetest.Equal(t, "the runs after it", runs(s, a), 2)
+		checktest.Equal(t, "the runs", runs(s, a), 1)
+		checktest.Equal(t, "the same body", received(push(a, "NEW", "e", dies)), webhooks.Received{ID: "e", Duplicate: true, Replayed: true})
+		checktest.Equal(t, "the runs after it", runs(s, a), 2)
 
 		a.Call("POST /v1/queues/q/pause", nil).OK()
 		s.Pass(10 * time.Second)
@@ -101,14 +101,14 @@ func TestRepeatReplaysItsDeadLetter(t *testing.T) {
 		together.Wait()
 		a.Call("POST /v1/queues/q/resume", nil).OK()
 		s.Pass(10 * time.Second)
-		stagetest.Equal(t, "the runs after four repeats at once", runs(s, a), 3)
+		checktest.Equal(t, "the runs after four repeats at once", runs(s, a), 3)
 
 		signed := func(body string) webhooks.Received {
 			return received(a.Call("POST /webhooks/slow", body, "X-Mac", mac("NEW", body)))
 		}
-		stagetest.Equal(t, "another webhook's event with that id", signed(`{"event":"e"}`), webhooks.Received{ID: "e"})
+		checktest.Equal(t, "another webhook's event with that id", signed(`{"event":"e"}`), webhooks.Received{ID: "e"})
 		s.Pass(5 * time.Minute) // the handler fails on JSON, twice
-		stagetest.Equal(t, "another body under a signed id", signed(`{"event":"e","attempt":2}`).Replayed, true)
+		checktest.Equal(t, "another body under a signed id", signed(`{"event":"e","attempt":2}`).Replayed, true)
 	})
 }
 
@@ -128,6 +128,6 @@ func TestEventsOfBeforeAFailureAreNotRemembered(t *testing.T) {
 			s.Pass(100 * time.Millisecond)
 		}
 		s.Pass(afterKeys)
-		stagetest.Equal(t, "the repeat of the event that has waited", received(push(a, "NEW", "waits", "0")).Duplicate, false)
+		checktest.Equal(t, "the repeat of the event that has waited", received(push(a, "NEW", "waits", "0")).Duplicate, false)
 	})
 }

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/webhooks"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -47,12 +47,12 @@ func counted(t *testing.T, h *featuretest.Host, want ...string) {
 	t.Helper()
 	const name = "guesthand_webhook_requests_total"
 	short := strings.NewReplacer(name+`{result="`, "", `",webhook="`, " ", `"}`, "")
-	stagetest.Equal(t, "the requests", short.Replace(strings.Join(h.Collect(name), "; ")), strings.Join(want, "; "))
+	checktest.Equal(t, "the requests", short.Replace(strings.Join(h.Collect(name), "; ")), strings.Join(want, "; "))
 }
 
 func runs(s *featuretest.Site, h *featuretest.Host) int {
 	s.Pass(time.Second)
-	return len(stagetest.Must(h.AllRuns(s.T.Context(), ledger.Filter{}))(s.T).Items)
+	return len(checktest.Must(h.AllRuns(s.T.Context(), ledger.Filter{}))(s.T).Items)
 }
 
 func TestEventBecomesOneMessage(t *testing.T) {
@@ -60,22 +60,22 @@ func TestEventBecomesOneMessage(t *testing.T) {
 		a, b := s.Start("a"), s.Start("b")
 		received := featuretest.Read[webhooks.Received]
 		first := push(a, "NEW", "e1", "headers", "X-Extra", "kept", "X-Other", "dropped", "Content-Type", "text/x")
-		stagetest.Equal(t, "the answer", received(first), webhooks.Received{ID: "e1"})
-		stagetest.Equal(t, "the answer to a repeat", received(push(b, "OLD", "e1", "0")), webhooks.Received{ID: "e1", Duplicate: true})
+		checktest.Equal(t, "the answer", received(first), webhooks.Received{ID: "e1"})
+		checktest.Equal(t, "the answer to a repeat", received(push(b, "OLD", "e1", "0")), webhooks.Received{ID: "e1", Duplicate: true})
 		row := a.Ended("e1")
-		stagetest.Equal(t, "the key", row.Key, fmt.Sprintf("webhook/git/%.16x", sha256.Sum256([]byte("e1\n"))))
+		checktest.Equal(t, "the key", row.Key, fmt.Sprintf("webhook/git/%.16x", sha256.Sum256([]byte("e1\n"))))
 		for text, want := range map[string]bool{
 			"=kept": true, "=text/x": true, "Webhook-Name=git": true, "=e1": true, "dropped": false, "Bearer": false,
 		} {
-			stagetest.Equal(t, "the headers have "+text, strings.Contains(string(row.Result), text), want)
+			checktest.Equal(t, "the headers have "+text, strings.Contains(string(row.Result), text), want)
 		}
-		stagetest.Equal(t, "the runs", runs(s, a), 1)
+		checktest.Equal(t, "the runs", runs(s, a), 1)
 		counted(t, a, "stored git 1")
 		counted(t, b, "duplicate git 1")
 
 		for length, kept := range map[int]bool{drivers.MaxName: true, drivers.MaxName + 1: false} {
 			id := strings.Repeat("i", length)
-			stagetest.Equal(t, fmt.Sprint("the message has an event's id of length ", length),
+			checktest.Equal(t, fmt.Sprint("the message has an event's id of length ", length),
 				received(push(a, "NEW", id, "0")).ID == id, kept)
 		}
 	})
@@ -90,7 +90,7 @@ func TestRefusedRequestsStoreNothing(t *testing.T) {
 		push(a, "NEW", "e", strings.Repeat("0", 1025)).Refused(413, "the body is too large")
 		push(a, "NEW", "e", "0", "X-Extra", "\xff").Refused(400, "is not valid as a message")
 		chat(a, time.Now().Add(-6*time.Minute), "0").Refused(401, "more than 5 minutes off")
-		stagetest.Equal(t, "the runs", runs(s, a), 0)
+		checktest.Equal(t, "the runs", runs(s, a), 0)
 		counted(t, a, "expired chat 1", "invalid git 1", "too_large git 1", "unknown  1", "unsigned git 1", "wrong_signature git 1")
 		push(a, "NEW", "e", strings.Repeat("0", 1024)).OK()
 	})
@@ -105,12 +105,12 @@ func TestOnlySignedRequestsUseTheRate(t *testing.T) {
 		}
 		for _, event := range []string{"e1", "e2"} {
 			call("WRONG", event).Refused(401, "the signature is wrong")
-			stagetest.Equal(t, "the id", featuretest.Read[webhooks.Received](call("NEW", event)).ID, event)
+			checktest.Equal(t, "the id", featuretest.Read[webhooks.Received](call("NEW", event)).ID, event)
 		}
 		s.Pass(29 * time.Second)
 		over := call("NEW", "e3")
 		over.Refused(429, "too many requests")
-		stagetest.Equal(t, "Retry-After", over.Header.Get("Retry-After"), "31")
+		checktest.Equal(t, "Retry-After", over.Header.Get("Retry-After"), "31")
 		s.Pass(2 * time.Second)
 		call("NEW", "e3").OK()
 		a.Configure("webhooks.slow.rate = '3/m'")
@@ -124,11 +124,11 @@ func TestAnswersForSlack(t *testing.T) {
 		const challenge = `{"type":"url_verification","challenge":"echo"}`
 		for body, want := range map[string]string{challenge: "echo", "0": ""} {
 			got := chat(a, time.Now(), body)
-			stagetest.Equal(t, "the answer to "+body, []any{got.Status, got.Header.Get("Content-Type"), got.Body},
+			checktest.Equal(t, "the answer to "+body, []any{got.Status, got.Header.Get("Content-Type"), got.Body},
 				[]any{200, "text/plain", want})
 		}
-		stagetest.Equal(t, "the runs", runs(s, a), 1)
-		stagetest.Equal(t, "such a body of another provider", featuretest.Read[webhooks.Received](push(a, "NEW", "e", challenge)).ID, "e")
+		checktest.Equal(t, "the runs", runs(s, a), 1)
+		checktest.Equal(t, "such a body of another provider", featuretest.Read[webhooks.Received](push(a, "NEW", "e", challenge)).ID, "e")
 		counted(t, a, "challenge chat 1", "stored chat 1", "stored git 1")
 	})
 }
@@ -142,12 +142,12 @@ func TestWrongSignaturesAreANoteForFifteenMinutes(t *testing.T) {
 			got := ""
 			for _, p := range a.ProblemsOf(problems.Unsigned) {
 				got += fmt.Sprint(p.Count, " from ", p.First.Sub(began), " to ", p.Last.Sub(began))
-				stagetest.Equal(t, "the problem", []string{p.Queue, p.Job, p.Text}, []string{"q", "job",
+				checktest.Equal(t, "the problem", []string{p.Queue, p.Job, p.Text}, []string{"q", "job",
 					"webhook git has refused requests: the signature is wrong; check secret, and that no proxy changes the body"})
 			}
-			stagetest.Equal(t, "the refusals", got, want)
-			stagetest.Equal(t, "the problems in the metrics", len(a.Scrape("guesthand_problems{")), 0)
-			stagetest.Equal(t, "the warnings", strings.Count(a.Log.String(), "refused a request for a webhook"), warnings)
+			checktest.Equal(t, "the refusals", got, want)
+			checktest.Equal(t, "the problems in the metrics", len(a.Scrape("guesthand_problems{")), 0)
+			checktest.Equal(t, "the warnings", strings.Count(a.Log.String(), "refused a request for a webhook"), warnings)
 		}
 		refuse := func() { push(a, "WRONG", "e", "0").Refused(401, "the signature is wrong") }
 		refuse()
@@ -168,7 +168,7 @@ func TestWebhookOfAQueueThatIsNotOpen(t *testing.T) {
 	featuretest.Run(t, hooks, func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
 		errs := a.TryConfigure("queues.new.broker = 'b'\nwebhooks.git.queue = 'new'")
-		stagetest.Equal(t, "the errors of the reload", fmt.Sprint(errs),
+		checktest.Equal(t, "the errors of the reload", fmt.Sprint(errs),
 			"[webhook git refuses all requests until a restart opens the queue new]")
 		push(a, "NEW", "e", "0").Refused(503, "the broker has not confirmed the message")
 	})
@@ -180,7 +180,7 @@ func TestMessageBelongsToTheOwnerOfItsJob(t *testing.T) {
 		a.DeployFor("basic", "acme", "own", hosttest.Puppet(t))
 		a.Configure("webhooks.git.job = 'own'")
 		push(a, "NEW", "e", "headers").OK()
-		stagetest.Equal(t, "the message names the customer", strings.Contains(string(a.Ended("e").Result), "Customer=acme"), true)
+		checktest.Equal(t, "the message names the customer", strings.Contains(string(a.Ended("e").Result), "Customer=acme"), true)
 	})
 }
 
@@ -188,12 +188,12 @@ func TestRefusedEventIsAProblemForADay(t *testing.T) {
 	featuretest.Run(t, hooks, func(t *testing.T, s *featuretest.Site) {
 		a, large := s.Start("a"), strings.Repeat("0", 100_000)
 		push(a, "WRONG", "e", large).Refused(413, "its signature is wrong")
-		stagetest.Equal(t, "the problems after a stranger's request", len(a.ProblemsOf("webhook")), 0)
+		checktest.Equal(t, "the problems after a stranger's request", len(a.ProblemsOf("webhook")), 0)
 		push(a, "NEW", "e", large).Refused(413, "the body is too large")
 		time.Sleep(time.Minute) // the metrics follow late
-		stagetest.Equal(t, "the metric", a.Scrape("guesthand_problems{"), []string{`guesthand_problems{kind="webhook"} 1`})
+		checktest.Equal(t, "the metric", a.Scrape("guesthand_problems{"), []string{`guesthand_problems{kind="webhook"} 1`})
 		s.Pass(20 * time.Minute)
-		stagetest.Equal(t, "the problems when the note has gone", []int{len(a.ProblemsOf("webhook")), len(a.ProblemsOf(problems.Unsigned))}, []int{1, 0})
+		checktest.Equal(t, "the problems when the note has gone", []int{len(a.ProblemsOf("webhook")), len(a.ProblemsOf(problems.Unsigned))}, []int{1, 0})
 	})
 }
 
@@ -206,12 +206,12 @@ func TestHandshakesStoreNothing(t *testing.T) {
 			{"POST /webhooks/git", "hub.challenge=2", "2"}, {"POST /webhooks/chat", "token=x&ssl_check=1", ""},
 		} {
 			got := a.As("STRANGER").Call(c[0], c[1])
-			stagetest.Equal(t, "the answer to "+c[0], []any{got.Status, got.Header.Get("Content-Type"), got.Body}, []any{200, "text/plain", c[2]})
+			checktest.Equal(t, "the answer to "+c[0], []any{got.Status, got.Header.Get("Content-Type"), got.Body}, []any{200, "text/plain", c[2]})
 		}
 		chat(a, time.Now(), "ssl_check=1").OK()
 		a.Call("GET /webhooks/absent", nil).Refused(404, "no webhook")
 		a.Call("POST /webhooks/git", "ssl_check=1").Refused(401, "no signature")
-		stagetest.Equal(t, "the runs", runs(s, a), 0)
+		checktest.Equal(t, "the runs", runs(s, a), 0)
 
 		a.Configure("webhooks.git = { challenge = 'hub.challenge', job = 'effects' }\nwebhooks.chat.job = 'effects'")
 		a.Call("POST /webhooks/git/?hub.challenge=1", "", "X-Hub-Signature-256", "sha256="+mac("NEW", "")).OK()
@@ -226,11 +226,11 @@ func TestTokenStaysOutOfTheMessageAndTheEventNamesItsCustomer(t *testing.T) {
 		a := s.Start("a")
 		refused := a.As("OTHER").Call("POST /webhooks/mail", "headers")
 		refused.Refused(401, "is wrong")
-		stagetest.Equal(t, "the request for a password", refused.Header.Get("WWW-Authenticate"), `Basic realm="webhook"`)
+		checktest.Equal(t, "the request for a password", refused.Header.Get("WWW-Authenticate"), `Basic realm="webhook"`)
 		for shop, want := range map[string]string{"acme": "acme", "not a name": ""} {
 			id := featuretest.Read[webhooks.Received](a.As("MAIL").Call("POST /webhooks/mail", "headers", "X-Id", shop+"=", "X-Shop", shop)).ID
 			row := a.Ended(id)
-			stagetest.Equal(t, "the customer, and whether the handler sees the id and the secret", []any{row.Customer,
+			checktest.Equal(t, "the customer, and whether the handler sees the id and the secret", []any{row.Customer,
 				strings.Contains(string(row.Result), "X-Id="+shop+"="), strings.Contains(string(row.Result), featuretest.Env("MAIL"))}, []any{want, true, false})
 		}
 	})

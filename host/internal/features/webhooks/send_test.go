@@ -21,11 +21,11 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // plainQueue drops no duplicates.
@@ -34,14 +34,14 @@ type plainQueue struct{ drivers.Queue }
 func (plainQueue) Info() drivers.Info { return drivers.Info{} }
 
 func newStore(t *testing.T, maxKeys int) feature.Bucket {
-	d := stagetest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
-	t.Cleanup(func() { stagetest.OK(t, "closing the store", d.Close(context.Background())) })
-	return stagetest.Must(d.OpenBucket(t.Context(), drivers.BucketOptions{Name: Bucket.Name, MaxKeys: maxKeys}))(t).(feature.Bucket)
+	d := checktest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
+	t.Cleanup(func() { checktest.OK(t, "closing the store", d.Close(context.Background())) })
+	return checktest.Must(d.OpenBucket(t.Context(), drivers.BucketOptions{Name: Bucket.Name, MaxKeys: maxKeys}))(t).(feature.Bucket)
 }
 
 // openPlain returns a host whose broker has no keys, and answers with send.
 func openPlain(t *testing.T, store feature.Bucket, send func(drivers.Message) error) *Webhooks {
-	c := stagetest.Must(parse("verify = 'github'", "key"))(t)
+	c := checktest.Must(parse("verify = 'github'", "key"))(t)
 	c.Data = t.TempDir()
 	site := &feature.Site{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler), Stores: feature.NewBoard(stores),
 		Owners: func(string) ownership.Owner { return ownership.Owner{} },
@@ -51,12 +51,12 @@ func openPlain(t *testing.T, store feature.Bucket, send func(drivers.Message) er
 			return nil, drivers.ErrUnsupported
 		}}},
 		Send: func(ctx context.Context, _ string, ms []drivers.Message) ([]drivers.Sent, error) {
-			stagetest.Equal(t, "the key for a broker without keys", ms[0].Key, "")
+			checktest.Equal(t, "the key for a broker without keys", ms[0].Key, "")
 			return []drivers.Sent{{ID: ms[0].ID, Err: send(ms[0])}}, ctx.Err()
 		}}
-	part := stagetest.Must(open(t.Context(), site))(t)
+	part := checktest.Must(open(t.Context(), site))(t)
 	var running sync.WaitGroup
-	running.Go(func() { stagetest.OK(t, "Run()", part.Run(t.Context())) })
+	running.Go(func() { checktest.OK(t, "Run()", part.Run(t.Context())) })
 	t.Cleanup(running.Wait)
 	return part.Value.(*Webhooks)
 }
@@ -91,9 +91,9 @@ func TestWhatABrokerAnswers(t *testing.T) {
 				r.Body = io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF))
 			}
 			_, err := serve(w, r)
-			stagetest.Equal(t, "the error and the header Connection", fmt.Sprint(err, " ", r.Writer.Header().Get("Connection")), tc.want)
+			checktest.Equal(t, "the error and the header Connection", fmt.Sprint(err, " ", r.Writer.Header().Get("Connection")), tc.want)
 		}
-		stagetest.Equal(t, "how long the tries have waited for each other", time.Since(began), 0)
+		checktest.Equal(t, "how long the tries have waited for each other", time.Since(began), 0)
 	})
 }
 
@@ -113,12 +113,12 @@ func TestHostsTakeTurnsAtABrokerWithoutKeys(t *testing.T) {
 				})
 				repeats.Go(func() {
 					answer, err := serve(w, request("e", fmt.Sprint(i)))
-					stagetest.OK(t, "serve()", err)
-					stagetest.Equal(t, "the id, and whether the broker has a message", []any{answer.(Received).ID, confirmed.Load() > 0}, []any{"e", true})
+					checktest.OK(t, "serve()", err)
+					checktest.Equal(t, "the id, and whether the broker has a message", []any{answer.(Received).ID, confirmed.Load() > 0}, []any{"e", true})
 				})
 			}
 			repeats.Wait()
-			stagetest.Equal(t, "the messages", sends.Load(), want)
+			checktest.Equal(t, "the messages", sends.Load(), want)
 		})
 	}
 }
@@ -128,11 +128,11 @@ func TestFullStoreKeepsItsIDsAndLosesNoEvent(t *testing.T) {
 		sent := ""
 		w := openPlain(t, newStore(t, 1), func(m drivers.Message) error { sent += m.ID; return nil })
 		for _, id := range []string{"a", "b", "a", "b"} {
-			stagetest.Must(serve(w, request(id, "")))(t)
+			checktest.Must(serve(w, request(id, "")))(t)
 			time.Sleep(time.Second)
 		}
-		stagetest.Equal(t, "the messages", sent, "abb")
-		stagetest.Equal(t, "the problem", w.site.Stores.Problems()[0].Count, 2)
+		checktest.Equal(t, "the messages", sent, "abb")
+		checktest.Equal(t, "the problem", w.site.Stores.Problems()[0].Count, 2)
 	})
 }
 
@@ -141,7 +141,7 @@ func TestLargeBodyWaitsOnTheDiskUntilItIsVerified(t *testing.T) {
 		var atOnce atomic.Int32
 		body := strings.Repeat("0123456789", 10_000)
 		w := openPlain(t, newStore(t, 0), func(m drivers.Message) error {
-			stagetest.Equal(t, "the payload, and the bodies in memory", []any{string(m.Payload) == body, atOnce.Add(1)}, []any{true, int32(1)})
+			checktest.Equal(t, "the payload, and the bodies in memory", []any{string(m.Payload) == body, atOnce.Add(1)}, []any{true, int32(1)})
 			time.Sleep(time.Second)
 			atOnce.Add(-1)
 			return nil
@@ -150,34 +150,34 @@ func TestLargeBodyWaitsOnTheDiskUntilItIsVerified(t *testing.T) {
 		w.roomSize, w.room, w.spare = 1000, semaphore.NewWeighted(1000), semaphore.NewWeighted(1000)
 		var all sync.WaitGroup
 		for _, id := range []string{"a", "b"} {
-			all.Go(func() { stagetest.Must(serve(w, request(id, body)))(t) })
+			all.Go(func() { checktest.Must(serve(w, request(id, body)))(t) })
 		}
 		all.Wait()
 
 		a := &arrival{proof: &proof{}, spare: w.spare, dir: t.TempDir(), maximum: 1 << 20}
 		defer a.close()
-		stagetest.OK(t, "readFrom()", a.readFrom(strings.NewReader(body)))
-		stagetest.Equal(t, "the bytes in memory", len(a.small), 0)
+		checktest.OK(t, "readFrom()", a.readFrom(strings.NewReader(body)))
+		checktest.Equal(t, "the bytes in memory", len(a.small), 0)
 
 		w.site.Config().Data = filepath.Join(t.TempDir(), "absent")
 		_, err := serve(w, request("c", body))
-		stagetest.Equal(t, "the answer without a disk", fmt.Sprint(err), notStored.text)
+		checktest.Equal(t, "the answer without a disk", fmt.Sprint(err), notStored.text)
 		w.spare = spare
-		stagetest.Must(serve(w, request("c", body)))(t) // the spare memory takes it
+		checktest.Must(serve(w, request("c", body)))(t) // the spare memory takes it
 	})
 }
 
 func TestBrokerWithoutAStoreGetsAWarning(t *testing.T) {
 	const text = "brokers.b.driver = 'bare'\nqueues.q.broker = 'b'\nwebhooks.w = { queue = 'q', job = 'j', secret = 'env:S', verify = 'stripe'"
 	for more, want := range map[string]bool{"}": true, ", id = 'none' }": false, ", remember = 'none' }": false} {
-		c := stagetest.Must(config.Parse("config.toml", []byte(text+more), func(string) (string, bool) { return "key", true },
+		c := checktest.Must(config.Parse("config.toml", []byte(text+more), func(string) (string, bool) { return "key", true },
 			[]*drivers.Kind{{Name: "bare"}}, settings))(t)
-		stagetest.Equal(t, "there is a warning with "+more, strings.Contains(fmt.Sprint(c.Warnings), "repeats of an event run again"), want)
+		checktest.Equal(t, "there is a warning with "+more, strings.Contains(fmt.Sprint(c.Warnings), "repeats of an event run again"), want)
 	}
 }
 
 func TestSettingsOfAWebhook(t *testing.T) {
-	stagetest.Equal(t, "the defaults", mustParse(t, "verify = 'hmac'\nsignature = 'X-Mac'\nheaders = ['X-Kind']", "key"),
+	checktest.Equal(t, "the defaults", mustParse(t, "verify = 'hmac'\nsignature = 'X-Mac'\nheaders = ['X-Kind']", "key"),
 		&hook{Name: "w", Queue: "q", Job: "j", Verify: "hmac", Secret: "key", Signature: "X-Mac", Hash: "sha256", MaxSize: 1 << 20,
 			Signed: "{body}", Remember: 7 * 24 * time.Hour, Headers: []string{"Content-Type", "Content-Encoding", "X-Kind", "X-Mac"}, Rate: config.Rate{N: 1000, Per: time.Second}})
 	const other = "verify = 'github'\n[webhooks.%s]\nverify = 'github'\nsecret = 'env:S'\n%s"
@@ -201,8 +201,8 @@ func TestSettingsOfAWebhook(t *testing.T) {
 func TestWebhooksNeedAListener(t *testing.T) {
 	for admin, want := range map[string]bool{"listen = 'none'": true, "listen = '127.0.0.1:7070'": false,
 		"listen = 'none'\nwebhook_listen = '127.0.0.1:7071'": false} {
-		c := stagetest.Must(parse("verify = 'github'\n[admin]\n"+admin, "key"))(t)
-		stagetest.Equal(t, "there is a warning with "+admin,
+		c := checktest.Must(parse("verify = 'github'\n[admin]\n"+admin, "key"))(t)
+		checktest.Equal(t, "there is a warning with "+admin,
 			strings.Contains(fmt.Sprint(c.Warnings), "no provider can reach this host"), want)
 	}
 }
@@ -215,9 +215,9 @@ func TestDuplicateThatTheBrokerDoesNotNameKeepsItsID(t *testing.T) {
 			return []drivers.Sent{{Duplicate: true}}, nil
 		}
 		for range 2 {
-			stagetest.Equal(t, "the answer", stagetest.Must(serve(w, request("e", "")))(t), any(Received{ID: "e", Duplicate: true}))
+			checktest.Equal(t, "the answer", checktest.Must(serve(w, request("e", "")))(t), any(Received{ID: "e", Duplicate: true}))
 		}
-		stagetest.Equal(t, "the sends", sends, 1)
+		checktest.Equal(t, "the sends", sends, 1)
 	})
 }
 
@@ -228,10 +228,10 @@ func TestSlowSearchForADeadLetterDoesNotHoldUpTheAnswer(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		stagetest.Must(serve(w, request("e", "")))(t)
+		checktest.Must(serve(w, request("e", "")))(t)
 		began := time.Now()
-		stagetest.Must(serve(w, request("e", "")))(t)
-		stagetest.OK(t, "close()", w.close(t.Context()))
-		stagetest.Between(t, "the time of the answer and of the stop", time.Since(began), replayWait, 3*time.Second)
+		checktest.Must(serve(w, request("e", "")))(t)
+		checktest.OK(t, "close()", w.close(t.Context()))
+		checktest.Between(t, "the time of the answer and of the stop", time.Since(began), replayWait, 3*time.Second)
 	})
 }

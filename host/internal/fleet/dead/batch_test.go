@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -43,8 +44,8 @@ func TestSelection(t *testing.T) {
 			f.add(1, "bang", "bob")
 			f.add(1, "bang", "ann")
 			f.start(Drop, c.selection, 0)
-			equal(t, "the letters that are left", f.entries(), c.left)
-			equal(t, "the replayed letters", f.replayed, nil)
+			checktest.Equal(t, "the letters that are left", f.entries(), c.left)
+			checktest.Equal(t, "the replayed letters", f.replayed, nil)
 		})
 	}
 }
@@ -74,7 +75,7 @@ func TestStartRefuses(t *testing.T) {
 		f.err = nil
 		f.batches.Close()
 		refuses(Drop, Selection{Queue: "q"}, drivers.ErrClosed)
-		equal(t, "the letters that are left", f.entries(), "e1")
+		checktest.Equal(t, "the letters that are left", f.entries(), "e1")
 	})
 	scenario(t, "too many batches", func(t *testing.T, f *fixture) {
 		f.add(1, "boom", "ann")
@@ -87,9 +88,9 @@ func TestStartRefuses(t *testing.T) {
 		f.batches.Stop(ids[3])
 		f.after(0)
 		newest := f.start(Drop, Selection{}, time.Hour)
-		equal(t, "whether the stopped batch is still known", f.batches.Stop(ids[3]), false)
-		equal(t, "the number of batches", len(f.batches.List()), MaxBatches)
-		equal(t, "the first batch of the list", f.batches.List()[0], newest)
+		checktest.Equal(t, "whether the stopped batch is still known", f.batches.Stop(ids[3]), false)
+		checktest.Equal(t, "the number of batches", len(f.batches.List()), MaxBatches)
+		checktest.Equal(t, "the first batch of the list", f.batches.List()[0], newest)
 	})
 }
 
@@ -98,7 +99,7 @@ func TestBatchProgress(t *testing.T) {
 		f.add(6, "boom", "ann")
 		cause := causes.Of(f.letters[0])
 		b := f.start(Drop, Selection{Cause: cause}, time.Minute)
-		equal(t, "the batch", b, Batch{ID: b.ID, Worker: "self", Verb: Drop, Queue: "q", Cause: cause, Job: "job", Text: "boom",
+		checktest.Equal(t, "the batch", b, Batch{ID: b.ID, Worker: "self", Verb: Drop, Queue: "q", Cause: cause, Job: "job", Text: "boom",
 			State: BatchWaits, Begins: time.Now().Add(time.Minute).UTC(), Total: 6, First: "m1"})
 		is(t, "dropping a letter meanwhile", f.DropDead(t.Context(), "e2"), nil)
 		f.add(1, "boom", "ann")
@@ -107,12 +108,12 @@ func TestBatchProgress(t *testing.T) {
 		f.progress(1, BatchRuns, 0, "")
 		f.progress(time.Second, BatchRuns, 4, "")
 		f.progress(time.Second, BatchEnded, 6, "")
-		equal(t, "the letters that are left", f.entries(), "e7")
+		checktest.Equal(t, "the letters that are left", f.entries(), "e7")
 	})
 	scenario(t, "a stop undoes a waiting batch", func(t *testing.T, f *fixture) {
 		f.add(1, "boom", "ann")
 		is(t, "StopAnywhere()", f.batches.StopAnywhere(t.Context(), f.at.Peers, f.start(Drop, Selection{}, time.Minute).ID), nil)
-		equal(t, "Begins", f.after(0).Begins, time.Now().UTC())
+		checktest.Equal(t, "Begins", f.after(0).Begins, time.Now().UTC())
 		f.progress(time.Hour, BatchStopped, 0, "")
 	})
 	scenario(t, "a stop lets the current changes finish", func(t *testing.T, f *fixture) {
@@ -128,7 +129,7 @@ func TestBatchProgress(t *testing.T) {
 		f.start(Replay, Selection{}, time.Minute)
 		f.set(0, errBroker)
 		f.progress(time.Minute, BatchStopped, 0, errBroker.Error())
-		equal(t, "Left", f.after(0).Left, 0)
+		checktest.Equal(t, "Left", f.after(0).Left, 0)
 	})
 	scenario(t, "a replay from the start needs the journals", func(t *testing.T, f *fixture) {
 		f.add(2, "boom", "ann")
@@ -142,7 +143,7 @@ func TestBatchProgress(t *testing.T) {
 		if text := f.after(time.Minute).Error; !strings.HasPrefix(text, "forget the journal of m2: ") {
 			t.Errorf("the batch's error is %q, want one about the journal of m2", text)
 		}
-		equal(t, "the replayed letters", f.replayed, []string{"e1"})
+		checktest.Equal(t, "the replayed letters", f.replayed, []string{"e1"})
 	})
 }
 
@@ -175,7 +176,7 @@ func TestSavingTheLetters(t *testing.T) {
 	scenario(t, "delays the batch", func(t *testing.T, f *fixture) {
 		ids, err := save(f, time.Minute, nil)
 		is(t, "Letters()", err, nil)
-		equal(t, "the saved letters", ids, []string{"m1", "m3"})
+		checktest.Equal(t, "the saved letters", ids, []string{"m1", "m3"})
 		f.progress(downloadTick, BatchEnded, 3, "")
 		is(t, "Letters() afterwards", f.batches.Letters(t.Context(), f.at, f.after(0).ID, nil), drivers.ErrInvalid)
 		is(t, "Letters() of an unknown batch", f.batches.Letters(t.Context(), f.at, "x", nil), drivers.ErrNotFound)
@@ -206,11 +207,11 @@ func TestBatchesOfOtherHosts(t *testing.T) {
 		peers := asktest.Peers(t, f.config, map[string]asktest.Host{"other": other})
 		all, err := f.batches.All(t.Context(), peers)
 		is(t, "All()", err, nil)
-		equal(t, "All()", all, []Batch{theirs, own})
+		checktest.Equal(t, "All()", all, []Batch{theirs, own})
 		is(t, "StopAnywhere(theirs)", f.batches.StopAnywhere(t.Context(), peers, "theirs"), nil)
 		is(t, "StopAnywhere(x)", f.batches.StopAnywhere(t.Context(), peers, "x"), drivers.ErrNotFound)
 		err = f.batches.StopAnywhere(t.Context(), asktest.Peers(t, f.config, map[string]asktest.Host{"mute": asktest.Silent}), "x")
-		equal(t, "StopAnywhere() with a silent host", fmt.Sprint(err), "batch x may not have stopped: no answer from mute")
+		checktest.Equal(t, "StopAnywhere() with a silent host", fmt.Sprint(err), "batch x may not have stopped: no answer from mute")
 	})
 }
 
@@ -227,7 +228,7 @@ func TestEndsOfReplayedMessages(t *testing.T) {
 		f.add(5, "boom", "ann")
 		f.letters[4].ID = "m1"
 		f.start(Replay, Selection{}, 0)
-		equal(t, "the replayed letters", f.replayed, []string{"e1", "e2", "e3", "e4", "e5"})
+		checktest.Equal(t, "the replayed letters", f.replayed, []string{"e1", "e2", "e3", "e4", "e5"})
 		log := NewReplayLog()
 		for range 3 {
 			f.batches.Ended(log, "q", replayed("m1", 1), "success", ledger.Acked)
@@ -237,15 +238,15 @@ func TestEndsOfReplayedMessages(t *testing.T) {
 		f.batches.Ended(log, "r", replayed("m4", 1), "success", ledger.Acked)
 		f.batches.Ended(log, "q", replayed("m4", 2), "success", ledger.Acked)
 		f.batches.Ended(log, "q", &drivers.Delivery{ID: "m4"}, "success", ledger.Acked)
-		equal(t, "the counts", counts(f.after(0)), "2 succeeded, 1 died, 1 other, 1 left")
-		equal(t, "the number of awaited keys", len(f.batches.all[0].left), 1)
-		equal(t, "the number of logged ends", log.After(nil).Read, 7)
+		checktest.Equal(t, "the counts", counts(f.after(0)), "2 succeeded, 1 died, 1 other, 1 left")
+		checktest.Equal(t, "the number of awaited keys", len(f.batches.all[0].left), 1)
+		checktest.Equal(t, "the number of logged ends", log.After(nil).Read, 7)
 	})
 	scenario(t, "a command does not wait for them", func(t *testing.T, f *fixture) {
 		f.add(1, "boom", "ann")
 		f.at.Running = false
 		f.start(Replay, Selection{}, 0)
-		equal(t, "Left", f.after(0).Left, 0)
+		checktest.Equal(t, "Left", f.after(0).Left, 0)
 	})
 	scenario(t, "on other hosts", func(t *testing.T, f *fixture) {
 		log := NewReplayLog()
@@ -264,17 +265,17 @@ func TestEndsOfReplayedMessages(t *testing.T) {
 		}})
 		go f.batches.WatchReplays(t.Context(), f.at)
 		time.Sleep(time.Minute)
-		equal(t, "the questions without a batch", questions(), 0)
+		checktest.Equal(t, "the questions without a batch", questions(), 0)
 
 		f.add(2, "boom", "ann")
 		f.letters[1].ID = "m1"
 		f.start(Replay, Selection{}, 0)
 		new(Batches).Ended(log, "q", replayed("m1", 1), "success", ledger.Acked)
-		equal(t, "the counts", counts(f.after(30*time.Second)), "1 succeeded, 0 died, 0 other, 1 left")
+		checktest.Equal(t, "the counts", counts(f.after(30*time.Second)), "1 succeeded, 0 died, 0 other, 1 left")
 		time.Sleep(70 * time.Second)
 		before := questions()
 		time.Sleep(time.Minute)
-		equal(t, "the questions while nobody looks at the batch", questions(), before)
+		checktest.Equal(t, "the questions while nobody looks at the batch", questions(), before)
 	})
 }
 
@@ -285,8 +286,8 @@ func TestReplayLogDropsItsOldestEnds(t *testing.T) {
 	}
 	for read, want := range map[int][2]int{0: {keptEnds, toldEnds}, 2*keptEnds - 1: {2*keptEnds - 1, 2}} {
 		news := log.After(map[string]int{log.id: read})
-		equal(t, fmt.Sprint("the first key and the number of ends after ", read), [2]int{int(news.Ends[0].Key), len(news.Ends)}, want)
-		equal(t, "Read", news.Read, want[0]+want[1])
+		checktest.Equal(t, fmt.Sprint("the first key and the number of ends after ", read), [2]int{int(news.Ends[0].Key), len(news.Ends)}, want)
+		checktest.Equal(t, "Read", news.Read, want[0]+want[1])
 	}
-	equal(t, "the number of ends after too many", len(log.After(map[string]int{log.id: 3 * keptEnds}).Ends), 0)
+	checktest.Equal(t, "the number of ends after too many", len(log.After(map[string]int{log.id: 3 * keptEnds}).Ends), 0)
 }

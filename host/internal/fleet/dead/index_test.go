@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -33,11 +34,11 @@ func TestReadAdaptsItsRequests(t *testing.T) {
 		n := 0
 		is(t, name+": Read()", Read(t.Context(), s, "", func(l drivers.DeadLetter) bool {
 			n++
-			equal(t, name+": the number of the next letter", number(l.Entry), n)
+			checktest.Equal(t, name+": the number of the next letter", number(l.Entry), n)
 			return n < c.stopAt || c.noBrowse
 		}), nil)
-		equal(t, name+": the number of letters", n, c.stopAt)
-		equal(t, name+": the limits of the requests", s.limits, c.want)
+		checktest.Equal(t, name+": the number of letters", n, c.stopAt)
+		checktest.Equal(t, name+": the limits of the requests", s.limits, c.want)
 	}
 }
 
@@ -45,28 +46,28 @@ func TestIndex(t *testing.T) {
 	update := func(f *fixture, x *Index, exact bool, want int) {
 		f.Helper()
 		is(f.T, "Update()", x.Update(f.Context(), len(f.letters), exact), nil)
-		equal(f.T, fmt.Sprintf("Letters after Update(%d, %t)", len(f.letters), exact), x.Known().Letters, want)
+		checktest.Equal(f.T, fmt.Sprintf("Letters after Update(%d, %t)", len(f.letters), exact), x.Known().Letters, want)
 	}
 	scenario(t, "reads each letter once", func(t *testing.T, f *fixture) {
 		x := NewIndex(f.at, "q")
 		update(f, x, true, 0)
-		equal(t, "the requests for an empty queue", f.limits, nil)
+		checktest.Equal(t, "the requests for an empty queue", f.limits, nil)
 		f.add(2, "boom", "ann")
 		update(f, x, true, 2)
 		f.letters[0].Reason = "not read again"
 		f.add(1, "boom", "ann")
 		update(f, x, true, 3)
 		known := x.Known()
-		equal(t, "the causes and Complete", fmt.Sprint(len(known.Causes), known.Causes[0].Customers, known.Complete), "1 [{ann 3}] true")
+		checktest.Equal(t, "the causes and Complete", fmt.Sprint(len(known.Causes), known.Causes[0].Customers, known.Complete), "1 [{ann 3}] true")
 
 		f.config.Customer = ""
 		update(f, x, true, 3)
-		equal(t, "the number of causes after a reload", len(x.Known().Causes), 2)
+		checktest.Equal(t, "the number of causes after a reload", len(x.Known().Causes), 2)
 
 		f.err = errBroker
 		is(t, "Update()", x.Update(t.Context(), 3, true), errBroker)
 		known = x.Known()
-		equal(t, "Letters, Complete and Err", fmt.Sprint(known.Letters, known.Complete, known.Err), "3 false the broker is away")
+		checktest.Equal(t, "Letters, Complete and Err", fmt.Sprint(known.Letters, known.Complete, known.Err), "3 false the broker is away")
 		is(t, "Update() of an unknown queue", NewIndex(f.at, "unknown").Update(t.Context(), 1, true), errBroker)
 	})
 	scenario(t, "rests after it has read all letters again", func(t *testing.T, f *fixture) {
@@ -95,7 +96,7 @@ func TestIndex(t *testing.T) {
 		x := NewIndex(f.at, "q")
 		f.add(3, "boom", "ann")
 		is(t, "Update()", x.Update(t.Context(), 2, true), nil)
-		equal(t, "the number of requests", len(f.limits), 3)
+		checktest.Equal(t, "the number of requests", len(f.limits), 3)
 	})
 	scenario(t, "shows what it has found so far", func(t *testing.T, f *fixture) {
 		x := NewIndex(f.at, "q")
@@ -103,7 +104,7 @@ func TestIndex(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel() // the store ignores it, so only the final result is left out
 		is(t, "Update()", x.Update(ctx, indexStep+1, true), nil)
-		equal(t, "Letters and Complete", fmt.Sprint(x.Known().Letters, x.Known().Complete), fmt.Sprint(indexStep, false))
+		checktest.Equal(t, "Letters and Complete", fmt.Sprint(x.Known().Letters, x.Known().Complete), fmt.Sprint(indexStep, false))
 	})
 }
 
@@ -119,17 +120,17 @@ func TestCausesKeepTheirOrigins(t *testing.T) {
 		cause := causes.Of(f.letters[0])
 		f.start(Replay, Selection{}, 0)
 		origins := <-told
-		equal(t, "the origins that the other host was told", fmt.Sprint(len(origins), origins[0].Cause, origins[0].Began.Unix()), fmt.Sprint(1, cause, 1))
+		checktest.Equal(t, "the origins that the other host was told", fmt.Sprint(len(origins), origins[0].Cause, origins[0].Began.Unix()), fmt.Sprint(1, cause, 1))
 
 		f.add(2, "boom", "ann")
 		f.letters[0].Digest = "v2"
 		for _, queue := range []string{"", "q"} {
 			all, err := f.at.Causes(t.Context(), queue, Filter{})
 			is(t, "Causes()", err, nil)
-			equal(t, "the number of causes, and Count, First and Digest", fmt.Sprintln(len(all), all[0].Count, all[0].First.Unix(), all[0].Digest), "1 2 1 v1\n")
+			checktest.Equal(t, "the number of causes, and Count, First and Digest", fmt.Sprintln(len(all), all[0].Count, all[0].First.Unix(), all[0].Digest), "1 2 1 v1\n")
 		}
 		f.start(Replay, Selection{}, 0)
-		equal(t, "the beginning of the cause in a second replay", (<-told)[0].Began.Unix(), 1)
+		checktest.Equal(t, "the beginning of the cause in a second replay", (<-told)[0].Began.Unix(), 1)
 
 		_, err := f.at.Causes(t.Context(), "unknown", Filter{})
 		is(t, "Causes() of an unknown queue", err, errBroker)
@@ -150,6 +151,6 @@ func TestCausesKeepTheirOrigins(t *testing.T) {
 		"another cause":                   {causes.Cause{ID: "d", First: time.Unix(15, 0), Replayed: true}, 15},
 	} {
 		AddOrigin(&c.cause, origins)
-		equal(t, "First with "+name, c.cause.First.Unix(), c.want)
+		checktest.Equal(t, "First with "+name, c.cause.First.Unix(), c.want)
 	}
 }

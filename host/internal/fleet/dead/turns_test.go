@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 // shortPages is a store whose pages end after three letters.
@@ -30,7 +31,7 @@ func TestShortPagesSkipNoLetter(t *testing.T) {
 		s.enlarge()
 		n := 0
 		is(t, "Read()", Read(t.Context(), shortPages{s}, "", func(drivers.DeadLetter) bool { n++; return true }), nil)
-		equal(t, "the number of letters", n, 20)
+		checktest.Equal(t, "the number of letters", n, 20)
 	}
 }
 
@@ -45,11 +46,11 @@ func TestTurns(t *testing.T) {
 		for range 10 {
 			readers.Go(func() {
 				err := f.at.Each(t.Context(), "q", Filter{}, "", func(drivers.DeadLetter) bool { return false })
-				equal(t, "Each()", err, nil)
+				checktest.Equal(t, "Each()", err, nil)
 			})
 		}
 		readers.Wait()
-		equal(t, "the time for ten readers", time.Since(began), 10*call/minTurns)
+		checktest.Equal(t, "the time for ten readers", time.Since(began), 10*call/minTurns)
 	})
 	for name, want := range map[string]int{"small": batchWorkers, "large": minTurns} {
 		scenario(t, "a batch of "+name+" letters", func(t *testing.T, f *fixture) {
@@ -79,7 +80,7 @@ func TestTurns(t *testing.T) {
 		done, err := turns.Take(t.Context())
 		is(t, "Take()", err, nil)
 		defer done()
-		equal(t, "the wait", time.Since(began), turnPatience)
+		checktest.Equal(t, "the wait", time.Since(began), turnPatience)
 		synctest.Wait()
 	})
 }

@@ -7,10 +7,10 @@ import (
 	"os"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -21,7 +21,7 @@ func TestFeaturesCloseInReverseOrder(t *testing.T) {
 	errFull := errors.New("the disk is full")
 	for i := range 4 {
 		list = append(list, feature.Feature{Open: func(_ context.Context, s *feature.Site) (feature.Part, error) {
-			stagetest.Equal(t, "whether it finds an earlier feature", feature.Of[int](s.Parts) != nil, i > 0)
+			checktest.Equal(t, "whether it finds an earlier feature", feature.Of[int](s.Parts) != nil, i > 0)
 			if i == 2 {
 				return feature.Part{}, errFull
 			}
@@ -29,16 +29,16 @@ func TestFeaturesCloseInReverseOrder(t *testing.T) {
 		}})
 	}
 	var s feature.Site
-	stagetest.Equal(t, "Open()", list.Open(t.Context(), &s), errFull)
-	stagetest.Equal(t, "whether Close() reports the errors", errors.Is(s.Parts.Close(t.Context()), errFull), true)
-	stagetest.Equal(t, "the closed features", closed, []int{1, 0})
+	checktest.Equal(t, "Open()", list.Open(t.Context(), &s), errFull)
+	checktest.Equal(t, "whether Close() reports the errors", errors.Is(s.Parts.Close(t.Context()), errFull), true)
+	checktest.Equal(t, "the closed features", closed, []int{1, 0})
 }
 
 func TestAnEntryHasTheFieldsOfAllParts(t *testing.T) {
 	type own struct{ Worker string }
 	type format struct{ Format int }
-	text := stagetest.Must(json.Marshal(feature.Parts{{}, {Entry: format{2}}}.Entry(own{"a"})))(t)
-	stagetest.Equal(t, "the entry", string(text), `{"Format":2,"Worker":"a"}`)
+	text := checktest.Must(json.Marshal(feature.Parts{{}, {Entry: format{2}}}.Entry(own{"a"})))(t)
+	checktest.Equal(t, "the entry", string(text), `{"Format":2,"Worker":"a"}`)
 }
 
 func TestEachFeatureAnswersItsOwnQuestions(t *testing.T) {
@@ -56,7 +56,7 @@ func TestEachFeatureAnswersItsOwnQuestions(t *testing.T) {
 		return q.Echo, nil
 	})}}
 	for text, want := range map[string]any{`{"Double":2}`: 4, `{"Echo":"hello","now":"2026-01-01T00:00:00Z"}`: "hello", `{"Other":1}`: nil} {
-		stagetest.Equal(t, "the answer to "+text, stagetest.Must(parts.Answer(t.Context(), &ask.Question{Text: []byte(text)}))(t), want)
+		checktest.Equal(t, "the answer to "+text, checktest.Must(parts.Answer(t.Context(), &ask.Question{Text: []byte(text)}))(t), want)
 	}
 	if _, err := parts.Answer(t.Context(), &ask.Question{Text: []byte(`{"Double":"two"}`)}); err == nil {
 		t.Error("a question with a wrong type has got no error")

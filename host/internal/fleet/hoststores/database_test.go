@@ -7,12 +7,12 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/history"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/operations"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/restores"
@@ -28,11 +28,11 @@ func TestEventsForTheStoresInADatabase(t *testing.T) {
 	w.h.Stop()
 	c := w.h.Config()
 	o, _ := history.OptionsOf(c)
-	runs, databases := pghistory.New(o), stagetest.Must(host.OpenResources(c, slog.Default()))(t)
+	runs, databases := pghistory.New(o), checktest.Must(host.OpenResources(c, slog.Default()))(t)
 	defer runs.Close()
 	defer databases.Close()
-	stagetest.Must(runs.Migrate(t.Context()))(t)
-	stagetest.Must(databases.All[0].Migrate(t.Context()))(t)
+	checktest.Must(runs.Migrate(t.Context()))(t)
+	checktest.Must(databases.All[0].Migrate(t.Context()))(t)
 
 	w.h = w.Start("a")
 	beat := func() string {
@@ -51,7 +51,7 @@ func TestEventsForTheStoresInADatabase(t *testing.T) {
 
 	w.h.Stop()
 	to := featuretest.New(t, text)
-	stagetest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), w.Broker, to.Broker, []string{c.Data}, slog.Default()))
+	checktest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), w.Broker, to.Broker, []string{c.Data}, slog.Default()))
 	w.Site, w.h = to, to.Start("b", "store = { key = 'env:NEW', old_keys = ['env:KEY'] }")
 	w.expect("after the import", fate(moves))
 

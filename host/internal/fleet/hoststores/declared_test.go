@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/history"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 var update = flag.Bool("update", false, "write the table in docs/reference/stores.md")
@@ -68,10 +68,10 @@ func TestManualHasTheTableOfStores(t *testing.T) {
 		}
 		want += fmt.Sprintf("| [%s](../%s) | %s |\n", name, s.Manual, strings.Join(answersOf(s), " | "))
 	}
-	text := string(stagetest.Must(os.ReadFile(page))(t))
+	text := string(checktest.Must(os.ReadFile(page))(t))
 	head, _, _ := strings.Cut(text, begin)
 	if *update {
-		stagetest.OK(t, "writing the page", os.WriteFile(page, []byte(head+want), 0o644))
+		checktest.OK(t, "writing the page", os.WriteFile(page, []byte(head+want), 0o644))
 	} else if text != head+want {
 		t.Errorf("%s differs from the declarations; run: go test ./host/internal/fleet/hoststores -run Manual -update", page)
 	}
@@ -89,6 +89,6 @@ func TestGaugesAreThoseOfTheDeclaredStores(t *testing.T) {
 				want = append(want, store.Name)
 			}
 		}
-		stagetest.Equal(t, "the gauges", slices.Compact(slices.Sorted(slices.Values(got))), slices.Sorted(slices.Values(want)))
+		checktest.Equal(t, "the gauges", slices.Compact(slices.Sorted(slices.Values(got))), slices.Sorted(slices.Values(want)))
 	})
 }

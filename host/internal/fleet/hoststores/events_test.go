@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
@@ -24,7 +25,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations"
 	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -56,7 +56,7 @@ func TestErasure(t *testing.T) {
 		w.h.Put(message("later", "job", "12", 0))
 		w.Pass(3 * time.Minute)
 		w.expect("after the restore of an earlier backup", fate(outlastsErasure))
-		stagetest.Equal(t, "whether the later run and dead letter stay", []bool{shows("GET /v1/runs", "second-life")(w, feature.Store{}),
+		checktest.Equal(t, "whether the later run and dead letter stay", []bool{shows("GET /v1/runs", "second-life")(w, feature.Store{}),
 			shows("GET /v1/queues/q/dead", `"later"`)(w, feature.Store{})}, []bool{true, true})
 	})
 }
@@ -68,11 +68,11 @@ func TestRestoreLeavesNothingOfAnErasedOwnerWhoseJobHasAnother(t *testing.T) {
 		w.h.Call(eraseEve, nil).OK()
 		w.h.DeployFor("basic", "acme", "own", hosttest.Noop(t))
 		w.Pass(3 * time.Minute)
-		pieces := stagetest.Must(w.Bucket(modules.BucketName).Size(t.Context()))(t).Keys
+		pieces := checktest.Must(w.Bucket(modules.BucketName).Size(t.Context()))(t).Keys
 		backup()
 		w.Pass(3 * time.Minute)
-		stagetest.Equal(t, "whether eve's value is there", rows["stored values"].has(w, feature.Store{}), false)
-		stagetest.Equal(t, "the pieces of modules", stagetest.Must(w.Bucket(modules.BucketName).Size(t.Context()))(t).Keys, pieces)
+		checktest.Equal(t, "whether eve's value is there", rows["stored values"].has(w, feature.Store{}), false)
+		checktest.Equal(t, "the pieces of modules", checktest.Must(w.Bucket(modules.BucketName).Size(t.Context()))(t).Keys, pieces)
 	})
 }
 
@@ -105,10 +105,10 @@ func TestRepairThatFailsIsAProblemUntilItWorks(t *testing.T) {
 			}
 			return all
 		}
-		stagetest.Equal(t, "whether "+texts()+" has the cause", strings.Contains(texts(), "cannot repair the customers: erase eve again"), true)
+		checktest.Equal(t, "whether "+texts()+" has the cause", strings.Contains(texts(), "cannot repair the customers: erase eve again"), true)
 		w.Fail(nil)
 		w.Pass(time.Minute)
-		stagetest.Equal(t, "whether the problem or the result stays", []bool{strings.Contains(texts(), "cannot repair"),
+		checktest.Equal(t, "whether the problem or the result stays", []bool{strings.Contains(texts(), "cannot repair"),
 			inBucket("ran-of-eve")(w, feature.Store{Bucket: resultstore.BucketName})}, []bool{false, false})
 	})
 }
@@ -118,8 +118,8 @@ func TestImport(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.plant()
 		w.h.Stop()
-		file := stagetest.Must(worker.OpenPauses(filepath.Join(w.h.Config().Data, hoststores.PausesFile)))(t)
-		stagetest.OK(t, "pausing", errors.Join(file.Set(worker.Pause{Queue: "q", Job: "in-the-file", Since: time.Now()}),
+		file := checktest.Must(worker.OpenPauses(filepath.Join(w.h.Config().Data, hoststores.PausesFile)))(t)
+		checktest.OK(t, "pausing", errors.Join(file.Set(worker.Pause{Queue: "q", Job: "in-the-file", Since: time.Now()}),
 			file.Set(worker.Pause{Queue: "q", Job: "only-here", Since: time.Now(), Here: true})))
 
 		// The cluster has its own lists, its own shards of cohorts, and its own change counters of deploys.
@@ -130,23 +130,23 @@ func TestImport(t *testing.T) {
 		to.h.Call("POST /v1/tree/cancel?id=own-tree", nil).OK()
 		to.h.Call("POST /v1/customers/acme/pause", nil).OK()
 		for range 64 {
-			stagetest.Must(to.h.OpenCohort(t.Context(), cohorts.NewCohort{Queue: "q"}))(t)
+			checktest.Must(to.h.OpenCohort(t.Context(), cohorts.NewCohort{Queue: "q"}))(t)
 		}
 		to.Pass(time.Minute)
 
 		for _, s := range append(features.Stores(), feature.Store{Bucket: w.values}) {
 			if s.Bucket != "" {
 				w.eachValue(s.Bucket, func(key, value []byte) {
-					left := stagetest.Must(w.Bucket(s.Bucket).TimeLeft(t.Context(), key))(t)
+					left := checktest.Must(w.Bucket(s.Bucket).TimeLeft(t.Context(), key))(t)
 					if err := to.Bucket(s.Bucket).Create(t.Context(), key, value, left); !errors.Is(err, drivers.ErrExists) {
-						stagetest.OK(t, "copying", err)
+						checktest.OK(t, "copying", err)
 					}
 				})
 			}
 		}
-		stagetest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), w.Broker, to.Broker, []string{w.h.Config().Data}, slog.Default()))
+		checktest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), w.Broker, to.Broker, []string{w.h.Config().Data}, slog.Default()))
 		paused := featuretest.Of[customers.Customers](to.h).Paused
-		stagetest.Equal(t, "what the host knows at once", []bool{paused("eve", "", "q", "job"), paused("acme", "", "q", "job"),
+		checktest.Equal(t, "what the host knows at once", []bool{paused("eve", "", "q", "job"), paused("acme", "", "q", "job"),
 			shows("GET /v1/queues", "in-the-file")(to, feature.Store{}), shows("GET /v1/queues", "only-here")(to, feature.Store{})},
 			[]bool{true, true, true, false})
 		to.Pass(30 * time.Second)
@@ -158,8 +158,8 @@ func TestImportWaitsForAHostThatCannotConfirm(t *testing.T) {
 	featuretest.Run(t, "", func(t *testing.T, s *featuretest.Site) {
 		s.Pretend("old", `{"worker":"old"}`)
 		began := time.Now()
-		stagetest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), featuretest.New(t, "").Broker, s.Broker, nil, slog.Default()))
-		stagetest.Between(t, "the time of the step", time.Since(began), sharedlist.ReadEvery+sharedlist.StoreTime, 15*time.Second)
+		checktest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), featuretest.New(t, "").Broker, s.Broker, nil, slog.Default()))
+		checktest.Between(t, "the time of the step", time.Since(began), sharedlist.ReadEvery+sharedlist.StoreTime, 15*time.Second)
 	})
 }
 
@@ -170,12 +170,12 @@ func TestNewKey(t *testing.T) {
 		w.h.Stop()
 		w.h = w.Start("a", "store = { key = 'env:NEW', old_keys = ['env:KEY'] }")
 		done := featuretest.Read[keys.Result](w.h.Call("POST /v1/rekey", nil))
-		stagetest.Equal(t, "what was rewritten", []bool{done.Done, done.Secrets > 0, done.JournalParts > 0}, []bool{true, true, true})
+		checktest.Equal(t, "what was rewritten", []bool{done.Done, done.Secrets > 0, done.JournalParts > 0}, []bool{true, true, true})
 		w.h.Stop()
 		w.h = w.Start("a", "store.key = 'env:NEW'")
 		w.Pass(time.Minute)
 		w.expect("with the new key alone", func(row) bool { return true })
-		stagetest.Equal(t, "the problems with keys", w.h.ProblemsOf(problems.WrongKey), []problems.Problem{})
+		checktest.Equal(t, "the problems with keys", w.h.ProblemsOf(problems.WrongKey), []problems.Problem{})
 	})
 }
 
@@ -189,7 +189,7 @@ func TestOlderHost(t *testing.T) {
 			}
 			return slices.Sorted(slices.Values(texts))
 		}
-		stagetest.Equal(t, "the problems while nothing is in use", reported(), nil)
+		checktest.Equal(t, "the problems while nothing is in use", reported(), nil)
 		w.plant()
 		w.h.Configure("schedules.yearly.end = '2100-01-01'")
 		var want []string
@@ -198,8 +198,8 @@ func TestOlderHost(t *testing.T) {
 				want = append(want, "old: an older guesthand "+s.Older.Says+"; upgrade or stop it")
 			}
 		}
-		stagetest.Equal(t, "the problems", reported(), slices.Sorted(slices.Values(want)))
-		stagetest.Equal(t, "the problems after it has left", len(w.h.ProblemsOf(problems.OlderHost)), 0)
+		checktest.Equal(t, "the problems", reported(), slices.Sorted(slices.Values(want)))
+		checktest.Equal(t, "the problems after it has left", len(w.h.ProblemsOf(problems.OlderHost)), 0)
 	})
 }
 
@@ -207,18 +207,18 @@ func TestHostThatStartsWithoutTheStoreKeepsThePauses(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.Restless("the pauses stay")
 		w.h.Call("POST /v1/customers/eve/pause", nil).OK()
-		stagetest.OK(t, "pausing", w.h.Pause(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
+		checktest.OK(t, "pausing", w.h.Pause(t.Context(), worker.Pause{Queue: "q", Job: "effects"}))
 		w.h.Put(message("of-eve", "job", "0", 0), drivers.Message{ID: "of-the-job", Job: "effects"})
 		w.h.Stop()
 		w.FailBucket(membership.Bucket, errors.New("the bucket is away"))
 		w.h = w.Start("a")
 		w.Pass(time.Minute)
 		unread := w.h.ProblemsOf(problems.Unread)
-		stagetest.Equal(t, "the problem", unread[0].Text, "broker b: the bucket is away; the host uses its last copy of these lists: "+
+		checktest.Equal(t, "the problem", unread[0].Text, "broker b: the bucket is away; the host uses its last copy of these lists: "+
 			"pauses and cancellations; cancelled trees; paused and erased customers")
 		w.Fail(nil)
 		w.Pass(10 * time.Second)
-		stagetest.Equal(t, "the runs and the problems", []int{len(stagetest.Must(w.h.Runs(t.Context(), ledger.Filter{}))(t)),
+		checktest.Equal(t, "the runs and the problems", []int{len(checktest.Must(w.h.Runs(t.Context(), ledger.Filter{}))(t)),
 			len(w.h.ProblemsOf(problems.Unread))}, []int{0, 0})
 	})
 }
@@ -229,11 +229,11 @@ func TestFullListOfPausesShows(t *testing.T) {
 		for i := range 1000 {
 			full.Pauses = append(full.Pauses, worker.Pause{Queue: "q", Job: fmt.Sprint("job", i), Since: time.Now(), Until: time.Now().Add(time.Minute)})
 		}
-		stagetest.OK(t, "Add()", peers.Board.Add(t.Context(), peers.NewPlace(membership.Options{Bucket: w.Bucket(membership.Bucket)}), full))
+		checktest.OK(t, "Add()", peers.Board.Add(t.Context(), peers.NewPlace(membership.Options{Bucket: w.Bucket(membership.Bucket)}), full))
 		err := w.h.Pause(t.Context(), worker.Pause{Queue: "q"})
-		stagetest.Equal(t, "whether another pause is refused", errors.Is(err, drivers.ErrInvalid), true)
+		checktest.Equal(t, "whether another pause is refused", errors.Is(err, drivers.ErrInvalid), true)
 		const labels = `{place="b",store="pauses"}`
-		stagetest.Equal(t, "the metrics", slices.Concat(w.h.Scrape("guesthand_store_fill_ratio"+labels), w.h.Scrape("guesthand_store_refused_total"+labels)),
+		checktest.Equal(t, "the metrics", slices.Concat(w.h.Scrape("guesthand_store_fill_ratio"+labels), w.h.Scrape("guesthand_store_refused_total"+labels)),
 			[]string{"guesthand_store_fill_ratio" + labels + " 1", "guesthand_store_refused_total" + labels + " 1"})
 	})
 }
@@ -245,8 +245,8 @@ func TestImportedErasureSparesACustomerWhoHasReturned(t *testing.T) {
 		to.h = to.Start("a")
 		to.h.Put(message("second-life", "job", "0", 0))
 		to.Pass(time.Minute)
-		stagetest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), w.Broker, to.Broker, nil, slog.Default()))
+		checktest.OK(t, "JoinStores()", operations.JoinStores(t.Context(), w.Broker, to.Broker, nil, slog.Default()))
 		to.Pass(time.Minute)
-		stagetest.Equal(t, "whether the run stays", shows("GET /v1/runs", "second-life")(to, feature.Store{}), true)
+		checktest.Equal(t, "whether the run stays", shows("GET /v1/runs", "second-life")(to, feature.Store{}), true)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts"
@@ -22,7 +23,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
@@ -127,23 +127,23 @@ func (w *world) plant() {
 	h.Form("POST /v1/handlers/own/versions?plan=basic&customer=eve", "secrets", `{"KEY":"secret-of-eve"}`, "module", string(hosttest.Effects(t))).OK()
 	w.Pass(3 * time.Second)
 	key := filepath.Join(h.Config().Data, "journal.key") // only a host without [store] key makes one
-	stagetest.OK(t, "writing "+key, os.WriteFile(key, []byte("the key-of-before, which is long enough"), 0o600))
+	checktest.OK(t, "writing "+key, os.WriteFile(key, []byte("the key-of-before, which is long enough"), 0o600))
 	w.values = featuretest.Of[shipping.Shipper](h).Owners.Of("own").Bucket()
 	const never = 1000 * time.Hour
 	h.Put(message("ran-of-eve", "job", "0", 0), message("stores", "own", hosttest.Op('p', "key", 0, "value-of-eve"), 0),
 		message("waits-of-eve", "own", "", never))
-	stagetest.Must(tree.New(w.Bucket(tree.Bucket.Name)).Draw(ctx, tree.Place{}.Within(5), "run", 1))(t)
+	checktest.Must(tree.New(w.Bucket(tree.Bucket.Name)).Draw(ctx, tree.Place{}.Within(5), "run", 1))(t)
 	h.Put(message("died-of-eve", "effects", hosttest.Op('p', "key", 0, "value")+hosttest.Op('r', "", int64(abi.CodePermanent), ""), 0))
-	id := stagetest.Must(h.OpenCohort(ctx, cohorts.NewCohort{Queue: "q", Then: featuretest.Message("", "acme", "0")}))(t).ID
-	stagetest.Must(h.AddMembers(ctx, id, cohorts.NewMembers{Messages: []drivers.Message{message("member-of-eve", "job", "0", 0)}}))(t)
+	id := checktest.Must(h.OpenCohort(ctx, cohorts.NewCohort{Queue: "q", Then: featuretest.Message("", "acme", "0")}))(t).ID
+	checktest.Must(h.AddMembers(ctx, id, cohorts.NewMembers{Messages: []drivers.Message{message("member-of-eve", "job", "0", 0)}}))(t)
 	h.Put(drivers.Message{ID: "tree", Job: "job", NotBefore: time.Now().Add(never)})
 	w.tree = featuretest.Read[trees.Cancelled](h.Call("POST /v1/tree/cancel?id=tree", nil)).Mark
 	h.Call("POST /webhooks/shop", "0", "X-Id", "event-id").OK()
 	h.Call("POST /v1/queues/q/signals/signal-name", "").OK()
 	h.Call("PUT /v1/schedules/schedule-of-eve", schedules.Definition{Queue: "q", Job: "own", Cron: "0 0 1 7 *", End: "2100-01-01"}).OK()
-	stagetest.OK(t, "pausing", h.Pause(ctx, worker.Pause{Queue: "q", Job: "paused-job"}))
+	checktest.OK(t, "pausing", h.Pause(ctx, worker.Pause{Queue: "q", Job: "paused-job"}))
 	var marked peers.State // the memory broker finds each message, so it never needs a mark
-	stagetest.OK(t, "marking", errors.Join(marked.Cancel("q", worker.Mark{Target: worker.Target{ID: "cancelled-id"}, At: time.Now()}, peers.Terms{}),
+	checktest.OK(t, "marking", errors.Join(marked.Cancel("q", worker.Mark{Target: worker.Target{ID: "cancelled-id"}, At: time.Now()}, peers.Terms{}),
 		peers.Board.Add(ctx, peers.NewPlace(membership.Options{Bucket: w.Bucket(membership.Bucket)}), marked)))
 	w.Pass(10 * time.Second)
 	h.Call("POST /v1/customers/eve/pause", nil).OK()
@@ -178,9 +178,9 @@ func shows(request, text string) func(*world, feature.Store) bool {
 func (w *world) eachValue(bucket string, visit func(key, value []byte)) {
 	b := w.Bucket(bucket)
 	keys, _, err := b.ListKeys(w.T.Context(), nil, "", drivers.MaxListed)
-	stagetest.OK(w.T, "listing "+bucket, err)
+	checktest.OK(w.T, "listing "+bucket, err)
 	for _, key := range keys {
-		visit(key, stagetest.Must(b.Get(w.T.Context(), key))(w.T))
+		visit(key, checktest.Must(b.Get(w.T.Context(), key))(w.T))
 	}
 }
 
@@ -194,7 +194,7 @@ func inBucket(text string) func(*world, feature.Store) bool {
 // hasJournal finds a value that is not a signal, and does not expire soon.
 func hasJournal(w *world, s feature.Store) (found bool) {
 	w.eachValue(s.Bucket, func(key, _ []byte) {
-		left := stagetest.Must(w.Bucket(s.Bucket).TimeLeft(w.T.Context(), key))(w.T)
+		left := checktest.Must(w.Bucket(s.Bucket).TimeLeft(w.T.Context(), key))(w.T)
 		found = found || (left > time.Hour && !bytes.HasPrefix(key, []byte("signal-")))
 	})
 	return found
@@ -230,12 +230,12 @@ func onDisk(text string) func(*world, feature.Store) bool {
 		data := os.DirFS(w.h.Config().Data)
 		err := fs.WalkDir(data, s.Files[0], func(name string, f fs.DirEntry, err error) error {
 			if err == nil && !f.IsDir() {
-				found = found || strings.Contains(string(stagetest.Must(fs.ReadFile(data, name))(w.T)), text)
+				found = found || strings.Contains(string(checktest.Must(fs.ReadFile(data, name))(w.T)), text)
 			}
 			return err
 		})
 		if !errors.Is(err, fs.ErrNotExist) {
-			stagetest.OK(w.T, "reading "+s.Files[0], err)
+			checktest.OK(w.T, "reading "+s.Files[0], err)
 		}
 		return found
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
@@ -39,7 +40,7 @@ func TestCompareHosts(t *testing.T) {
 		{"[ledger] has other settings", "its clock is at least 1.3s behind"},
 		{"module job is short instead of 0123456789ab", "its clock is at least 2s ahead"},
 	} {
-		equal(t, "Differs of host "+all[i].Worker, all[i].Differs, want)
+		checktest.Equal(t, "Differs of host "+all[i].Worker, all[i].Differs, want)
 	}
 }
 
@@ -59,23 +60,23 @@ func TestSurvey(t *testing.T) {
 		for _, h := range list.Items {
 			hosts = append(hosts, fmt.Sprintln(h.Worker, h.Version, h.Silent, len(h.Differs)))
 		}
-		equal(t, "the name, version, silence and number of differences of each host", hosts,
+		checktest.Equal(t, "the name, version, silence and number of differences of each host", hosts,
 			[]string{"ahead announced false 1\n", "mute announced true 0\n", "self announced false 0\n"})
-		equal(t, "Silent", list.Silent, []string{"mute"})
+		checktest.Equal(t, "Silent", list.Silent, []string{"mute"})
 
 		began := time.Now()
 		survey := Take(t.Context(), s.Peers)
 		survey.Silent = []string{"broker b"}
 		all := survey.Problems()
-		equal(t, "Problems()", []string{all[0].Text, all[1].Text, all[2].Text}, []string{"cannot ask broker b", "its own", "host mute does not answer"})
+		checktest.Equal(t, "Problems()", []string{all[0].Text, all[1].Text, all[2].Text}, []string{"cannot ask broker b", "its own", "host mute does not answer"})
 		if at := all[1].First; at.Before(began) || at.After(time.Now()) {
 			t.Errorf("the problem of a host whose clock is ahead began at %v, want a time between %v and %v", at, began, time.Now())
 		}
 	})
 
 	now := time.Unix(1000, 0).UTC()
-	equal(t, "Here() for a clock that is behind", (&Report{behind: time.Second, ahead: -time.Hour}).Here(now), now.Add(time.Second))
-	equal(t, "Here() of no time", (&Report{behind: time.Second}).Here(time.Time{}), time.Time{})
+	checktest.Equal(t, "Here() for a clock that is behind", (&Report{behind: time.Second, ahead: -time.Hour}).Here(now), now.Add(time.Second))
+	checktest.Equal(t, "Here() of no time", (&Report{behind: time.Second}).Here(time.Time{}), time.Time{})
 }
 
 func TestRatesOfASurvey(t *testing.T) {
@@ -91,7 +92,7 @@ func TestRatesOfASurvey(t *testing.T) {
 		host("restarted", 1, 102, 99, "q"), host("outdated", 0, 116, 99, "q"), host("silent", 0, 100, 99, "q"))
 	s.Follow(survey(host("a", 0, 100, 10, "q"), host("b", 0, 100, 0, "q"), host("new queue", 0, 100, 50, "q"),
 		host("restarted", 0, 100, 0, "q"), host("outdated", 0, 100, 0, "q"), host("silent", 0, 100, 0, "q")))
-	equal(t, "Rates", s.Rates, map[string]float64{"q": 12, "r": 3})
+	checktest.Equal(t, "Rates", s.Rates, map[string]float64{"q": 12, "r": 3})
 }
 
 func TestResumeKeepsTheLatest(t *testing.T) {
@@ -99,8 +100,8 @@ func TestResumeKeepsTheLatest(t *testing.T) {
 	for i := range maxResumed + 1 {
 		s.Resume(worker.Pause{Queue: fmt.Sprint(i)})
 	}
-	equal(t, "Pauses", s.Pauses, []worker.Pause{{Queue: "other"}})
-	equal(t, "the number of resumptions, and the first queue", fmt.Sprintln(len(s.Resumed), s.Resumed[0].Queue), fmt.Sprintln(maxResumed, 1))
+	checktest.Equal(t, "Pauses", s.Pauses, []worker.Pause{{Queue: "other"}})
+	checktest.Equal(t, "the number of resumptions, and the first queue", fmt.Sprintln(len(s.Resumed), s.Resumed[0].Queue), fmt.Sprintln(maxResumed, 1))
 }
 
 func TestFollower(t *testing.T) {
@@ -143,7 +144,7 @@ func TestFollower(t *testing.T) {
 		})
 		change(func(s *State) { s.Resume(worker.Pause{Queue: "q", Job: "job", ByCustomer: true}) })
 		change(func(s *State) { s.Resume(worker.Pause{Queue: "unknown"}) })
-		equal(t, "the resumptions", resumed, []string{"q/job true"})
+		checktest.Equal(t, "the resumptions", resumed, []string{"q/job true"})
 	})
 	scenario(t, "removes the marks of messages that have ended", func(t *testing.T, s *site) {
 		f, change := follow(s, nil)
@@ -157,17 +158,17 @@ func TestFollower(t *testing.T) {
 			}
 		})
 		unchanged := func(*State) {}
-		equal(t, "the marks", change(unchanged), []string{"unfinished", "other job", "ticket", "later"})
+		checktest.Equal(t, "the marks", change(unchanged), []string{"unfinished", "other job", "ticket", "later"})
 		marks := f.Marks()
-		equal(t, "Has() of a marked, a removed and a foreign message",
+		checktest.Equal(t, "Has() of a marked, a removed and a foreign message",
 			[]bool{marks.Has("q", "later"), marks.Has("q", "ended"), marks.Has("r", "later")}, []bool{true, false, false})
-		equal(t, "Claim() of a removed mark", marks.Claim("q", worker.Mark{Target: worker.Target{ID: "ended"}, At: at}, nil), false)
+		checktest.Equal(t, "Claim() of a removed mark", marks.Claim("q", worker.Mark{Target: worker.Target{ID: "ended"}, At: at}, nil), false)
 
 		marks.Done("q", "later")
 		time.Sleep(marksTick)
 		synctest.Wait()
-		equal(t, "the marks after Done()", change(unchanged), []string{"unfinished", "other job", "ticket"})
-		equal(t, "the number of marks to remove", len(marks.done), 0)
+		checktest.Equal(t, "the marks after Done()", change(unchanged), []string{"unfinished", "other job", "ticket"})
+		checktest.Equal(t, "the number of marks to remove", len(marks.done), 0)
 	})
 }
 
@@ -183,9 +184,9 @@ func TestOnlyAFullListDropsOldMarks(t *testing.T) {
 	}
 	var marks Marks
 	marks.set(s.Cancelled)
-	equal(t, "whether an old mark holds, and is strict", []bool{marks.Has("q", "old"), marks.IsStrict("q", old)}, []bool{true, true})
+	checktest.Equal(t, "whether an old mark holds, and is strict", []bool{marks.Has("q", "old"), marks.IsStrict("q", old)}, []bool{true, true})
 	is(t, "Cancel() in a full list", add(-1), nil)
-	equal(t, "the first mark", s.Cancelled[0].ID, "0")
+	checktest.Equal(t, "the first mark", s.Cancelled[0].ID, "0")
 	is(t, "Cancel() without an old mark", add(-2), drivers.ErrQuota)
 }
 
@@ -200,7 +201,7 @@ func TestBoardKeepsTheMarksThatARestoreBringsBack(t *testing.T) {
 		own.Resume(worker.Pause{Queue: "resumed"})
 	}
 	Board.Merge(&backup, own, began)
-	equal(t, "the pauses", backup.Pauses, own.Pauses)
-	equal(t, "the marks", []string{backup.Cancelled[0].ID, backup.Cancelled[1].ID}, []string{"ended since", "later"})
-	equal(t, "the number of resumptions", len(backup.Resumed), maxResumed)
+	checktest.Equal(t, "the pauses", backup.Pauses, own.Pauses)
+	checktest.Equal(t, "the marks", []string{backup.Cancelled[0].ID, backup.Cancelled[1].ID}, []string{"ended since", "later"})
+	checktest.Equal(t, "the number of resumptions", len(backup.Resumed), maxResumed)
 }

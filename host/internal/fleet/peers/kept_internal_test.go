@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -16,7 +17,9 @@ import (
 
 const someUUID = "01890000-0000-7000-8000-000000000000"
 
-func ref(id, ticket string) resultstore.Ref { return resultstore.Ref{Queue: "q", Job: "job", ID: id, Ticket: ticket} }
+func ref(id, ticket string) resultstore.Ref {
+	return resultstore.Ref{Queue: "q", Job: "job", ID: id, Ticket: ticket}
+}
 
 // label notes a send in the store of results. Then a second passes.
 func (s *site) label(queue, id, ticket string) {
@@ -59,7 +62,7 @@ func TestIdentify(t *testing.T) {
 			if m != nil {
 				got = fmt.Sprintf("%s/%s, sent: %t", m.Queue, m.Ticket, !m.Sent.IsZero())
 			}
-			equal(t, fmt.Sprintf("Identify(%+v)", r), got, want)
+			checktest.Equal(t, fmt.Sprintf("Identify(%+v)", r), got, want)
 		}
 		finds(ref("a", "t1"), "nothing")
 		s.keepResults()
@@ -89,14 +92,14 @@ func TestIsRunOf(t *testing.T) {
 		"a send after the run":  {resultstore.Label{Ref: ref("a", "t"), Sent: r.Started.Add(1)}, false},
 		"a superseded send":     {resultstore.Label{Ref: ref("a", "t"), Sent: r.Started, Superseded: true}, false},
 	} {
-		equal(t, "IsRunOf() for "+name, l.IsRunOf(&c.label, r), c.want)
+		checktest.Equal(t, "IsRunOf() for "+name, l.IsRunOf(&c.label, r), c.want)
 	}
 }
 
 func TestAwaitByTicket(t *testing.T) {
 	awaits := func(s *site, r resultstore.Ref, follow bool, want string) {
 		s.t.Helper()
-		equal(s.t, fmt.Sprintf("AwaitRow(%+v, %t)", r, follow), run(s.AwaitRow(soon(s.t), r, follow)), want)
+		checktest.Equal(s.t, fmt.Sprintf("AwaitRow(%+v, %t)", r, follow), run(s.AwaitRow(soon(s.t), r, follow)), want)
 	}
 	scenario(t, "a kept end", func(t *testing.T, s *site) {
 		s.keepResults()
@@ -142,7 +145,7 @@ func TestAwaitByTicket(t *testing.T) {
 		s.send("q", message("dropped", "another"))
 		ends := func(id, want string) {
 			t.Helper()
-			equal(t, "Ended() of "+id, ended(s.Ended(t.Context(), &resultstore.Label{Ref: ref(id, id)})), want)
+			checktest.Equal(t, "Ended() of "+id, ended(s.Ended(t.Context(), &resultstore.Label{Ref: ref(id, id)})), want)
 		}
 		ends("a", "a#1")
 		ends("dropped", "dropped#1")
@@ -184,22 +187,22 @@ func TestUnfinishedByTicket(t *testing.T) {
 			s.others(map[string]asktest.Host{"other": func(ask.Question) (any, error) { return []worker.Waiting{c.w}, nil }})
 			all, err := s.Unfinished(t.Context(), m)
 			is(t, "Unfinished()", err, nil)
-			equal(t, fmt.Sprintf("whether Unfinished() lists %+v", c.w), len(all.Items) == 1, c.want)
+			checktest.Equal(t, fmt.Sprintf("whether Unfinished() lists %+v", c.w), len(all.Items) == 1, c.want)
 		}
 	})
 	scenario(t, "at the broker, or as it was sent", func(t *testing.T, s *site) {
 		s.send("q", message("a", "t"))
 		s.send("q", message("a", "another"))
 		m := &resultstore.Label{Ref: ref("a", "t"), Sent: time.Now()}
-		equal(t, "AtBroker()", waits(s.AtBroker(t.Context(), m)), "q/a#0:turn")
+		checktest.Equal(t, "AtBroker()", waits(s.AtBroker(t.Context(), m)), "q/a#0:turn")
 		asSent := func(rows ...ledger.Row) string {
 			w, err := s.AsSent(m, rows)
 			return waits([]worker.Waiting{w}, err)
 		}
-		equal(t, "AsSent()", asSent(), "q/a#0:turn")
-		equal(t, "AsSent() after a failed run", asSent(row("a", 1, ledger.Retried)), "q/a#1:retry")
+		checktest.Equal(t, "AsSent()", asSent(), "q/a#0:turn")
+		checktest.Equal(t, "AsSent() after a failed run", asSent(row("a", 1, ledger.Retried)), "q/a#1:retry")
 		m.Due = time.Now().Add(time.Hour)
-		equal(t, "AsSent() of a delayed message", asSent(row("a", 1, ledger.Acked)), "q/a#0:delayed")
-		equal(t, "AsSent() after a run in another queue", asSent(inQueueR(row("a", 1, ledger.Retried))), "q/a#0:delayed")
+		checktest.Equal(t, "AsSent() of a delayed message", asSent(row("a", 1, ledger.Acked)), "q/a#0:delayed")
+		checktest.Equal(t, "AsSent() after a run in another queue", asSent(inQueueR(row("a", 1, ledger.Retried))), "q/a#0:delayed")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask/asktest"
@@ -26,23 +27,23 @@ func TestRuns(t *testing.T) {
 		s.record(row("a", 1, ledger.Retried))
 		other.record(row("b", 1, ledger.Acked))
 		s.record(inQueueR(row("b", 3, ledger.Acked)))
-		equal(t, "AllRuns()", runs(items(s.AllRuns(ctx, ledger.Filter{}))), "b#3 b#1 a#1 a#2")
-		equal(t, "AllRuns() with a limit", runs(items(s.AllRuns(ctx, ledger.Filter{Limit: 2}))), "b#3 b#1")
-		equal(t, "AllRuns() of one message", runs(items(s.AllRuns(ctx, ledger.Filter{ID: "a"}))), "a#2 a#1")
-		equal(t, "LastRuns()", runs(s.LastRuns(ctx, "q", "a", "b")), "a#2 b#1 a#1")
+		checktest.Equal(t, "AllRuns()", runs(items(s.AllRuns(ctx, ledger.Filter{}))), "b#3 b#1 a#1 a#2")
+		checktest.Equal(t, "AllRuns() with a limit", runs(items(s.AllRuns(ctx, ledger.Filter{Limit: 2}))), "b#3 b#1")
+		checktest.Equal(t, "AllRuns() of one message", runs(items(s.AllRuns(ctx, ledger.Filter{ID: "a"}))), "a#2 a#1")
+		checktest.Equal(t, "LastRuns()", runs(s.LastRuns(ctx, "q", "a", "b")), "a#2 b#1 a#1")
 
 		s.config.Ledger.Driver = "none"
-		equal(t, "AllRuns() without an own ledger", runs(items(s.AllRuns(ctx, ledger.Filter{}))), "b#1 a#2")
-		equal(t, "LastRuns() without an own ledger", runs(s.LastRuns(ctx, "", "a")), "a#2")
+		checktest.Equal(t, "AllRuns() without an own ledger", runs(items(s.AllRuns(ctx, ledger.Filter{}))), "b#1 a#2")
+		checktest.Equal(t, "LastRuns() without an own ledger", runs(s.LastRuns(ctx, "", "a")), "a#2")
 		other.config.Ledger.Driver = "none"
-		equal(t, "AllRuns() without any ledger", runs(items(s.AllRuns(ctx, ledger.Filter{}))), ErrNoLedger.Error())
+		checktest.Equal(t, "AllRuns() without any ledger", runs(items(s.AllRuns(ctx, ledger.Filter{}))), ErrNoLedger.Error())
 	})
 	scenario(t, "of an older host, which ignores filters", func(t *testing.T, s *site) {
 		s.others(map[string]asktest.Host{"old": asktest.Answers([]ledger.Row{row("a", 1, ledger.Acked)})})
 		s.Ledger = nil
-		equal(t, "AllRuns() of a customer", runs(items(s.AllRuns(t.Context(), ledger.Filter{Customer: "ann"}))), "")
-		equal(t, "LastRuns() in another queue", runs(s.LastRuns(t.Context(), "r", "a")), "")
-		equal(t, "lastOfEachHost() of another job", runs(s.lastOfEachHost(t.Context(), "q", "mail", []string{"a"})), "")
+		checktest.Equal(t, "AllRuns() of a customer", runs(items(s.AllRuns(t.Context(), ledger.Filter{Customer: "ann"}))), "")
+		checktest.Equal(t, "LastRuns() in another queue", runs(s.LastRuns(t.Context(), "r", "a")), "")
+		checktest.Equal(t, "lastOfEachHost() of another job", runs(s.lastOfEachHost(t.Context(), "q", "mail", []string{"a"})), "")
 	})
 	scenario(t, "have large results only for one message", func(t *testing.T, s *site) {
 		r := row("a", 1, ledger.Acked)
@@ -51,14 +52,14 @@ func TestRuns(t *testing.T) {
 		for id, want := range map[string]int{"": 0, "a": len(r.Result)} {
 			rows, err := s.Runs(t.Context(), ledger.Filter{ID: id})
 			is(t, "Runs()", err, nil)
-			equal(t, fmt.Sprintf("the size of the result with the id %q", id), len(rows[0].Result), want)
+			checktest.Equal(t, fmt.Sprintf("the size of the result with the id %q", id), len(rows[0].Result), want)
 		}
 	})
 	scenario(t, "for a host whose clock is ahead", func(t *testing.T, s *site) {
 		s.record(row("a", 1, ledger.Acked))
 		later := time.Now().Add(time.Hour)
 		answer, err := s.Answer(t.Context(), ask.Question{Now: later, Runs: &ledger.Filter{Since: later}})
-		equal(t, "Answer()", runs(answer.([]ledger.Row), err), "a#1")
+		checktest.Equal(t, "Answer()", runs(answer.([]ledger.Row), err), "a#1")
 	})
 	scenario(t, "an unreadable answer is an error", func(t *testing.T, s *site) {
 		s.others(map[string]asktest.Host{"odd": asktest.Answers(7)})
@@ -68,9 +69,9 @@ func TestRuns(t *testing.T) {
 		_, historyErr := s.History(t.Context(), ledger.HistoryFilter{}, noMore)
 		_, hostsErr := Hosts(t.Context(), s.Peers)
 		for i, err := range []error{runsErr, lastErr, waitingErr, historyErr, hostsErr} {
-			equal(t, fmt.Sprint("the beginning of error ", i), fmt.Sprintf("%.22v", err), "the answer of host odd")
+			checktest.Equal(t, fmt.Sprint("the beginning of error ", i), fmt.Sprintf("%.22v", err), "the answer of host odd")
 		}
-		equal(t, "the number of silent brokers in a survey", len(Take(t.Context(), s.Peers).Silent), 1)
+		checktest.Equal(t, "the number of silent brokers in a survey", len(Take(t.Context(), s.Peers).Silent), 1)
 	})
 }
 
@@ -88,9 +89,9 @@ func TestHistory(t *testing.T) {
 		other.record(row("b", 1, ledger.Acked), row("c", 1, ledger.DeadLettered))
 		h, err := s.History(t.Context(), ledger.HistoryFilter{Step: ledger.Minute, Since: began}, noMore)
 		is(t, "History()", err, nil)
-		equal(t, "the periods, outcomes, deaths and durations", fmt.Sprint(len(h.Items), h.Items[0].Outcomes, h.Items[0].Dead, h.Items[0].Took),
+		checktest.Equal(t, "the periods, outcomes, deaths and durations", fmt.Sprint(len(h.Items), h.Items[0].Outcomes, h.Items[0].Dead, h.Items[0].Took),
 			"1 map[retry:1 success:2] 1 map[]")
-		equal(t, "Versions", h.Versions, []ledger.Version{version("new", time.Second)})
+		checktest.Equal(t, "Versions", h.Versions, []ledger.Version{version("new", time.Second)})
 	})
 	_, err := Lookup{}.History(t.Context(), ledger.HistoryFilter{}, noMore)
 	is(t, "History() without a ledger", err, ErrNoLedger)
@@ -107,35 +108,35 @@ func TestWaiting(t *testing.T) {
 		delayed.Customer = "ann"
 		s.record(failed, delayed, row("done", 1, ledger.Acked))
 		all, err := s.Waiting(ctx, ledger.Filter{})
-		equal(t, "Waiting()", waits(all, err), "q/delayed#1:delayed q/failed#2:retry")
-		equal(t, "their waits", []time.Duration{all[0].Until.Sub(all[0].Since), all[1].Until.Sub(all[1].Since)}, []time.Duration{time.Second, time.Hour})
-		equal(t, "Waiting() with a text", waits(s.Waiting(ctx, ledger.Filter{Text: "bOOm"})), "q/failed#2:retry")
-		equal(t, "Waiting() of a customer", waits(s.Waiting(ctx, ledger.Filter{Customer: "ann"})), "q/delayed#1:delayed")
+		checktest.Equal(t, "Waiting()", waits(all, err), "q/delayed#1:delayed q/failed#2:retry")
+		checktest.Equal(t, "their waits", []time.Duration{all[0].Until.Sub(all[0].Since), all[1].Until.Sub(all[1].Since)}, []time.Duration{time.Second, time.Hour})
+		checktest.Equal(t, "Waiting() with a text", waits(s.Waiting(ctx, ledger.Filter{Text: "bOOm"})), "q/failed#2:retry")
+		checktest.Equal(t, "Waiting() of a customer", waits(s.Waiting(ctx, ledger.Filter{Customer: "ann"})), "q/delayed#1:delayed")
 		all, err = s.Waiting(ctx, ledger.Filter{Limit: 1})
 		is(t, "Waiting() with a limit", err, nil)
-		equal(t, "the number of messages with a limit", len(all), 1)
+		checktest.Equal(t, "the number of messages with a limit", len(all), 1)
 
 		failed.Delay = 0
-		equal(t, "the wait of a row without a delay", s.waitingRow(failed).Until.Sub(failed.Finished),
+		checktest.Equal(t, "the wait of a row without a delay", s.waitingRow(failed).Until.Sub(failed.Finished),
 			s.config.Policy("q", s.config.Handlers["job"]).Wait(2, func() float64 { return 1 }))
 
 		one := ledger.Filter{ID: "failed"}
 		is(t, "pausing another job", s.pauses.Set(worker.Pause{Queue: "q", Job: "mail"}), nil)
 		s.addWorker()
-		equal(t, "Waiting() without a handler", waits(s.Waiting(ctx, one)), "q/failed#2:no-handler")
+		checktest.Equal(t, "Waiting() without a handler", waits(s.Waiting(ctx, one)), "q/failed#2:no-handler")
 		some, whole := s.PausesOf(s.pauses, s.config.Queues["q"])
-		equal(t, "the number of pauses, and whether the whole queue is paused", fmt.Sprint(len(some), whole), "1 false")
+		checktest.Equal(t, "the number of pauses, and whether the whole queue is paused", fmt.Sprint(len(some), whole), "1 false")
 		_, whole = s.PausesOf(s.pauses, config.Queue{Name: "q", Handler: "mail"})
-		equal(t, "whether a queue is paused whose only handler is", whole, true)
+		checktest.Equal(t, "whether a queue is paused whose only handler is", whole, true)
 		is(t, "pausing the queue", s.pauses.Set(worker.Pause{Queue: "q"}), nil)
-		equal(t, "Waiting() in a paused queue", waits(s.Waiting(ctx, one)), "q/failed#2:paused")
+		checktest.Equal(t, "Waiting() in a paused queue", waits(s.Waiting(ctx, one)), "q/failed#2:paused")
 		_, whole = s.PausesOf(s.pauses, s.config.Queues["q"])
-		equal(t, "whether the whole queue is paused", whole, true)
+		checktest.Equal(t, "whether the whole queue is paused", whole, true)
 
 		s.config.Ledger.Driver = "none"
-		equal(t, "Waiting() of a host without a ledger", waits(s.Waiting(ctx, one)), "")
+		checktest.Equal(t, "Waiting() of a host without a ledger", waits(s.Waiting(ctx, one)), "")
 		s.Worker = nil
-		equal(t, "Waiting() of a command without a ledger", waits(s.Waiting(ctx, one)), ErrNoLedger.Error())
+		checktest.Equal(t, "Waiting() of a command without a ledger", waits(s.Waiting(ctx, one)), ErrNoLedger.Error())
 	})
 	scenario(t, "at the broker", func(t *testing.T, s *site) {
 		s.config.Customer = "header:Customer"
@@ -146,8 +147,8 @@ func TestWaiting(t *testing.T) {
 		s.send("q", message("died", ""))
 		finds := func(f ledger.Filter, want string) {
 			t.Helper()
-			equal(t, fmt.Sprintf("Waiting(%+v)", f), waits(s.Waiting(t.Context(), f)), want)
-			equal(t, fmt.Sprintf("AllWaiting(%+v)", f), waits(items(s.AllWaiting(t.Context(), f))), want)
+			checktest.Equal(t, fmt.Sprintf("Waiting(%+v)", f), waits(s.Waiting(t.Context(), f)), want)
+			checktest.Equal(t, fmt.Sprintf("AllWaiting(%+v)", f), waits(items(s.AllWaiting(t.Context(), f))), want)
 		}
 		finds(ledger.Filter{}, "")
 		finds(ledger.Filter{ID: "new", Customer: "ann"}, "r/new#0:turn")
@@ -166,8 +167,8 @@ func TestWaiting(t *testing.T) {
 		s.record(row("ended", 1, ledger.Retried), row("again", 1, ledger.Retried), row("hidden", 1, ledger.Retried), row("own", 1, ledger.Retried))
 		other.record(row("ended", 2, ledger.Acked), row("again", 2, ledger.Retried), row("hidden", 2, ledger.Acked))
 		other.record(inQueueR(row("hidden", 1, ledger.Acked)), inQueueR(row("own", 5, ledger.Acked)))
-		equal(t, "AllWaiting()", waits(items(s.AllWaiting(t.Context(), ledger.Filter{}))), "q/own#1:retry q/again#2:retry")
-		equal(t, "AllWaiting() with a limit", waits(items(s.AllWaiting(t.Context(), ledger.Filter{ID: "again", Limit: 1}))), "q/again#2:retry")
+		checktest.Equal(t, "AllWaiting()", waits(items(s.AllWaiting(t.Context(), ledger.Filter{}))), "q/own#1:retry q/again#2:retry")
+		checktest.Equal(t, "AllWaiting() with a limit", waits(items(s.AllWaiting(t.Context(), ledger.Filter{ID: "again", Limit: 1}))), "q/again#2:retry")
 	})
 	scenario(t, "a host that holds a message knows best", func(t *testing.T, s *site) {
 		ran := row("held", 1, ledger.Retried)
@@ -181,14 +182,14 @@ func TestWaiting(t *testing.T) {
 			return []worker.Waiting{held, running}, nil
 		}})
 		all, err := items(s.AllWaiting(t.Context(), ledger.Filter{}))
-		equal(t, "AllWaiting()", waits(all, err), "q/runs#1:running q/held#1:turn")
-		equal(t, "Here and Since of the held message", fmt.Sprint(all[1].Here, all[1].Since.Equal(ran.Finished)), "false true")
-		equal(t, "AllWaiting() with a text", waits(items(s.AllWaiting(t.Context(), ledger.Filter{Text: "RUN"}))), "q/runs#1:running")
+		checktest.Equal(t, "AllWaiting()", waits(all, err), "q/runs#1:running q/held#1:turn")
+		checktest.Equal(t, "Here and Since of the held message", fmt.Sprint(all[1].Here, all[1].Since.Equal(ran.Finished)), "false true")
+		checktest.Equal(t, "AllWaiting() with a text", waits(items(s.AllWaiting(t.Context(), ledger.Filter{Text: "RUN"}))), "q/runs#1:running")
 		all, sure, err := s.HeldElsewhere(t.Context(), "q", "held")
-		equal(t, "HeldElsewhere()", fmt.Sprint(waits(all, err), " ", sure), "q/held#1:turn true")
+		checktest.Equal(t, "HeldElsewhere()", fmt.Sprint(waits(all, err), " ", sure), "q/held#1:turn true")
 		s.others(map[string]asktest.Host{"mute": asktest.Silent})
 		all, sure, err = s.HeldElsewhere(t.Context(), "q", "held")
-		equal(t, "HeldElsewhere() with a silent host", fmt.Sprint(waits(all, err), sure), "false")
+		checktest.Equal(t, "HeldElsewhere() with a silent host", fmt.Sprint(waits(all, err), sure), "false")
 	})
 }
 
@@ -209,16 +210,16 @@ func TestOutdates(t *testing.T) {
 		{1, ledger.Acked, time.Hour, false},
 	} {
 		r := ledger.Row{Attempt: c.attempt, Settlement: c.settlement, Finished: w.Since.Add(c.after)}
-		equal(t, fmt.Sprintf("outdates(%+v) of an entry with attempt 2", c), outdates(r, w), c.want)
+		checktest.Equal(t, fmt.Sprintf("outdates(%+v) of an entry with attempt 2", c), outdates(r, w), c.want)
 	}
 }
 
 func TestAwaitByID(t *testing.T) {
 	scenario(t, "a command polls the ledger", func(t *testing.T, s *site) {
 		s.record(row("a", 1, ledger.Retried))
-		equal(t, "End() of an unfinished message", run(s.End(soon(t), "q", "a")), stillWaits)
+		checktest.Equal(t, "End() of an unfinished message", run(s.End(soon(t), "q", "a")), stillWaits)
 		time.AfterFunc(time.Second, func() { s.Ledger.Record(row("a", 2, ledger.Acked)) })
-		equal(t, "End()", run(s.End(soon(t), "q", "a")), "a#2")
+		checktest.Equal(t, "End()", run(s.End(soon(t), "q", "a")), "a#2")
 	})
 	scenario(t, "a host is told of its own ends", func(t *testing.T, s *site) {
 		var e Ends
@@ -231,32 +232,32 @@ func TestAwaitByID(t *testing.T) {
 				}
 				e.Tell("q", id)
 			})
-			equal(t, fmt.Sprintf("Await() in the queue %q", queue), run(e.Await(soon(t), s.Lookup, queue, id)), id+"#1")
+			checktest.Equal(t, fmt.Sprintf("Await() in the queue %q", queue), run(e.Await(soon(t), s.Lookup, queue, id)), id+"#1")
 		}
-		equal(t, "the awaited messages and the requests afterwards", fmt.Sprint(len(e.waiting), e.any.Load()), "0 0")
+		checktest.Equal(t, "the awaited messages and the requests afterwards", fmt.Sprint(len(e.waiting), e.any.Load()), "0 0")
 	})
 	scenario(t, "a host asks the others", func(t *testing.T, s *site) {
 		var e Ends
 		s.others(map[string]asktest.Host{"old": asktest.Answers([]ledger.Row{row("a", 2, ledger.Acked), row("b", 1, ledger.Retried)})})
 		go e.Watch(t.Context(), s.Lookup)
-		equal(t, "Await()", run(e.Await(soon(t), s.Lookup, "q", "a")), "a#2")
-		equal(t, "Await() in another queue", run(e.Await(soon(t), s.Lookup, "r", "a")), stillWaits)
-		equal(t, "Await() of an unfinished message", run(e.Await(soon(t), s.Lookup, "q", "b")), stillWaits)
+		checktest.Equal(t, "Await()", run(e.Await(soon(t), s.Lookup, "q", "a")), "a#2")
+		checktest.Equal(t, "Await() in another queue", run(e.Await(soon(t), s.Lookup, "r", "a")), stillWaits)
+		checktest.Equal(t, "Await() of an unfinished message", run(e.Await(soon(t), s.Lookup, "q", "b")), stillWaits)
 	})
 	scenario(t, "a death is an end unless its letter was replayed", func(t *testing.T, s *site) {
 		letters, dropped := s.bury(message("dropped", ""))
 		_, replayed := s.bury(message("replayed", ""))
 		s.record(row("dropped", 1, ledger.DeadLettered), row("replayed", 1, ledger.DeadLettered))
-		equal(t, "End() of a dead letter", run(s.End(soon(t), "q", "replayed")), "replayed#1")
+		checktest.Equal(t, "End() of a dead letter", run(s.End(soon(t), "q", "replayed")), "replayed#1")
 		is(t, "DropDead()", letters.DropDead(t.Context(), dropped), nil)
 		is(t, "ReplayDead()", letters.ReplayDead(t.Context(), replayed), nil)
-		equal(t, "End() of a dropped letter", run(s.End(soon(t), "q", "dropped")), "dropped#1")
-		equal(t, "End() of a replayed letter", run(s.End(soon(t), "q", "replayed")), stillWaits)
+		checktest.Equal(t, "End() of a dropped letter", run(s.End(soon(t), "q", "dropped")), "dropped#1")
+		checktest.Equal(t, "End() of a replayed letter", run(s.End(soon(t), "q", "replayed")), stillWaits)
 		s.other().record(row("dropped", 2, ledger.Acked))
-		equal(t, "End() of a letter that has run on another host", run(s.End(t.Context(), "q", "dropped")), "dropped#2")
+		checktest.Equal(t, "End() of a letter that has run on another host", run(s.End(t.Context(), "q", "dropped")), "dropped#2")
 		delete(s.queues, "q")
-		equal(t, "End() without the broker", run(s.End(soon(t), "q", "replayed")), errBroker.Error())
+		checktest.Equal(t, "End() without the broker", run(s.End(soon(t), "q", "replayed")), errBroker.Error())
 		delete(s.config.Queues, "q")
-		equal(t, "End() in a former queue", run(s.End(soon(t), "q", "replayed")), "replayed#1")
+		checktest.Equal(t, "End() in a former queue", run(s.End(soon(t), "q", "replayed")), "replayed#1")
 	})
 }

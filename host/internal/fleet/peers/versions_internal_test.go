@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
@@ -69,7 +70,7 @@ func TestSplits(t *testing.T) {
 		"many":                   {many, splitText("4 on h0, h1, h2, and 2 more; 5 on h5; 6 on h6; 7 on h7; and 2 more")},
 	} {
 		survey := Take(t.Context(), ask.Peers{Config: func() *config.Config { return c }}, tt.all...)
-		equal(t, "the problems of "+name, splitTexts(survey), tt.want)
+		checktest.Equal(t, "the problems of "+name, splitTexts(survey), tt.want)
 	}
 }
 
@@ -85,9 +86,9 @@ func TestSplitsOfOtherHosts(t *testing.T) {
 			return r, nil
 		}
 		s.others(map[string]asktest.Host{"older": older, "newer": asktest.Answers(serving("newer", "1", "q"))})
-		equal(t, "the problems just after the change", splitTexts(Take(t.Context(), s.Peers)), "")
+		checktest.Equal(t, "the problems just after the change", splitTexts(Take(t.Context(), s.Peers)), "")
 		time.Sleep(spreadTime)
-		equal(t, "the problems later", splitTexts(Take(t.Context(), s.Peers)), splitText("1 on newer; 2 on older"))
+		checktest.Equal(t, "the problems later", splitTexts(Take(t.Context(), s.Peers)), splitText("1 on newer; 2 on older"))
 	})
 	scenario(t, "lists few of 10,000 jobs", func(t *testing.T, s *site) {
 		own, large := serving("own", "1", "q"), serving("large", "1", "q")
@@ -98,8 +99,8 @@ func TestSplitsOfOtherHosts(t *testing.T) {
 		}
 		s.others(map[string]asktest.Host{"large": asktest.Answers(large)})
 		all := Take(t.Context(), s.Peers, own).Problems()
-		equal(t, "the number of problems", len(all), maxSplits+1)
-		equal(t, "the last problem", all[len(all)-1].Text, "hosts serve different versions of more jobs: 9980 are not listed")
+		checktest.Equal(t, "the number of problems", len(all), maxSplits+1)
+		checktest.Equal(t, "the last problem", all[len(all)-1].Text, "hosts serve different versions of more jobs: 9980 are not listed")
 	})
 }
 
@@ -107,8 +108,8 @@ func TestChanging(t *testing.T) {
 	old := time.Now().Add(-spreadTime)
 	got := Changing([]plugindir.Status{{Job: "old", Loaded: old}, {Job: "new", Loaded: time.Now()}, {Job: "broken"},
 		{Job: "loading", Loaded: old, Pending: true}, {Job: "retried", Loaded: old, Pending: true, Error: "cannot read it"}})
-	equal(t, "Changing()", got, []string{"new", "loading"})
-	equal(t, "whether Changing() without handlers is nil", Changing(nil) == nil, false)
+	checktest.Equal(t, "Changing()", got, []string{"new", "loading"})
+	checktest.Equal(t, "whether Changing() without handlers is nil", Changing(nil) == nil, false)
 }
 
 func TestBriefIsBounded(t *testing.T) {
@@ -123,7 +124,7 @@ func TestBriefIsBounded(t *testing.T) {
 	if err != nil || len(text) > 100<<10 || strings.Contains(string(text), "digest") || strings.Contains(string(text), `"job"`) {
 		t.Errorf("Brief() has %d bytes and the error %v, want less than 100 KiB with nothing by job", len(text), err)
 	}
-	equal(t, "the last reason", Brief(s).Unready[maxBriefReasons], "and 9990 more reasons")
+	checktest.Equal(t, "the last reason", Brief(s).Unready[maxBriefReasons], "and 9990 more reasons")
 }
 
 func TestSilentHostKeepsItsJobs(t *testing.T) {
@@ -142,7 +143,7 @@ func TestSilentHostKeepsItsJobs(t *testing.T) {
 		s := all[i+1]
 		s.Follow(all[i])
 		got := fmt.Sprintf("%d %s %v", Ended(s.Items[0].Queue("q")), s.Items[0].Handlers["job"], s.Rates["q"])
-		equal(t, fmt.Sprint("the total, digest and rate of survey ", i+1), got, want)
+		checktest.Equal(t, fmt.Sprint("the total, digest and rate of survey ", i+1), got, want)
 	}
 }
 
@@ -150,6 +151,6 @@ func TestRunOfACanaryComesFirst(t *testing.T) {
 	canary := ledger.Row{Attempt: 1, Settlement: ledger.FellBack, Finished: time.Unix(1, 0)}
 	for _, attempt := range []int{0, 1} { // 0: it was cancelled before the serving version could start
 		end := ledger.Row{Attempt: attempt, Settlement: ledger.Acked, Finished: time.Unix(2, 0)}
-		equal(t, fmt.Sprint("the order of an end with attempt ", attempt), lastAttemptFirst(end, canary), -1)
+		checktest.Equal(t, fmt.Sprint("the order of an end with attempt ", attempt), lastAttemptFirst(end, canary), -1)
 	}
 }

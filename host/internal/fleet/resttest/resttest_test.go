@@ -13,11 +13,11 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -46,7 +46,7 @@ func (r *trial) end() string {
 }
 
 // watching returns a trial whose check has a host, and waits for a minute.
-func watching(t *testing.T, s resttest.Service, log *stagetest.Log) (*trial, *resttest.Check) {
+func watching(t *testing.T, s resttest.Service, log *checktest.Log) (*trial, *resttest.Check) {
 	r := &trial{TB: t}
 	c := resttest.Of(r)
 	c.SetPatience(time.Minute)
@@ -60,9 +60,9 @@ func violateAll(t *testing.T, s *featuretest.Site) *featuretest.Host {
 	a := s.Start("a")
 	a.DeployFor("basic", "acme", "sync", hosttest.Puppet(t))
 	a.Put(drivers.Message{ID: "later", Job: "sync", Payload: []byte("11 86400000")}, featuretest.Message("slow", "", "sleep 86400000"))
-	cohort := stagetest.Must(a.OpenCohort(t.Context(), host.NewCohort{Queue: "q"}))(t)
+	cohort := checktest.Must(a.OpenCohort(t.Context(), host.NewCohort{Queue: "q"}))(t)
 	member := featuretest.Message("", "", "11 86400000")
-	stagetest.Must(a.AddMembers(t.Context(), cohort.ID, host.NewMembers{Messages: []drivers.Message{member}}))(t)
+	checktest.Must(a.AddMembers(t.Context(), cohort.ID, host.NewMembers{Messages: []drivers.Message{member}}))(t)
 	s.Pass(time.Second)
 	return a
 }
@@ -92,7 +92,7 @@ func TestEachAspectFailsUnlessItIsExcused(t *testing.T) {
 			}
 		}
 
-		log := &stagetest.Log{}
+		log := &checktest.Log{}
 		log.Logger().Error("it broke")
 		r, c := watching(t, a.Host, log)
 		c.Restless("messages are left")
@@ -102,7 +102,7 @@ func TestEachAspectFailsUnlessItIsExcused(t *testing.T) {
 
 		r, _ = watching(t, a.Host, log)
 		r.failed = true
-		stagetest.Equal(t, "the check of a test that has failed", r.end(), "")
+		checktest.Equal(t, "the check of a test that has failed", r.end(), "")
 	})
 }
 
@@ -114,8 +114,8 @@ func TestItWaitsOnlyUntilTheHostRests(t *testing.T) {
 			s.Pass(time.Second)
 			r, _ := watching(t, a.Host, a.Log)
 			began := time.Now()
-			stagetest.Equal(t, "the errors after "+payload, r.end(), "")
-			stagetest.Between(t, "the wait after "+payload, time.Since(began), max(0, want-time.Second), want*3/2+time.Second)
+			checktest.Equal(t, "the errors after "+payload, r.end(), "")
+			checktest.Between(t, "the wait after "+payload, time.Since(began), max(0, want-time.Second), want*3/2+time.Second)
 		}
 	})
 }
@@ -136,12 +136,12 @@ func TestAHostThatDoesNotAnswerIsNotAtRest(t *testing.T) {
 }
 
 func TestErrorsInTheLogOfAStoppedHost(t *testing.T) {
-	for name, logTo := range map[string]func(*stagetest.Log) *slog.Logger{
-		"text": (*stagetest.Log).Logger,
-		"JSON": func(l *stagetest.Log) *slog.Logger { return slog.New(slog.NewJSONHandler(l, nil)) },
+	for name, logTo := range map[string]func(*checktest.Log) *slog.Logger{
+		"text": (*checktest.Log).Logger,
+		"JSON": func(l *checktest.Log) *slog.Logger { return slog.New(slog.NewJSONHandler(l, nil)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			lines := &stagetest.Log{}
+			lines := &checktest.Log{}
 			log := logTo(lines)
 			log.Warn(`only a warning with level=ERROR and "level":"ERROR"`)
 			log.Error(`a handler's "own" line`, "job", "j", "id", "an id", "attempt", 1)

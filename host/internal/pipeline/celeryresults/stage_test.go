@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/pipeline/celeryresults"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -43,12 +44,12 @@ func TestOnlyQueuesWithABackend(t *testing.T) {
 		results, b := newStage(queue)
 		a := s.Attempt(drivers.Delivery{Headers: drivers.Header{"A": {"b"}}})
 		stagetest.GoesOn(t, "BeforeRun()", results.BeforeRun(t.Context(), a))
-		stagetest.Equal(t, "the handler's headers", a.Input.Headers, want)
-		stagetest.Equal(t, "the message's headers", a.Headers, drivers.Header{"A": {"b"}})
-		stagetest.Equal(t, "Persist()", results.Persist(stagetest.Ran(a, engine.Result{End: abi.End{Cause: abi.Cancelled}})), nil)
-		stagetest.Equal(t, "a result is stored for the queue "+queue, b.results != nil, queue == "q")
+		checktest.Equal(t, "the handler's headers", a.Input.Headers, want)
+		checktest.Equal(t, "the message's headers", a.Headers, drivers.Header{"A": {"b"}})
+		checktest.Equal(t, "Persist()", results.Persist(stagetest.Ran(a, engine.Result{End: abi.End{Cause: abi.Cancelled}})), nil)
+		checktest.Equal(t, "a result is stored for the queue "+queue, b.results != nil, queue == "q")
 	}
-	stagetest.Equal(t, "a host without backends has the stage", celeryresults.New(nil).Stage().Persist != nil, false)
+	checktest.Equal(t, "a host without backends has the stage", celeryresults.New(nil).Stage().Persist != nil, false)
 }
 
 func TestWrittenResultsNeedTheSameState(t *testing.T) {
@@ -69,8 +70,8 @@ func TestWrittenResultsNeedTheSameState(t *testing.T) {
 	} {
 		results, b := newStage("q")
 		a := stagetest.Ran(s.Attempt(drivers.Delivery{}), engine.Result{End: tc.end, Output: written(tc.state)})
-		stagetest.Equal(t, "Persist()", results.Persist(a), nil)
-		stagetest.Equal(t, fmt.Sprintf("the results of %+v that wrote %s", tc.end, tc.state), b.results, tc.want)
+		checktest.Equal(t, "Persist()", results.Persist(a), nil)
+		checktest.Equal(t, fmt.Sprintf("the results of %+v that wrote %s", tc.end, tc.state), b.results, tc.want)
 	}
 }
 
@@ -90,7 +91,7 @@ func TestHostStoresErrors(t *testing.T) {
 		results, b := newStage("q")
 		a := s.Attempt(tc.delivery)
 		a.SetEnd(tc.end)
-		stagetest.Equal(t, "Persist()", results.Persist(a), nil)
+		checktest.Equal(t, "Persist()", results.Persist(a), nil)
 		var got []string
 		for _, r := range b.results {
 			var value struct {
@@ -101,11 +102,11 @@ func TestHostStoresErrors(t *testing.T) {
 					Message []string `json:"exc_message"`
 				}
 			}
-			stagetest.OK(t, "reading a result", json.Unmarshal([]byte(r.Value), &value))
-			stagetest.Equal(t, "the key and its time", fmt.Sprint(r.Key, " ", r.Keep), drivers.TaskResultPrefix+value.ID+" 24h0m0s")
+			checktest.OK(t, "reading a result", json.Unmarshal([]byte(r.Value), &value))
+			checktest.Equal(t, "the key and its time", fmt.Sprint(r.Key, " ", r.Keep), drivers.TaskResultPrefix+value.ID+" 24h0m0s")
 			got = append(got, fmt.Sprintf("%s %s %s %s", value.ID, value.Status, value.Result.Type, value.Result.Message))
 		}
-		stagetest.Equal(t, "the results", got, tc.want)
+		checktest.Equal(t, "the results", got, tc.want)
 	}
 }
 
@@ -127,7 +128,7 @@ func TestBackendFails(t *testing.T) {
 		results, b := newStage("q")
 		b.err = tc.err
 		a := stagetest.Ran(s.Attempt(drivers.Delivery{}), engine.Result{End: stagetest.Returned(tc.kind)})
-		stagetest.Equal(t, fmt.Sprintf("Persist() of %s with the error %q", tc.kind, tc.err), results.Persist(a), tc.want)
+		checktest.Equal(t, fmt.Sprintf("Persist() of %s with the error %q", tc.kind, tc.err), results.Persist(a), tc.want)
 		s.Log.Expect(t, "could not be stored")
 	}
 }
@@ -160,7 +161,7 @@ func TestChordsFollowTheVerdict(t *testing.T) {
 		c := &counter{}
 		a := stagetest.Ran(s.Attempt(member), engine.Result{End: stagetest.Returned(abi.Success), Output: output})
 		a.SetEnd(tc.end)
-		stagetest.Equal(t, "Persist()", celeryresults.New(map[string]drivers.ResultStore{"q": c}).Stage().Persist(a), nil)
-		stagetest.Equal(t, "the counts after "+name, c.counted, tc.want)
+		checktest.Equal(t, "Persist()", celeryresults.New(map[string]drivers.ResultStore{"q": c}).Stage().Persist(a), nil)
+		checktest.Equal(t, "the counts after "+name, c.counted, tc.want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
@@ -89,13 +90,13 @@ func TestHandlerThatIsNotDurable(t *testing.T) {
 	a := r.Attempt(drivers.Delivery{Job: "plain", Provisional: true, Carry: drivers.Carry{Tally: drivers.Tally{Delays: 1}}})
 	stagetest.GoesOn(t, "BeforeAdmission()", r.stage.BeforeAdmission(t.Context(), a))
 	stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
-	stagetest.Equal(t, "HasRun()", stagetest.Must(r.HasRun(t.Context(), a))(t), false)
+	checktest.Equal(t, "HasRun()", checktest.Must(r.HasRun(t.Context(), a))(t), false)
 	for _, kind := range []abi.Kind{abi.Retry, abi.Permanent, abi.Success} {
-		stagetest.Equal(t, "Persist() of "+kind.String(), r.stage.Persist(stagetest.Ran(a, engine.Result{End: stagetest.Returned(kind)})), nil)
+		checktest.Equal(t, "Persist() of "+kind.String(), r.stage.Persist(stagetest.Ran(a, engine.Result{End: stagetest.Returned(kind)})), nil)
 	}
 	a.Finished = true
 	r.stage.Settled(a)
-	stagetest.Equal(t, "the run's journal", a.Input.Journal, nil)
+	checktest.Equal(t, "the run's journal", a.Input.Journal, nil)
 }
 
 func TestNextRunFindsTheJournal(t *testing.T) {
@@ -110,17 +111,17 @@ func TestNextRunFindsTheJournal(t *testing.T) {
 		{abi.Permanent, drivers.Tally{Prior: 1}, true},
 	} {
 		a := r.wrote(tc.kind.String(), engine.Result{End: stagetest.Returned(tc.kind)})
-		stagetest.Equal(t, "Persist()", r.stage.Persist(a), nil)
-		stagetest.Equal(t, "RecheckAfter", a.RecheckAfter, 0)
+		checktest.Equal(t, "Persist()", r.stage.Persist(a), nil)
+		checktest.Equal(t, "RecheckAfter", a.RecheckAfter, 0)
 		next := again(a.ID, tc.next)
 		if tc.kind == abi.Permanent { // a replay is a new message
 			next.EnqueuedAt = time.Now()
 			next.Headers = drivers.Header{abi.HeaderReplays: {"1"}}
 		}
-		stagetest.Equal(t, "HasRun() after "+a.ID, stagetest.Must(r.HasRun(t.Context(), r.Attempt(next)))(t), tc.found)
+		checktest.Equal(t, "HasRun() after "+a.ID, checktest.Must(r.HasRun(t.Context(), r.Attempt(next)))(t), tc.found)
 		r.Log.Expect(t, "")
 	}
-	stagetest.Equal(t, "the calls that the retry finds", r.calls(again("retry", drivers.Tally{Failures: 1})), 1)
+	checktest.Equal(t, "the calls that the retry finds", r.calls(again("retry", drivers.Tally{Failures: 1})), 1)
 }
 
 // expiries records the lifetimes that a bucket's values get by Put.
@@ -154,14 +155,14 @@ func TestLifetimeOfAJournal(t *testing.T) {
 		bucket := &expiries{Bucket: r.bucket}
 		r.store = journal.New(bucket, []byte("secret"), slog.New(slog.DiscardHandler))
 		a := r.wrote(fmt.Sprint(tc), engine.Result{End: tc.end})
-		stagetest.Equal(t, "Persist()", r.stage.Persist(a), nil)
+		checktest.Equal(t, "Persist()", r.stage.Persist(a), nil)
 		if tc.end.Outcome.Kind == abi.Permanent {
 			bucket.ttls = nil // of the entry that leads a replay to the journal
 		}
 		a.Finished = tc.finished
 		r.stage.Settled(a)
 		r.store.Close()
-		stagetest.Equal(t, fmt.Sprintf("the new lifetimes for %+v", tc), bucket.ttls, tc.want)
+		checktest.Equal(t, fmt.Sprintf("the new lifetimes for %+v", tc), bucket.ttls, tc.want)
 	}
 }
 
@@ -169,8 +170,8 @@ func TestMessageWaitsForItsSignal(t *testing.T) {
 	r := newRig(t)
 	asleep := func(id string, delay time.Duration) *stage.Attempt {
 		a := r.wrote(id, engine.Result{End: abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Delay, Delay: delay}}, Awaits: "paid"})
-		stagetest.Equal(t, "Persist()", r.stage.Persist(a), nil)
-		stagetest.Equal(t, "RecheckAfter", a.RecheckAfter, 2*time.Second)
+		checktest.Equal(t, "Persist()", r.stage.Persist(a), nil)
+		checktest.Equal(t, "RecheckAfter", a.RecheckAfter, 2*time.Second)
 		return r.Attempt(again(id, drivers.Tally{Delays: 1}))
 	}
 	ask := func(a *stage.Attempt) *stage.Answer { return r.stage.BeforeAdmission(t.Context(), a) }
@@ -189,7 +190,7 @@ func TestMessageWaitsForItsSignal(t *testing.T) {
 		} {
 			time.Sleep(tc.after)
 			a.Queue.Info.Caps.FindDelayed = tc.findDelayed
-			stagetest.Equal(t, fmt.Sprintf("the answer for %+v", tc), r.stage.BeforeAdmission(t.Context(), a), &stage.Answer{Delay: tc.want, Deferred: true})
+			checktest.Equal(t, fmt.Sprintf("the answer for %+v", tc), r.stage.BeforeAdmission(t.Context(), a), &stage.Answer{Delay: tc.want, Deferred: true})
 		}
 	})
 	a := asleep("m", time.Hour)
@@ -200,7 +201,7 @@ func TestMessageWaitsForItsSignal(t *testing.T) {
 	r.noStore = errDown
 	stagetest.GoesOn(t, "BeforeAdmission() without a store", ask(a))
 	r.noStore = nil
-	stagetest.Must(r.store.Signal(t.Context(), "q", "paid", nil))(t)
+	checktest.Must(r.store.Signal(t.Context(), "q", "paid", nil))(t)
 	stagetest.GoesOn(t, "BeforeAdmission() after the signal", ask(a))
 }
 
@@ -238,8 +239,8 @@ func TestJournalCannotBeOpened(t *testing.T) {
 	stagetest.PutsBack(t, "BeforeRun() without a store", open(t.Context(), retried), time.Second, 2*time.Second)
 	r.Log.Expect(t, "could not open the journal")
 	_, err := r.HasRun(t.Context(), r.Attempt(retried))
-	stagetest.Equal(t, "the error of HasRun()", err, errDown)
-	stagetest.Equal(t, "HasRun() of a first delivery", stagetest.Must(r.HasRun(t.Context(), r.Attempt(drivers.Delivery{})))(t), false)
+	checktest.Equal(t, "the error of HasRun()", err, errDown)
+	checktest.Equal(t, "HasRun() of a first delivery", checktest.Must(r.HasRun(t.Context(), r.Attempt(drivers.Delivery{})))(t), false)
 	r.noStore = nil
 
 	stopped, stop := context.WithCancel(t.Context())
@@ -251,14 +252,14 @@ func TestJournalCannotBeOpened(t *testing.T) {
 	newer := &stored.NewerError{What: "the journal", Format: 9, Known: 2}
 	r.bucket.Fail(newer)
 	text := "a newer host wrote the message's journal: " + newer.Error()
-	stagetest.Equal(t, "BeforeRun() with a newer format", open(t.Context(), again("m", drivers.Tally{Interruptions: 99})),
+	checktest.Equal(t, "BeforeRun() with a newer format", open(t.Context(), again("m", drivers.Tally{Interruptions: 99})),
 		stage.EndAs(stage.NewEnd(policy.Blocked, abi.Interrupted, text)))
 	r.Log.Expect(t, "waits for a newer host")
-	stagetest.Equal(t, "BeforeRun() after 100 tries", open(t.Context(), again("m", drivers.Tally{Interruptions: 100})),
+	checktest.Equal(t, "BeforeRun() after 100 tries", open(t.Context(), again("m", drivers.Tally{Interruptions: 100})),
 		stage.EndAs(stage.DeadLetter(text+", and replay the message there")))
-	stagetest.Equal(t, "HasRun() with a newer format", stagetest.Must(r.HasRun(t.Context(), r.Attempt(retried)))(t), true)
+	checktest.Equal(t, "HasRun() with a newer format", checktest.Must(r.HasRun(t.Context(), r.Attempt(retried)))(t), true)
 	r.bucket.Fail(&journal.BadError{Reason: "damaged"})
-	stagetest.Equal(t, "HasRun() with a damaged journal", stagetest.Must(r.HasRun(t.Context(), r.Attempt(retried)))(t), true)
+	checktest.Equal(t, "HasRun() with a damaged journal", checktest.Must(r.HasRun(t.Context(), r.Attempt(retried)))(t), true)
 }
 
 func TestJournalLacksACommittedStep(t *testing.T) {
@@ -284,17 +285,17 @@ func TestJournalCannotBeKept(t *testing.T) {
 		a := r.wrote("m", result)
 		r.bucket.Fail(quota)
 		want := stage.NewEnd(policy.Unstored, abi.Interrupted, "the message's journal could not be kept: "+quota.Error())
-		stagetest.Equal(t, "Persist()", r.stage.Persist(a), &want)
+		checktest.Equal(t, "Persist()", r.stage.Persist(a), &want)
 		r.Log.Expect(t, "could not store the end of a journal")
-		stagetest.Equal(t, "the second Persist()", r.stage.Persist(a), &want)
+		checktest.Equal(t, "the second Persist()", r.stage.Persist(a), &want)
 		r.Log.Expect(t, "")
 		r.bucket.Fail(nil)
 	}
 	a := r.wrote("m", engine.Result{End: abi.End{Cause: abi.LeaseLost}})
 	a.Lease.(*stagetest.Lease).IsLost = true
-	stagetest.Equal(t, "Persist() without a lease", r.stage.Persist(a), nil)
+	checktest.Equal(t, "Persist() without a lease", r.stage.Persist(a), nil)
 	r.Log.Expect(t, "")
-	stagetest.Equal(t, "the calls that a run without a lease has stored", r.calls(again("m", drivers.Tally{Stalls: 1})), 0)
+	checktest.Equal(t, "the calls that a run without a lease has stored", r.calls(again("m", drivers.Tally{Stalls: 1})), 0)
 }
 
 // A message without a module has its settings from the configuration, which a reload may replace at any time.
@@ -309,14 +310,14 @@ func TestReloadWhileAMessageDies(t *testing.T) {
 		asked = true
 		return r.store, r.noStore
 	}, transaction.New(nil), func(*stage.Attempt, *config.Handler) string { return "" })
-	stagetest.Equal(t, "Persist()", journals.Stage().Persist(a), nil)
-	stagetest.Equal(t, "the stage looked for the journal", asked, true)
+	checktest.Equal(t, "Persist()", journals.Stage().Persist(a), nil)
+	checktest.Equal(t, "the stage looked for the journal", asked, true)
 }
 
 func TestAdviceForARunThatOnlyRepeats(t *testing.T) {
 	r := newRig(t)
 	failure := engine.Result{End: stagetest.Returned(abi.Retry)}
-	stagetest.Equal(t, "Persist()", r.stage.Persist(r.wrote("m", failure)), nil)
+	checktest.Equal(t, "Persist()", r.stage.Persist(r.wrote("m", failure)), nil)
 	for _, tc := range []struct {
 		result engine.Result
 		logged string
@@ -326,7 +327,7 @@ func TestAdviceForARunThatOnlyRepeats(t *testing.T) {
 		{engine.Result{End: failure.End, Difference: &engine.Difference{}}, ""},
 	} {
 		a := stagetest.Ran(r.opened(again("m", drivers.Tally{Failures: 1})), tc.result)
-		stagetest.Equal(t, "Persist()", r.stage.Persist(a), nil)
+		checktest.Equal(t, "Persist()", r.stage.Persist(a), nil)
 		r.Log.Expect(t, tc.logged)
 	}
 }
@@ -334,7 +335,7 @@ func TestAdviceForARunThatOnlyRepeats(t *testing.T) {
 func TestRunOnTheEarlierVersion(t *testing.T) {
 	r := newRig(t)
 	earlier := r.Attempt(drivers.Delivery{}).Digest
-	stagetest.Equal(t, "Persist()", r.stage.Persist(r.wrote("m", engine.Result{End: stagetest.Returned(abi.Retry)})), nil)
+	checktest.Equal(t, "Persist()", r.stage.Persist(r.wrote("m", engine.Result{End: stagetest.Returned(abi.Retry)})), nil)
 	// run makes the handler differ from the earlier runs so many times, and returns for each run whether it was strict.
 	run := func(a *stage.Attempt, digest string, differs int) (strict []bool) {
 		r.stage.Run(func(a *stage.Attempt, _ *plugindir.Plugin) {
@@ -356,13 +357,13 @@ func TestRunOnTheEarlierVersion(t *testing.T) {
 		return a
 	}
 	once := drivers.Tally{Failures: 1}
-	stagetest.Equal(t, "the runs of a handler that fits", run(updated(once), earlier, 0), []bool{false})
+	checktest.Equal(t, "the runs of a handler that fits", run(updated(once), earlier, 0), []bool{false})
 	a := updated(once)
-	stagetest.Equal(t, "the runs if the earlier version fits", run(a, earlier, 1), []bool{false, false})
-	stagetest.Equal(t, "the digest", a.Digest, earlier)
+	checktest.Equal(t, "the runs if the earlier version fits", run(a, earlier, 1), []bool{false, false})
+	checktest.Equal(t, "the digest", a.Digest, earlier)
 	r.Log.Expect(t, "goes on with the version of its earlier runs")
-	stagetest.Equal(t, "the runs if nothing fits", run(updated(once), earlier, 9), []bool{false, false, true})
-	stagetest.Equal(t, "the runs without a new version", run(r.opened(again("m", once)), earlier, 9), []bool{false, true})
+	checktest.Equal(t, "the runs if nothing fits", run(updated(once), earlier, 9), []bool{false, false, true})
+	checktest.Equal(t, "the runs without a new version", run(r.opened(again("m", once)), earlier, 9), []bool{false, true})
 
 	gone := strings.Repeat("0", 64)
 	for _, tc := range []struct {
@@ -374,9 +375,9 @@ func TestRunOnTheEarlierVersion(t *testing.T) {
 		broker.Kind = &drivers.Kind{Alone: func(drivers.Settings) bool { return tc.alone }}
 		r.Config.Brokers["b"] = broker
 		a := updated(drivers.Tally{Failures: 1, Interruptions: tc.interruptions})
-		stagetest.Equal(t, "the runs without the earlier version", len(run(a, gone, 9)), 1)
-		stagetest.Equal(t, fmt.Sprintf("the run is interrupted for %+v", tc), a.Result.Starved && a.Result.End.Cause == abi.Interrupted, tc.waits)
-		stagetest.Equal(t, "the text names the cause", strings.Contains(a.Result.End.Text, plugindir.ErrNoVersion.Error()), true)
+		checktest.Equal(t, "the runs without the earlier version", len(run(a, gone, 9)), 1)
+		checktest.Equal(t, fmt.Sprintf("the run is interrupted for %+v", tc), a.Result.Starved && a.Result.End.Cause == abi.Interrupted, tc.waits)
+		checktest.Equal(t, "the text names the cause", strings.Contains(a.Result.End.Text, plugindir.ErrNoVersion.Error()), true)
 	}
 	r.Log.Expect(t, "could not load the version")
 }

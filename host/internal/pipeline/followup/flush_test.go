@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/followup"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -31,41 +32,41 @@ func running(s *stagetest.Site, d drivers.Delivery) (*stage.Attempt, func(send.B
 func TestBatchesLeaveDuringTheRun(t *testing.T) {
 	s := stagetest.New(t, senders, "")
 	a, flush := running(s, drivers.Delivery{})
-	stagetest.OK(t, "the first flush", flush(send.Batch{Sends: sends("leaf", "leaf"), Traceparent: "of-run"}))
-	stagetest.OK(t, "the second flush", flush(send.Batch{Sends: sends("leaf")}))
-	stagetest.OK(t, "a durable flush", flush(send.Batch{Sends: sends("leaf"), Key: "0123456789abcdef"}))
+	checktest.OK(t, "the first flush", flush(send.Batch{Sends: sends("leaf", "leaf"), Traceparent: "of-run"}))
+	checktest.OK(t, "the second flush", flush(send.Batch{Sends: sends("leaf")}))
+	checktest.OK(t, "a durable flush", flush(send.Batch{Sends: sends("leaf"), Key: "0123456789abcdef"}))
 	got := s.Receive("q", 4)
 	distinct := map[string]bool{}
 	for _, d := range got {
 		distinct[d.ID] = true
-		stagetest.Equal(t, "the parent", d.Headers[abi.HeaderParent], []string{"m"})
+		checktest.Equal(t, "the parent", d.Headers[abi.HeaderParent], []string{"m"})
 	}
-	stagetest.Equal(t, "the number of different ids", len(distinct), 4)
-	stagetest.Equal(t, "the id from a durable run", got[3].ID, "m.n0123456789.0")
-	stagetest.Equal(t, "the trace", got[0].Headers[abi.HeaderTraceparent], []string{"of-run"})
+	checktest.Equal(t, "the number of different ids", len(distinct), 4)
+	checktest.Equal(t, "the id from a durable run", got[3].ID, "m.n0123456789.0")
+	checktest.Equal(t, "the trace", got[0].Headers[abi.HeaderTraceparent], []string{"of-run"})
 
 	result := engine.Result{End: success, Sends: sends("a", "b", "c", "d")}
 	for i, timing := range []capability.Timing{capability.Sent, capability.GivenUp, capability.AtFlush} {
 		result.Sends[i].Timing = timing
 	}
 	afterRun(a, result)
-	stagetest.Equal(t, "the jobs that leave after the run", each(a, func(m stage.FollowUp) string { return m.Job }), "c d")
-	stagetest.Equal(t, "Batch after the run", a.Batch, "")
+	checktest.Equal(t, "the jobs that leave after the run", each(a, func(m stage.FollowUp) string { return m.Job }), "c d")
+	checktest.Equal(t, "Batch after the run", a.Batch, "")
 }
 
 func TestBatchesShareTheBoundOfTheirTree(t *testing.T) {
 	s := stagetest.New(t, senders, "")
 	a, flush := running(s, drivers.Delivery{})
 	a.Handler.SendTotal = 101
-	stagetest.OK(t, "the first flush", flush(send.Batch{Sends: sends("leaf")}))
-	stagetest.OK(t, "the second flush", flush(send.Batch{Sends: sends("leaf", "leaf")}))
+	checktest.OK(t, "the first flush", flush(send.Batch{Sends: sends("leaf")}))
+	checktest.OK(t, "the second flush", flush(send.Batch{Sends: sends("leaf", "leaf")}))
 	var shares []string
 	for _, d := range s.Receive("q", 3) {
 		shares = append(shares, d.Headers[abi.HeaderFollowUps]...)
 	}
-	stagetest.Equal(t, "the shares", strings.Join(shares, " "), "25 6 6")
+	checktest.Equal(t, "the shares", strings.Join(shares, " "), "25 6 6")
 	afterRun(a, engine.Result{End: success, Sends: sends("leaf")})
-	stagetest.Equal(t, "the share of the run's last message", headers(a, abi.HeaderFollowUps), "60")
+	checktest.Equal(t, "the share of the run's last message", headers(a, abi.HeaderFollowUps), "60")
 }
 
 func TestAnEndlessChainOfBatchesEndsAtTheBound(t *testing.T) {
@@ -75,8 +76,8 @@ func TestAnEndlessChainOfBatchesEndsAtTheBound(t *testing.T) {
 		a, flush := running(s, d)
 		a.Handler.SendTotal = 40
 		if err := flush(send.Batch{Sends: sends("job")}); err != nil {
-			stagetest.Equal(t, "the length of the chain", length, 40)
-			stagetest.Equal(t, fmt.Sprintf("errors.Is(%v, ErrTooLarge)", err), errors.Is(err, capability.ErrTooLarge), true)
+			checktest.Equal(t, "the length of the chain", length, 40)
+			checktest.Equal(t, fmt.Sprintf("errors.Is(%v, ErrTooLarge)", err), errors.Is(err, capability.ErrTooLarge), true)
 			return
 		}
 		d = *s.Receive("q", 1)[0]
@@ -96,7 +97,7 @@ func TestTheErrorsOfABatch(t *testing.T) {
 		if err := flush(send.Batch{Sends: sends("leaf")}); !errors.Is(err, want) || errors.Is(err, broker) {
 			t.Errorf("Flush() with the broker's error %q = %v, want only %q", broker, err, want)
 		}
-		stagetest.Equal(t, "the messages that the worker would still send", ids(a), "")
+		checktest.Equal(t, "the messages that the worker would still send", ids(a), "")
 	}
 }
 

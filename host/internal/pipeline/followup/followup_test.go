@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/followup"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -70,19 +71,19 @@ func TestMessagesInheritFromTheirParent(t *testing.T) {
 	asked[0].Delay = time.Hour
 	asked[1].Message.Headers = drivers.Header{abi.HeaderTraceparent: {"own"}}
 	afterRun(a, engine.Result{End: success, Sends: asked})
-	stagetest.Equal(t, "the ids", ids(a), "a_b__.0 a_b__.1")
-	stagetest.Equal(t, "the parents", headers(a, abi.HeaderParent), "a_b__ a_b__")
-	stagetest.Equal(t, "the traces", headers(a, abi.HeaderTraceparent), "of-run own")
-	stagetest.Equal(t, "the headers that the run has set", asked[1].Message.Headers, drivers.Header{abi.HeaderTraceparent: {"own"}})
-	stagetest.Between(t, "the time until a delayed message", time.Until(a.FollowUps[0].NotBefore), 50*time.Minute, time.Hour)
-	stagetest.Equal(t, "the delay", a.FollowUps[0].Delay, time.Hour)
-	stagetest.Equal(t, "the time of a message without delay", a.FollowUps[1].NotBefore, time.Time{})
+	checktest.Equal(t, "the ids", ids(a), "a_b__.0 a_b__.1")
+	checktest.Equal(t, "the parents", headers(a, abi.HeaderParent), "a_b__ a_b__")
+	checktest.Equal(t, "the traces", headers(a, abi.HeaderTraceparent), "of-run own")
+	checktest.Equal(t, "the headers that the run has set", asked[1].Message.Headers, drivers.Header{abi.HeaderTraceparent: {"own"}})
+	checktest.Between(t, "the time until a delayed message", time.Until(a.FollowUps[0].NotBefore), 50*time.Minute, time.Hour)
+	checktest.Equal(t, "the delay", a.FollowUps[0].Delay, time.Hour)
+	checktest.Equal(t, "the time of a message without delay", a.FollowUps[1].NotBefore, time.Time{})
 	child := s.Attempt(drivers.Delivery{Headers: a.FollowUps[1].Headers})
-	stagetest.Equal(t, "the mark of a follow-up message", followup.Place(child).Mark, followup.Place(a).Heir(".1").Mark)
+	checktest.Equal(t, "the mark of a follow-up message", followup.Place(child).Mark, followup.Place(a).Heir(".1").Mark)
 
 	a = afterRun(s.Attempt(drivers.Delivery{ID: strings.Repeat("x", 1000)}), engine.Result{End: success, Sends: sends("leaf")})
-	stagetest.Equal(t, "the id after a long one", ids(a), drivers.Shorten(a.ID+".0"))
-	stagetest.Equal(t, "an untraced message has a trace", a.FollowUps[0].Headers[abi.HeaderTraceparent], nil)
+	checktest.Equal(t, "the id after a long one", ids(a), drivers.Shorten(a.ID+".0"))
+	checktest.Equal(t, "an untraced message has a trace", a.FollowUps[0].Headers[abi.HeaderTraceparent], nil)
 }
 
 func TestMessagesOfFailedRuns(t *testing.T) {
@@ -104,8 +105,8 @@ func TestMessagesOfFailedRuns(t *testing.T) {
 		a := s.Attempt(stagetest.Again(drivers.Tally{Prior: 1, Failures: 2, Delays: 4, Stalls: 8}))
 		a.Input.Seat = tc.seat
 		afterRun(a, engine.Result{End: tc.end, KeepSends: tc.keep, Sends: sends("leaf")})
-		stagetest.Equal(t, fmt.Sprintf("the ids for %+v", tc), ids(a), tc.want)
-		stagetest.Equal(t, "the end", a.End().End, tc.end)
+		checktest.Equal(t, fmt.Sprintf("the ids for %+v", tc), ids(a), tc.want)
+		checktest.Equal(t, "the end", a.End().End, tc.end)
 		s.Log.Expect(t, tc.logged)
 	}
 }
@@ -124,7 +125,7 @@ func TestPlace(t *testing.T) {
 		{drivers.Delivery{Headers: drivers.Header{abi.HeaderCohortEnd: {"e"}}}, []string{"", "", "", "e", ""}},
 	} {
 		want := tree.Name(append([]string{"q", "job", "m"}, tc.want...)...)
-		stagetest.Equal(t, fmt.Sprintf("the mark for %q", tc.want), followup.Place(s.Attempt(tc.delivery)).Mark, want)
+		checktest.Equal(t, fmt.Sprintf("the mark for %q", tc.want), followup.Place(s.Attempt(tc.delivery)).Mark, want)
 	}
 }
 
@@ -132,7 +133,7 @@ func TestShares(t *testing.T) {
 	s := stagetest.New(t, senders, "")
 	closing := func(job string) []engine.Send {
 		one := sends(job)
-		stagetest.OK(t, "MarkClosing", cohort.MarkClosing(&one[0].Message, "c", cohort.Settings{}))
+		checktest.OK(t, "MarkClosing", cohort.MarkClosing(&one[0].Message, "c", cohort.Settings{}))
 		return one
 	}
 	for _, tc := range []struct {
@@ -157,15 +158,15 @@ func TestShares(t *testing.T) {
 			a.Headers.Set(abi.HeaderFollowUps, tc.share)
 		}
 		afterRun(a, engine.Result{End: success, Sends: tc.sends})
-		stagetest.Equal(t, fmt.Sprintf("the shares of %d messages with the bound %d and the share %q", len(tc.sends), tc.total, tc.share),
+		checktest.Equal(t, fmt.Sprintf("the shares of %d messages with the bound %d and the share %q", len(tc.sends), tc.total, tc.share),
 			headers(a, abi.HeaderFollowUps), tc.want)
-		stagetest.Equal(t, "the number of messages", len(a.FollowUps), len(tc.sends))
+		checktest.Equal(t, "the number of messages", len(a.FollowUps), len(tc.sends))
 	}
 	// On a large page, a job that may send keeps the share that it has on a page of 100.
 	a := s.Attempt(drivers.Delivery{})
 	a.Handler.SendTotal = 2_000_200
 	afterRun(a, engine.Result{End: success, Sends: append(sends("job", "sender", "absent"), slices.Repeat(sends("leaf"), 197)...)})
-	stagetest.Equal(t, "the first shares of a large page", strings.Fields(headers(a, abi.HeaderFollowUps))[:4], []string{"1998000", "20", "10", "10"})
+	checktest.Equal(t, "the first shares of a large page", strings.Fields(headers(a, abi.HeaderFollowUps))[:4], []string{"1998000", "20", "10", "10"})
 }
 
 // A chain whose every run sends the next page and some other work goes on for thousands of pages.
@@ -197,13 +198,13 @@ func TestTreeDrawsFromItsCounter(t *testing.T) {
 		return a
 	}
 	// The root has paid for 3 messages, and has given each a share of 1. A child that uses its share can draw 3 more.
-	stagetest.Equal(t, "the shares after a draw", headers(run(0, 3), abi.HeaderFollowUps), "0 0 0")
-	stagetest.Equal(t, "the ids of a repeated run", ids(run(0, 3)), "m.0.0 m.0.1 m.0.2")
-	stagetest.Equal(t, "the end of a run beyond the bound", *run(1, 3).End(), stage.SendFailed(abi.Limit,
+	checktest.Equal(t, "the shares after a draw", headers(run(0, 3), abi.HeaderFollowUps), "0 0 0")
+	checktest.Equal(t, "the ids of a repeated run", ids(run(0, 3)), "m.0.0 m.0.1 m.0.2")
+	checktest.Equal(t, "the end of a run beyond the bound", *run(1, 3).End(), stage.SendFailed(abi.Limit,
 		"3 messages, but only 2 more may follow from this one; send_total = 0 in [handlers.job] lifts the bound"))
 	s.Log.Expect(t, "")
 	bucket.Fail(errors.New("the store is down"))
-	stagetest.Equal(t, "the ids while the store is down", ids(run(2, 2)), "m.2.0 m.2.1")
+	checktest.Equal(t, "the ids while the store is down", ids(run(2, 2)), "m.2.0 m.2.1")
 	s.Log.Expect(t, "this host counts them by itself")
 }
 
@@ -241,14 +242,14 @@ func TestOutbox(t *testing.T) {
 	} {
 		err := outbox.Check(tc.queue, &tc.message)
 		expectError(t, fmt.Sprintf("Check(%s, %+v)", tc.queue, tc.message), err, tc.want)
-		stagetest.Equal(t, "the error counts as a malformed call", errors.Is(err, drivers.ErrInvalid), false)
+		checktest.Equal(t, "the error counts as a malformed call", errors.Is(err, drivers.ErrInvalid), false)
 	}
 
 	// A durable run repeats its sends without the outbox.
 	for want, withJournal := range map[abi.Cause]engine.Journal{abi.Returned: nil, abi.Limit: &journal.Journal{}} {
 		a := s.Attempt(drivers.Delivery{})
 		a.Input.Journal = withJournal
-		stagetest.Equal(t, "the cause", afterRun(a, engine.Result{End: success, Sends: sends("job", "unserved")}).End().Cause, want)
+		checktest.Equal(t, "the cause", afterRun(a, engine.Result{End: success, Sends: sends("job", "unserved")}).End().Cause, want)
 	}
 }
 
@@ -277,9 +278,9 @@ fair = "json:/tenant"
 	}
 	twice := sends("job")
 	twice[0].Message.Headers = drivers.Header{"Tenant": {"", "evil"}}
-	stagetest.Equal(t, "the customer", headers(afterRun(a, engine.Result{End: success, Sends: twice}), "Tenant"), "acme")
+	checktest.Equal(t, "the customer", headers(afterRun(a, engine.Result{End: success, Sends: twice}), "Tenant"), "acme")
 	nobody := afterRun(s.Attempt(drivers.Delivery{}), engine.Result{End: success, Sends: twice})
-	stagetest.Equal(t, "the customer of a parent without one", nobody.FollowUps[0].Headers["Tenant"], nil)
+	checktest.Equal(t, "the customer of a parent without one", nobody.FollowUps[0].Headers["Tenant"], nil)
 	a.Handler.SendAsCustomer = false
 	expectError(t, "Check() without send_as_customer", outbox.Check("byjson", &drivers.Message{Job: "job"}), "")
 }
@@ -309,6 +310,6 @@ func TestPublishRepeatsOnlyUnconfirmedMessages(t *testing.T) {
 	expectError(t, "Publish()", publish(t.Context(), a), "leaf to queue q: no answer for 3")
 	clear(failing)
 	expectError(t, "the second Publish()", publish(t.Context(), a), "")
-	stagetest.Equal(t, "the calls", strings.Join(calls, " "), "q 0 1 3 4 other 2 q 3 4 other 2")
-	stagetest.Equal(t, "the remaining messages", ids(a), "")
+	checktest.Equal(t, "the calls", strings.Join(calls, " "), "q 0 1 3 4 other 2 q 3 4 other 2")
+	checktest.Equal(t, "the remaining messages", ids(a), "")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -41,6 +42,6 @@ func TestFollowUpsOfAPlanStayWithTheirCustomer(t *testing.T) {
 	asked := sends("notify")
 	asked[0].Message.Key = "k"
 	afterRun(a, engine.Result{End: success, Sends: asked})
-	stagetest.Equal(t, "the customer", headers(a, "Customer"), "acme")
-	stagetest.Equal(t, "the key", a.FollowUps[0].Key, "acme:k")
+	checktest.Equal(t, "the customer", headers(a, "Customer"), "acme")
+	checktest.Equal(t, "the key", a.FollowUps[0].Key, "acme:k")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/kvstage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -25,7 +26,7 @@ func begin(t *testing.T) (*stagetest.Site, *stagetest.Bucket, *stage.Attempt, kv
 
 func end(t *testing.T, a *stage.Attempt, e abi.End) {
 	t.Helper()
-	stagetest.Equal(t, "Persist()", kvstage.Stage().Persist(stagetest.Ran(a, engine.Result{End: e})), nil)
+	checktest.Equal(t, "Persist()", kvstage.Stage().Persist(stagetest.Ran(a, engine.Result{End: e})), nil)
 }
 
 func value(t *testing.T, b drivers.Bucket, key string) string {
@@ -33,7 +34,7 @@ func value(t *testing.T, b drivers.Bucket, key string) string {
 	if errors.Is(err, drivers.ErrNotFound) {
 		return "absent"
 	}
-	stagetest.OK(t, "Get()", err)
+	checktest.OK(t, "Get()", err)
 	return string(text)
 }
 
@@ -56,7 +57,7 @@ func TestChangesFollowTheVerdict(t *testing.T) {
 			planner.Plan(verdict, kv.Change{Key: "k", Value: []byte(verdict)})
 		}
 		end(t, a, tc.end)
-		stagetest.Equal(t, "the value after "+tc.end.Word(), value(t, bucket, "k"), tc.want)
+		checktest.Equal(t, "the value after "+tc.end.Word(), value(t, bucket, "k"), tc.want)
 	}
 }
 
@@ -66,20 +67,20 @@ func TestADiscardedRunCountsAsARetry(t *testing.T) {
 		planner.Plan(verdict, kv.Change{Key: "k", Value: []byte(verdict)})
 	}
 	stage.List{kvstage.Stage()}.Discard(stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent)}))
-	stagetest.Equal(t, "the value after Discard()", value(t, bucket, "k"), "retry")
+	checktest.Equal(t, "the value after Discard()", value(t, bucket, "k"), "retry")
 }
 
 func TestOnlyTheExpectedValueExpires(t *testing.T) {
 	_, bucket, a, planner := begin(t)
 	for key, text := range map[string]string{"deleted": "mine", "kept": "mine", "taken": "another's"} {
-		stagetest.OK(t, "Put()", bucket.Put(t.Context(), []byte(key), []byte(text), 0))
+		checktest.OK(t, "Put()", bucket.Put(t.Context(), []byte(key), []byte(text), 0))
 	}
 	for key, ttl := range map[string]time.Duration{"deleted": 0, "kept": time.Hour, "taken": 0, "gone": time.Hour} {
 		planner.Plan(kv.Success, kv.Change{Key: key, Value: []byte("mine"), TTL: ttl, Expires: true})
 	}
 	end(t, a, stagetest.Returned(abi.Success))
 	for key, want := range map[string]string{"deleted": "absent", "kept": "mine", "taken": "another's", "gone": "absent"} {
-		stagetest.Equal(t, "the value of "+key, value(t, bucket, key), want)
+		checktest.Equal(t, "the value of "+key, value(t, bucket, key), want)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/payloads"
@@ -74,7 +75,7 @@ func TestPayloads(t *testing.T) {
 		{"shop", `{"order":1}`, `{"order":1}`},
 	} {
 		want := &ledger.Message{Payload: []byte(tt.want), Size: len(tt.payload), Whole: tt.want == tt.payload}
-		stagetest.Equal(t, "what is kept of "+drivers.Abridge(tt.payload, 80), describe(attempt(s, tt.job, tt.payload, nil)).Message, want)
+		checktest.Equal(t, "what is kept of "+drivers.Abridge(tt.payload, 80), describe(attempt(s, tt.job, tt.payload, nil)).Message, want)
 	}
 }
 
@@ -85,42 +86,42 @@ func TestHeaders(t *testing.T) {
 		"Guesthand-Id": {"m"}, "Guesthand-Cohort": {"c"}, "traceparent": {"00-1"}, "Nats-Msg-Id": {"1"}, "x-first-death-queue": {"q"},
 		"cookie": {"a=b"}, "x-pin": {"12"}, "X-Note": {"paid with 41112222"}, "X-Auth": {"another-secret"}, "X-Big": {strings.Repeat("b", 9000)},
 	})).Message
-	stagetest.Equal(t, "the headers", got.Headers, map[string][]string{"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"}})
-	stagetest.Equal(t, "the withheld headers", got.Withheld, []string{"X-Auth", "X-Big", "X-Note", "cookie", "x-pin"})
+	checktest.Equal(t, "the headers", got.Headers, map[string][]string{"X-Shop": {"a", "b"}, "guesthand-priority": {"high"}, "id": {"7"}})
+	checktest.Equal(t, "the withheld headers", got.Withheld, []string{"X-Auth", "X-Big", "X-Note", "cookie", "x-pin"})
 
 	q := s.Config.Queues["q"]
 	q.Format = "celery"
 	s.Config.Queues["q"] = q
 	got = describe(attempt(s, "job", "[]", drivers.Header{"task": {"shop.pay"}, "id": {"7"}, "eta": {"2026-01-01"}, "retries": {"2"}})).Message
-	stagetest.Equal(t, "the headers of a task", got.Headers, map[string][]string{"task": {"shop.pay"}})
+	checktest.Equal(t, "the headers of a task", got.Headers, map[string][]string{"task": {"shop.pay"}})
 }
 
 func TestSubjectIsKeptForAResend(t *testing.T) {
 	s := site(t)
 	for subject, want := range map[string]map[string][]string{"orders.eu": {"Guesthand-First-Subject": {"orders.eu"}}, "no\nheader": nil, "": nil} {
 		got := describe(s.Attempt(drivers.Delivery{Job: "job", Subject: subject})).Message
-		stagetest.Equal(t, "the headers for the subject "+subject, got.Headers, want)
+		checktest.Equal(t, "the headers for the subject "+subject, got.Headers, want)
 	}
 }
 
 func TestWhoKeepsNothing(t *testing.T) {
 	s := site(t)
 	const payload = `{"card":"41112222"}`
-	stagetest.Equal(t, "the row of a handler that hides its payloads", describe(attempt(s, "hidden", payload, nil)), ledger.Row{})
+	checktest.Equal(t, "the row of a handler that hides its payloads", describe(attempt(s, "hidden", payload, nil)), ledger.Row{})
 	for job, keeps := range map[string]bool{"job": true, "hidden": false, "absent": false} {
 		a := attempt(s, "job", payload, nil)
 		a.Job, a.Plugin, a.Handler = job, nil, nil // as when it was cancelled before its run
-		stagetest.Equal(t, "whether "+job+" keeps a payload without a run", describe(a).Message != nil, keeps)
+		checktest.Equal(t, "whether "+job+" keeps a payload without a run", describe(a).Message != nil, keeps)
 	}
 	s.Config.Ledger.Payloads = 0
-	stagetest.Equal(t, "the row without the key payloads", describe(attempt(s, "job", payload, nil)), ledger.Row{})
+	checktest.Equal(t, "the row without the key payloads", describe(attempt(s, "job", payload, nil)), ledger.Row{})
 }
 
 func TestPlansKnowOnlyTheirOwnSecrets(t *testing.T) {
 	s := site(t)
 	a := attempt(s, "job", "own-secret-value another-secret", nil)
 	a.Handler.Plan = "basic"
-	stagetest.Equal(t, "the payload", string(describe(a).Message.Payload), "[secret.KEY] another-secret")
+	checktest.Equal(t, "the payload", string(describe(a).Message.Payload), "[secret.KEY] another-secret")
 }
 
 func TestSecretsFollowAReload(t *testing.T) {
@@ -129,7 +130,7 @@ func TestSecretsFollowAReload(t *testing.T) {
 	stagetest.Described(keeps, attempt(s, "job", "", nil), ledger.Row{})
 	s.Config = new(*s.Config)
 	s.Config.Admin.Token = "the-next-token"
-	stagetest.Equal(t, "the payload", string(stagetest.Described(keeps, attempt(s, "job", "the-next-token", nil), ledger.Row{}).Message.Payload), "[secret.admin.token]")
+	checktest.Equal(t, "the payload", string(stagetest.Described(keeps, attempt(s, "job", "the-next-token", nil), ledger.Row{}).Message.Payload), "[secret.admin.token]")
 }
 
 func TestLogs(t *testing.T) {
@@ -138,7 +139,7 @@ func TestLogs(t *testing.T) {
 	const log = "INFO charged 41112222 with cvc=123"
 	for job, want := range map[string]string{"job": log, "hidden": "INFO charged redacted with cvc=123", "shop": "INFO charged redacted with cvc=redacted"} {
 		a := attempt(s, job, `{"card":"41112222"}`, nil)
-		stagetest.Equal(t, "the log of "+job, payloads.Stage().MaskLog(a.Handler, a.Delivery, log), want)
+		checktest.Equal(t, "the log of "+job, payloads.Stage().MaskLog(a.Handler, a.Delivery, log), want)
 	}
 }
 
@@ -152,7 +153,7 @@ func TestMaskingCountsForACustomer(t *testing.T) {
 				masks.Persist(a)
 			}
 			row := stagetest.Described(masks, a, ledger.Row{CPU: a.Result.CPU})
-			stagetest.Equal(t, "the payload", string(row.Message.Payload), `{"card":"redacted"}`)
+			checktest.Equal(t, "the payload", string(row.Message.Payload), `{"card":"redacted"}`)
 			if (row.CPU > 0) != counts || row.CPU != a.Result.CPU {
 				t.Errorf("plan %q: the row has %s and the result %s; want the same, and over 0: %v", plan, row.CPU, a.Result.CPU, counts)
 			}
@@ -186,9 +187,9 @@ func TestCostlyPayloadOfACustomerHidesTheLog(t *testing.T) {
 	var packed bytes.Buffer
 	z := gzip.NewWriter(&packed)
 	_, err := z.Write(bytes.Repeat([]byte("c"), 7<<20))
-	stagetest.OK(t, "gzip", errors.Join(err, z.Close()))
-	payload := stagetest.Must(json.Marshal(slices.Repeat([][]byte{packed.Bytes()}, 100)))(t)
+	checktest.OK(t, "gzip", errors.Join(err, z.Close()))
+	payload := checktest.Must(json.Marshal(slices.Repeat([][]byte{packed.Bytes()}, 100)))(t)
 	a := attempt(site(t), "shop", string(payload), nil)
 	a.Handler.Plan = "basic"
-	stagetest.Equal(t, "the log", payloads.Stage().MaskLog(a.Handler, a.Delivery, "hello"), "redacted")
+	checktest.Equal(t, "the log", payloads.Stage().MaskLog(a.Handler, a.Delivery, "hello"), "redacted")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/records"
@@ -60,8 +61,8 @@ func TestWhichRunsAreStored(t *testing.T) {
 			}
 		})(a, nil)
 		store.Close()
-		stagetest.Equal(t, name+": runs, recorded, stored", fmt.Sprint(runs, recorded, records.Count(dir, "job") == 1), fmt.Sprint(1, tc.recorded, tc.stored))
-		stagetest.Equal(t, name+": the record that a second run would get", a.Input.Record, nil)
+		checktest.Equal(t, name+": runs, recorded, stored", fmt.Sprint(runs, recorded, records.Count(dir, "job") == 1), fmt.Sprint(1, tc.recorded, tc.stored))
+		checktest.Equal(t, name+": the record that a second run would get", a.Input.Record, nil)
 		s.Log.Expect(t, tc.logged)
 	}
 }
@@ -69,5 +70,5 @@ func TestWhichRunsAreStored(t *testing.T) {
 func TestHandlerWithoutRecords(t *testing.T) {
 	ran := false
 	recording.Stage(nil).Run(func(a *stage.Attempt, _ *plugindir.Plugin) { ran = a.Input.Record == nil })(&stage.Attempt{Handler: &config.Handler{}}, nil)
-	stagetest.Equal(t, "the handler ran without a record", ran, true)
+	checktest.Equal(t, "the handler ran without a record", ran, true)
 }

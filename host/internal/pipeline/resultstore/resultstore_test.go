@@ -17,17 +17,17 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 const (
-	keep = time.Hour
+	keep    = time.Hour
 	maximum = 2 << 20
 )
 
@@ -97,13 +97,13 @@ type host struct {
 	*resultstore.Store
 	t     *testing.T
 	stop  func()
-	log   *stagetest.Log
+	log   *checktest.Log
 	board *fill.Board
 }
 
 // start starts a host with its data in dir. shared may be nil.
 func start(t *testing.T, dir string, shared *store, change ...func(*resultstore.Options)) host {
-	log, board := &stagetest.Log{}, &fill.Board{}
+	log, board := &checktest.Log{}, &fill.Board{}
 	o := resultstore.Options{Keep: keep, Max: maximum, File: resultstore.NewFile(filepath.Join(dir, "results.db"), maximum, true), Broker: "b",
 		Logger: log.Logger(), Gauge: board.Add(fill.Store{Place: "b"})}
 	o.File.Gauge = board.Add(fill.Store{})
@@ -134,7 +134,9 @@ func inBothPlaces(t *testing.T, test func(t *testing.T, shared *store)) {
 	t.Run("store", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, newStore(t)) }) })
 }
 
-func ref(ticket string) resultstore.Ref { return resultstore.Ref{Queue: "q", Job: "job", ID: "7", Ticket: ticket} }
+func ref(ticket string) resultstore.Ref {
+	return resultstore.Ref{Queue: "q", Job: "job", ID: "7", Ticket: ticket}
+}
 
 func (h host) finish(r resultstore.Ref, result []byte) {
 	h.Keep([]resultstore.End{{Ref: r, Row: ledger.Row{ID: r.ID, Settlement: ledger.Acked, Result: result}}})

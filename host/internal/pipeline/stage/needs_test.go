@@ -8,10 +8,10 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // noting returns a stage with the conditions of s. Each function notes a letter for itself.
@@ -64,13 +64,13 @@ func TestMessagesSkipStages(t *testing.T) {
 		l.BeforeRun(t.Context(), a)
 		l.Recall(t.Context(), a)
 		l.AfterRun(a)
-		stagetest.OK(t, "Publish()", l.Publish(t.Context(), a))
+		checktest.OK(t, "Publish()", l.Publish(t.Context(), a))
 		l.Persist(a)
 		l.BeforeSettle([]*stage.Attempt{a}, time.Now())
 		l.Describe(a, nil)
 		l.Settled(a)
-		stagetest.Equal(t, name, calls.String(), tc.want)
-		stagetest.Equal(t, name+": Skips()", a.Skips(1), !strings.Contains(tc.want, "b"))
+		checktest.Equal(t, name, calls.String(), tc.want)
+		checktest.Equal(t, name+": Skips()", a.Skips(1), !strings.Contains(tc.want, "b"))
 	}
 }
 
@@ -85,25 +85,25 @@ func TestOneMessageOfABatchBringsItsStage(t *testing.T) {
 		batch = append(batch, a)
 	}
 	l.BeforeSettle(batch, time.Now())
-	stagetest.Equal(t, "the calls", calls.String(), "s")
+	checktest.Equal(t, "the calls", calls.String(), "s")
 }
 
 func TestPlainMessages(t *testing.T) {
 	for header, want := range map[string]bool{abi.HeaderID: true, abi.HeaderJob: true, "Guest": true, "traceparent": true,
 		abi.HeaderParent: false, "guesthand-ticket": false} {
 		a := &stage.Attempt{Delivery: &drivers.Delivery{Headers: drivers.Header{header: {"x"}, "Tenant": {"y"}}}}
-		stagetest.Equal(t, "Plain() before Select", a.Plain(), false)
+		checktest.Equal(t, "Plain() before Select", a.Plain(), false)
 		stage.List{}.Select(a)
-		stagetest.Equal(t, "Plain() with "+header, a.Plain(), want)
+		checktest.Equal(t, "Plain() with "+header, a.Plain(), want)
 	}
 }
 
 func TestLongestList(t *testing.T) {
 	var calls strings.Builder
 	l := append(make(stage.List, 63), noting(stage.Stage{}, &calls))
-	stagetest.OK(t, "Check() of 64 stages", l.Check())
+	checktest.OK(t, "Check() of 64 stages", l.Check())
 	l.Settled(&stage.Attempt{})
-	stagetest.Equal(t, "the calls of the last stage", calls.String(), "e")
+	checktest.Equal(t, "the calls of the last stage", calls.String(), "e")
 	if append(l, stage.Stage{}).Check() == nil {
 		t.Error("Check() accepts 65 stages")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
@@ -40,8 +41,8 @@ func TestFirstAnswerCounts(t *testing.T) {
 			return tc.with(func(context.Context, *stage.Attempt) *stage.Answer { asked++; return answer })
 		}
 		list := stage.List{{}, answers(nil), answers(stage.PutBack(time.Second)), answers(stage.PutBack(time.Hour))}
-		stagetest.Equal(t, name+"()", tc.ask(list, t.Context(), &stage.Attempt{}), &stage.Answer{Delay: time.Second})
-		stagetest.Equal(t, "stages asked by "+name, asked, 2)
+		checktest.Equal(t, name+"()", tc.ask(list, t.Context(), &stage.Attempt{}), &stage.Answer{Delay: time.Second})
+		checktest.Equal(t, "stages asked by "+name, asked, 2)
 		stagetest.GoesOn(t, name+"() without an answer", tc.ask(list[:2], t.Context(), &stage.Attempt{}))
 	}
 }
@@ -58,7 +59,7 @@ func TestOrderOfCalls(t *testing.T) {
 	}
 	expect := func(what string, want ...string) {
 		t.Helper()
-		stagetest.Equal(t, "the calls of "+what, calls, want)
+		checktest.Equal(t, "the calls of "+what, calls, want)
 		calls = nil
 	}
 	list := stage.List{named("a", nil), {}, named("b", nil)}
@@ -68,9 +69,9 @@ func TestOrderOfCalls(t *testing.T) {
 	expect("AfterRun", "a", "b")
 	list.Settled(&stage.Attempt{})
 	expect("Settled", "a", "b")
-	stagetest.OK(t, "Publish", list.Publish(t.Context(), nil))
+	checktest.OK(t, "Publish", list.Publish(t.Context(), nil))
 	expect("Publish", "b", "a")
-	stagetest.Equal(t, "Publish()", append(list, named("c", errDown)).Publish(t.Context(), nil), errDown)
+	checktest.Equal(t, "Publish()", append(list, named("c", errDown)).Publish(t.Context(), nil), errDown)
 	expect("a Publish that fails", "c")
 }
 
@@ -80,12 +81,12 @@ func TestPersist(t *testing.T) {
 	fails := stage.Stage{Persist: func(*stage.Attempt) *stage.End { return new(stage.DeadLetter("no room")) }}
 	a := &stage.Attempt{KeepState: true}
 	a.SetEnd(stage.Success())
-	stagetest.Equal(t, "PersistFinal()", stage.List{{}, sees}.PersistFinal(a), true)
-	stagetest.Equal(t, "PersistFinal() with a failure", stage.List{fails, sees}.PersistFinal(a), false)
-	stagetest.Equal(t, "KeepState after PersistFinal", a.KeepState, true)
+	checktest.Equal(t, "PersistFinal()", stage.List{{}, sees}.PersistFinal(a), true)
+	checktest.Equal(t, "PersistFinal() with a failure", stage.List{fails, sees}.PersistFinal(a), false)
+	checktest.Equal(t, "KeepState after PersistFinal", a.KeepState, true)
 	stage.List{sees, {}, fails, sees}.Persist(a)
-	stagetest.Equal(t, "the verdicts that the stages saw", seen, []drivers.Verdict{drivers.Ack, drivers.Ack, drivers.Dead})
-	stagetest.Equal(t, "KeepState after a failure", a.KeepState, false)
+	checktest.Equal(t, "the verdicts that the stages saw", seen, []drivers.Verdict{drivers.Ack, drivers.Ack, drivers.Dead})
+	checktest.Equal(t, "KeepState after a failure", a.KeepState, false)
 }
 
 func TestBeforeSettleHidesFailedAttempts(t *testing.T) {
@@ -105,25 +106,25 @@ func TestBeforeSettleHidesFailedAttempts(t *testing.T) {
 		}}
 	}
 	failed := stage.List{{}, failsFor("b"), failsFor("c"), failsFor("a"), failsFor("")}.BeforeSettle([]*stage.Attempt{a, b, c}, time.Now())
-	stagetest.Equal(t, "the attempts that the stages saw", strings.Join(seen, ""), "|abc|ac|a")
-	stagetest.Equal(t, "BeforeSettle()", failed, map[*stage.Attempt]error{a: errDown, b: errDown, c: errDown})
-	stagetest.Equal(t, "BeforeSettle() without a failure", stage.List{failsFor("")}.BeforeSettle([]*stage.Attempt{a}, time.Now()), nil)
+	checktest.Equal(t, "the attempts that the stages saw", strings.Join(seen, ""), "|abc|ac|a")
+	checktest.Equal(t, "BeforeSettle()", failed, map[*stage.Attempt]error{a: errDown, b: errDown, c: errDown})
+	checktest.Equal(t, "BeforeSettle() without a failure", stage.List{failsFor("")}.BeforeSettle([]*stage.Attempt{a}, time.Now()), nil)
 }
 
 func TestNotes(t *testing.T) {
 	var a stage.Attempt
-	stagetest.Equal(t, "Find() without a note", stage.Find[int](a.Notes), nil)
+	checktest.Equal(t, "Find() without a note", stage.Find[int](a.Notes), nil)
 	*stage.Note[string](&a.Notes) = "x"
 	*stage.Note[int](&a.Notes) = 1
 	*stage.Note[int](&a.Notes) += 2
 	*stage.Note[int](&a.DeliveryNotes) = 7
-	stagetest.Equal(t, "the note", *stage.Find[int](a.Notes), 3)
+	checktest.Equal(t, "the note", *stage.Find[int](a.Notes), 3)
 	a.Job = "job"
 	a.Restart()
-	stagetest.Equal(t, "the job and the notes after Restart", fmt.Sprint(a.Job, a.Notes, *stage.Find[int](a.DeliveryNotes)), "[] 7")
+	checktest.Equal(t, "the job and the notes after Restart", fmt.Sprint(a.Job, a.Notes, *stage.Find[int](a.DeliveryNotes)), "[] 7")
 	a.Job = "job"
 	a.Clear()
-	stagetest.Equal(t, "the job and the delivery's notes after Clear", fmt.Sprint(a.Job, a.DeliveryNotes), "[]")
+	checktest.Equal(t, "the job and the delivery's notes after Clear", fmt.Sprint(a.Job, a.DeliveryNotes), "[]")
 }
 
 // The jitter is drawn once, so that what the stages have stored fits the settlement.
@@ -131,11 +132,11 @@ func TestOneDecisionForEachEnd(t *testing.T) {
 	a := &stage.Attempt{Policy: policy.Default(), FollowUps: make([]stage.FollowUp, 1)}
 	a.SetEnd(stage.Ordinary(stagetest.Returned(abi.Retry)))
 	first := a.Decision()
-	stagetest.Between(t, "the delay", first.Delay, time.Second/2, time.Second)
-	stagetest.Equal(t, "the second Decision()", a.Decision(), first)
+	checktest.Between(t, "the delay", first.Delay, time.Second/2, time.Second)
+	checktest.Equal(t, "the second Decision()", a.Decision(), first)
 	a.Fail(stage.Cancelled("late"))
-	stagetest.Equal(t, "the Decision() after Fail", a.Decision(), policy.Decision{Verdict: drivers.Ack, Reason: "cancelled: late"})
-	stagetest.Equal(t, "the follow-up messages after Fail", a.FollowUps, nil)
+	checktest.Equal(t, "the Decision() after Fail", a.Decision(), policy.Decision{Verdict: drivers.Ack, Reason: "cancelled: late"})
+	checktest.Equal(t, "the follow-up messages after Fail", a.FollowUps, nil)
 }
 
 func TestEnds(t *testing.T) {
@@ -157,48 +158,48 @@ func TestEnds(t *testing.T) {
 			Host: &stage.Host{Config: func() *config.Config { return config.Defaults() }}, Config: func() *config.Queue { return &config.Queue{} }}}
 		a.SetEnd(tc.end)
 		row := a.Row()
-		stagetest.Equal(t, "the row's outcome, settlement and error", row.Outcome+" "+row.Settlement+" "+row.Error, tc.want)
+		checktest.Equal(t, "the row's outcome, settlement and error", row.Outcome+" "+row.Settlement+" "+row.Error, tc.want)
 	}
 	merged := stage.Merged("merged", "7", "t")
-	stagetest.Equal(t, "the target of a merge", merged.MergedInto+merged.MergedTicket, "7t")
-	stagetest.Equal(t, "EndUnlessDone()", stage.EndUnlessDone(merged), &stage.Answer{End: &merged, UnlessDone: true})
-	stagetest.Equal(t, "Succeeded() of a trap", stage.Succeeded(abi.End{Cause: abi.Trap, Outcome: abi.Outcome{Kind: abi.Success}}), false)
-	stagetest.Equal(t, "Failed() of a success", stage.Failed(stage.Success().End), false)
+	checktest.Equal(t, "the target of a merge", merged.MergedInto+merged.MergedTicket, "7t")
+	checktest.Equal(t, "EndUnlessDone()", stage.EndUnlessDone(merged), &stage.Answer{End: &merged, UnlessDone: true})
+	checktest.Equal(t, "Succeeded() of a trap", stage.Succeeded(abi.End{Cause: abi.Trap, Outcome: abi.Outcome{Kind: abi.Success}}), false)
+	checktest.Equal(t, "Failed() of a success", stage.Failed(stage.Success().End), false)
 }
 
 func TestNeedless(t *testing.T) {
 	var a stage.Attempt
 	a.SetEnd(*a.NeedlessAnswer("stale").End)
-	stagetest.Equal(t, "the default end", a.End().Word()+" "+a.Decision().Verdict.String(), "stale ack")
+	checktest.Equal(t, "the default end", a.End().Word()+" "+a.Decision().Verdict.String(), "stale ack")
 	answer := stage.PutBack(time.Second)
-	stagetest.Equal(t, "Needless()", a.Needless("why", answer), &admit.Wait{Why: "why", Needless: true})
-	stagetest.Equal(t, "NeedlessAnswer()", a.NeedlessAnswer("why"), answer)
+	checktest.Equal(t, "Needless()", a.Needless("why", answer), &admit.Wait{Why: "why", Needless: true})
+	checktest.Equal(t, "NeedlessAnswer()", a.NeedlessAnswer("why"), answer)
 }
 
 func TestRow(t *testing.T) {
 	s := stagetest.New(t, "customer = \"header:Tenant\"\n[handlers.job]\nsend = [\"q\"]", "")
 	a := s.Attempt(drivers.Delivery{Key: "k", Headers: drivers.Header{"Tenant": {"acme"}}, Carry: drivers.Carry{Tally: drivers.Tally{Failures: 1}}})
-	stagetest.Equal(t, "Number() without a run", a.Number(), 1)
+	checktest.Equal(t, "Number() without a run", a.Number(), 1)
 	end := abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Delay, Code: abi.CodeDelay, Delay: time.Second}, Text: `waits for "paid"`}
 	stagetest.Ran(a, engine.Result{End: end, Duration: time.Second, Output: []byte("out"), Log: "log", Awaits: "paid"})
 	// The settlement is confirmed an hour late. The row must not look newer than that of the next run.
 	a.Result.Started = time.Now().Add(-time.Hour)
-	stagetest.Equal(t, "Row()", a.Row(), ledger.Row{ID: "m", Key: "k", Queue: "q", Job: "job", Attempt: 2, Failures: 1, Delays: 1,
+	checktest.Equal(t, "Row()", a.Row(), ledger.Row{ID: "m", Key: "k", Queue: "q", Job: "job", Attempt: 2, Failures: 1, Delays: 1,
 		Outcome: "delay", Cause: end.CauseWord(), Code: end.CodeOrNone(), Delay: time.Second, Error: end.Text, Log: "log", Result: []byte("out"),
 		Started: a.Result.Started, Finished: a.Result.Started.Add(2 * time.Second), Settlement: ledger.Delayed, Digest: a.Digest,
 		Worker: "tester", Customer: "acme", Awaits: "paid"})
 	a.Result.Awaits = "secret"
-	stagetest.Equal(t, "the signal that the text does not name", a.Row().Awaits, "")
+	checktest.Equal(t, "the signal that the text does not name", a.Row().Awaits, "")
 	a.SetEnd(stage.Ordinary(abi.End{Cause: abi.Trap, Text: `"secret"`}))
-	stagetest.Equal(t, "the signal of a failed run", a.Row().Awaits, "")
+	checktest.Equal(t, "the signal of a failed run", a.Row().Awaits, "")
 	a.SetEnd(stage.Ordinary(stagetest.Returned(abi.Permanent)))
-	stagetest.Between(t, "the age of a finished message's row", time.Since(a.Row().Finished), 0, 30*time.Minute)
-	stagetest.Equal(t, "ErrorText() of a dead letter", a.ErrorText(), a.Decision().Reason)
+	checktest.Between(t, "the age of a finished message's row", time.Since(a.Row().Finished), 0, 30*time.Minute)
+	checktest.Equal(t, "ErrorText() of a dead letter", a.ErrorText(), a.Decision().Reason)
 
-	stagetest.Equal(t, "Settings() is Handler", a.Settings() == a.Handler, true)
+	checktest.Equal(t, "Settings() is Handler", a.Settings() == a.Handler, true)
 	a.Handler = nil
-	stagetest.Equal(t, "the configured grant", a.Settings().Send, []string{"q"})
-	stagetest.Equal(t, "the queue's broker", a.Queue.Broker().Name, "b")
+	checktest.Equal(t, "the configured grant", a.Settings().Send, []string{"q"})
+	checktest.Equal(t, "the queue's broker", a.Queue.Broker().Name, "b")
 }
 
 func TestCustomer(t *testing.T) {
@@ -207,20 +208,20 @@ func TestCustomer(t *testing.T) {
 	for want, keys := range map[string]struct{ customer, fair limit.Key }{"a": {"json:/customer", "json:/fair"}, "b": {"", "json:/fair"}, "": {}} {
 		q := &stage.Queue{Config: func() *config.Queue { return &config.Queue{Fair: keys.fair} },
 			Host: &stage.Host{Config: func() *config.Config { return &config.Config{Customer: keys.customer, Handlers: handlers} }}}
-		stagetest.Equal(t, "Customer()", q.Customer(d), want)
+		checktest.Equal(t, "Customer()", q.Customer(d), want)
 	}
 }
 
 func TestFirstDelivery(t *testing.T) {
 	for i, d := range []drivers.Delivery{{}, {Redelivered: true}, stagetest.Again(drivers.Tally{Stalls: 1})} {
-		stagetest.Equal(t, fmt.Sprintf("FirstDelivery() of %+v", d), (&stage.Attempt{Delivery: &d}).FirstDelivery(), i == 0)
+		checktest.Equal(t, fmt.Sprintf("FirstDelivery() of %+v", d), (&stage.Attempt{Delivery: &d}).FirstDelivery(), i == 0)
 	}
 }
 
 // Inboxes store the fingerprint, so it must stay the same.
 func TestFingerprint(t *testing.T) {
 	a := &stage.Attempt{Queue: &stage.Queue{Name: "q"}, Job: "handler", Delivery: &drivers.Delivery{Job: "job", ID: "m", Payload: []byte("pp")}}
-	stagetest.Equal(t, "Fingerprint()", fmt.Sprintf("%x", a.Fingerprint()), "2c3fc0b3cd751b1eac7a0ca9f8909d837e1e025374560309d3646b4d4b3d056c")
+	checktest.Equal(t, "Fingerprint()", fmt.Sprintf("%x", a.Fingerprint()), "2c3fc0b3cd751b1eac7a0ca9f8909d837e1e025374560309d3646b4d4b3d056c")
 }
 
 func TestTryUntil(t *testing.T) {
@@ -238,16 +239,16 @@ func TestTryUntil(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began, tries := time.Now(), 0
 			err := stage.TryUntil(began.Add(10*time.Second), func(context.Context) error { tries++; return tc.err })
-			stagetest.Equal(t, "the error, the tries and the time", fmt.Sprint(err, tries, time.Since(began)), fmt.Sprint(tc.err, tc.tries, tc.took))
+			checktest.Equal(t, "the error, the tries and the time", fmt.Sprint(err, tries, time.Since(began)), fmt.Sprint(tc.err, tc.tries, tc.took))
 		})
 	}
 	refusal := stage.Refusal{Err: errDown}
-	stagetest.Equal(t, "a Refusal wraps its error", errors.Is(refusal, errDown) && refusal.Error() == errDown.Error(), true)
+	checktest.Equal(t, "a Refusal wraps its error", errors.Is(refusal, errDown) && refusal.Error() == errDown.Error(), true)
 }
 
 func TestOnlyOneStageWorks(t *testing.T) {
 	works := stage.Stage{Work: func(context.Context, *stage.Attempt, stage.Steps) *stage.Answer { return nil }}
-	stagetest.OK(t, "Check() with one Work", stage.List{{}, works, {}}.Check())
+	checktest.OK(t, "Check() with one Work", stage.List{{}, works, {}}.Check())
 	if err := (stage.List{works, {}, works}).Check(); err == nil {
 		t.Error("Check() with two Work = nil, want an error")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
@@ -69,9 +70,9 @@ func TestHandlerWithoutDatabase(t *testing.T) {
 	stagetest.GoesOn(t, "Recall()", r.stage.Recall(t.Context(), a))
 	r.stage.Run(func(a *stage.Attempt, _ *plugindir.Plugin) { a.SetEnd(stage.Success()) })(a, nil)
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "the end", *a.End(), stage.Success())
-	stagetest.Equal(t, "the calls of the database", r.db.Calls, nil)
-	stagetest.Equal(t, "a host without databases has a rule", transaction.New(nil).Stage().Rule != nil, false)
+	checktest.Equal(t, "the end", *a.End(), stage.Success())
+	checktest.Equal(t, "the calls of the database", r.db.Calls, nil)
+	checktest.Equal(t, "a host without databases has a rule", transaction.New(nil).Stage().Rule != nil, false)
 }
 
 func TestWaitsForASeat(t *testing.T) {
@@ -80,16 +81,16 @@ func TestWaitsForASeat(t *testing.T) {
 	stagetest.Grant(a.Handler, "main")
 	r.db.Full = true
 	_, wait := r.stage.Rule(t.Context(), a)
-	stagetest.Equal(t, "the wait", fmt.Sprint(wait.Why, " ", wait.For, wait.RunsNeedIt), "database 15s true")
+	checktest.Equal(t, "the wait", fmt.Sprint(wait.Why, " ", wait.For, wait.RunsNeedIt), "database 15s true")
 	_, ok := wait.Hold(t.Context())
-	stagetest.Equal(t, "Hold() without a free seat", ok, false)
+	checktest.Equal(t, "Hold() without a free seat", ok, false)
 	stagetest.PutsBack(t, "BeforeRun() without a seat", r.stage.BeforeRun(t.Context(), a), 0, 0)
 	r.db.Full = false
 	place, ok := wait.Hold(t.Context())
-	stagetest.Equal(t, "Hold() with a free seat", ok, true)
+	checktest.Equal(t, "Hold() with a free seat", ok, true)
 	stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
 	place(false)
-	stagetest.Equal(t, "the calls", r.db.Calls, []string{"Enter", "Leave"})
+	checktest.Equal(t, "the calls", r.db.Calls, []string{"Enter", "Leave"})
 }
 
 func TestRunGetsTheSeat(t *testing.T) {
@@ -97,26 +98,26 @@ func TestRunGetsTheSeat(t *testing.T) {
 	a := r.seated(drivers.Delivery{EnqueuedAt: time.UnixMilli(7), Carry: drivers.Carry{Tally: drivers.Tally{Stalls: 1}}})
 	a.Handler.Durable = &config.Durable{}
 	r.db.Entry.Step = "step 3"
-	stagetest.Equal(t, "CommittedStep() before BeforeRun", transaction.CommittedStep(a), "")
+	checktest.Equal(t, "CommittedStep() before BeforeRun", transaction.CommittedStep(a), "")
 	stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
-	stagetest.Equal(t, "the visit", r.db.Visit, capability.Visit{Job: "job", Grant: drivers.Settings{"database": "main"},
+	checktest.Equal(t, "the visit", r.db.Visit, capability.Visit{Job: "job", Grant: drivers.Settings{"database": "main"},
 		Timeout: a.Handler.Timeout, Tally: a.Carry.Tally, Durable: true, Key: a.Fingerprint(), Copy: 7})
-	stagetest.Equal(t, "CommittedStep()", transaction.CommittedStep(a), "step 3")
-	stagetest.Equal(t, "Deduplicated", a.Deduplicated, true)
+	checktest.Equal(t, "CommittedStep()", transaction.CommittedStep(a), "step 3")
+	checktest.Equal(t, "Deduplicated", a.Deduplicated, true)
 	r.stage.Run(func(*stage.Attempt, *plugindir.Plugin) { r.db.Calls = append(r.db.Calls, "run") })(a, nil)
-	stagetest.Equal(t, "the calls", r.db.Calls, []string{"Enter", "Begin", "run"})
+	checktest.Equal(t, "the calls", r.db.Calls, []string{"Enter", "Begin", "run"})
 
 	a = r.seated(drivers.Delivery{Provisional: true})
 	r.db.NoInbox = true
 	stagetest.GoesOn(t, "BeforeRun() without an inbox", r.stage.BeforeRun(t.Context(), a))
-	stagetest.Equal(t, "Deduplicated without an inbox", a.Deduplicated || r.Deduplicates(a.Handler), false)
+	checktest.Equal(t, "Deduplicated without an inbox", a.Deduplicated || r.Deduplicates(a.Handler), false)
 }
 
 func TestMessageIsPutBack(t *testing.T) {
 	r := newRig(t)
 	for name, tc := range map[string]struct {
-		delivery    drivers.Delivery
-		entry       capability.Entry
+		delivery         drivers.Delivery
+		entry            capability.Entry
 		minimum, maximum time.Duration
 	}{
 		"a provisional id":            {drivers.Delivery{Provisional: true}, capability.Entry{}, 0, 0},
@@ -128,14 +129,14 @@ func TestMessageIsPutBack(t *testing.T) {
 		a := r.seated(tc.delivery)
 		r.db.Entry = tc.entry
 		stagetest.PutsBack(t, "BeforeRun() with "+name, r.stage.BeforeRun(t.Context(), a), tc.minimum, tc.maximum)
-		stagetest.Equal(t, "the run's seat with "+name, a.Input.Seat, nil)
+		checktest.Equal(t, "the run's seat with "+name, a.Input.Seat, nil)
 	}
 	a := r.seated(drivers.Delivery{})
 	stagetest.PutsBack(t, "BeforeRun() after a reload", transaction.New(r.db.Set()).Stage().BeforeRun(t.Context(), a), 0, 0)
 
 	a = r.seated(drivers.Delivery{EnqueuedAt: time.Now().Add(-61 * time.Minute)})
 	r.db.Entry.Found = capability.OtherCopy
-	stagetest.Equal(t, "the kind of end after an hour", r.stage.BeforeRun(t.Context(), a).End.Kind, policy.Hopeless)
+	checktest.Equal(t, "the kind of end after an hour", r.stage.BeforeRun(t.Context(), a).End.Kind, policy.Hopeless)
 }
 
 // The database may have an outcome with follow-up messages, so not even a cancellation ends the message.
@@ -144,7 +145,7 @@ func TestDatabaseFails(t *testing.T) {
 	expect := func(what string, answer *stage.Answer, logged string) {
 		t.Helper()
 		stagetest.PutsBack(t, what, answer, time.Second, 4*time.Second)
-		stagetest.Equal(t, "EvenIfCancelled of "+what, answer.EvenIfCancelled, true)
+		checktest.Equal(t, "EvenIfCancelled of "+what, answer.EvenIfCancelled, true)
 		r.Log.Expect(t, logged)
 	}
 	a := r.seated(drivers.Delivery{Redelivered: true})
@@ -168,15 +169,15 @@ func TestCommittedOutcomeIsResumed(t *testing.T) {
 	a := r.ran(engine.Result{End: stagetest.Returned(abi.Success), Output: []byte("out")})
 	a.FollowUps = []stage.FollowUp{followUp("m.0", drivers.Header{}), followUp("m.1", drivers.Header{})}
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "the calls", r.db.Calls, []string{"Commit", "Leave"})
-	stagetest.Equal(t, "Committed", a.Committed, true)
+	checktest.Equal(t, "the calls", r.db.Calls, []string{"Commit", "Leave"})
+	checktest.Equal(t, "Committed", a.Committed, true)
 	var times []time.Time
 	for _, m := range a.FollowUps {
-		times = append(times, stagetest.Must(time.Parse(time.RFC3339Nano, m.Headers[merge.HeaderCommitted][0]))(t))
+		times = append(times, checktest.Must(time.Parse(time.RFC3339Nano, m.Headers[merge.HeaderCommitted][0]))(t))
 	}
-	stagetest.Equal(t, "the time between two follow-up messages", times[1].Sub(times[0]), time.Nanosecond)
+	checktest.Equal(t, "the time between two follow-up messages", times[1].Sub(times[0]), time.Nanosecond)
 	outcome := r.db.Committed
-	stagetest.Equal(t, "the start of the outcome", string(outcome[:28]), `{"format":1,"output":"b3V0",`)
+	checktest.Equal(t, "the start of the outcome", string(outcome[:28]), `{"format":1,"output":"b3V0",`)
 
 	for _, tc := range []struct {
 		delivery drivers.Delivery
@@ -190,14 +191,14 @@ func TestCommittedOutcomeIsResumed(t *testing.T) {
 	} {
 		again := r.seated(tc.delivery)
 		r.db.Entry = capability.Entry{Found: capability.Done, Outcome: outcome}
-		stagetest.Equal(t, "the answer", tc.ask(t.Context(), again), stage.EndAs(stage.Success()))
+		checktest.Equal(t, "the answer", tc.ask(t.Context(), again), stage.EndAs(stage.Success()))
 		for _, m := range a.FollowUps {
 			m.Headers.Set(merge.HeaderResent, tc.resent)
 		}
-		stagetest.Equal(t, "the follow-up messages", again.FollowUps, a.FollowUps)
-		stagetest.Equal(t, "the output", string(again.Result.Output), "out")
-		stagetest.Equal(t, "Committed and Deduplicated", again.Committed && again.Deduplicated, true)
-		stagetest.Equal(t, "the calls", r.db.Calls, tc.calls)
+		checktest.Equal(t, "the follow-up messages", again.FollowUps, a.FollowUps)
+		checktest.Equal(t, "the output", string(again.Result.Output), "out")
+		checktest.Equal(t, "Committed and Deduplicated", again.Committed && again.Deduplicated, true)
+		checktest.Equal(t, "the calls", r.db.Calls, tc.calls)
 		r.Log.Expect(t, "committed before")
 	}
 }
@@ -206,15 +207,15 @@ func TestFormatsOfOutcomes(t *testing.T) {
 	r := newRig(t)
 	a := r.ran(engine.Result{End: stagetest.Returned(abi.Success)})
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "the outcome of a run without result and messages", r.db.Committed, nil)
-	stagetest.Equal(t, "Resume() of that outcome", transaction.Resume(t.Context(), a, nil), stage.EndAs(stage.Success()))
+	checktest.Equal(t, "the outcome of a run without result and messages", r.db.Committed, nil)
+	checktest.Equal(t, "Resume() of that outcome", transaction.Resume(t.Context(), a, nil), stage.EndAs(stage.Success()))
 
 	a = r.ran(engine.Result{End: stagetest.Returned(abi.Success)})
 	a.Deduplicated = false
 	a.FollowUps = []stage.FollowUp{followUp("m.0", drivers.Header{abi.HeaderCohort: {"c"}})}
 	a.FollowUps[0].Claimed = true
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "the outcome with a member", string(r.db.Committed), `{"format":2,"sends":[{"queue":"q","id":"m.0","job":"next","key":"k",`+
+	checktest.Equal(t, "the outcome with a member", string(r.db.Committed), `{"format":2,"sends":[{"queue":"q","id":"m.0","job":"next","key":"k",`+
 		`"headers":{"Guesthand-Cohort":["c"]},"payload":"cA==","not_before":"1970-01-01T00:00:09Z"}]}`)
 
 	for text, want := range map[string]string{
@@ -232,13 +233,13 @@ func TestFormatsOfOutcomes(t *testing.T) {
 func TestRecall(t *testing.T) {
 	r := newRig(t)
 	stagetest.GoesOn(t, "Recall() of a first delivery", r.stage.Recall(t.Context(), r.seated(drivers.Delivery{})))
-	stagetest.Equal(t, "the calls for a first delivery", r.db.Calls, nil)
+	checktest.Equal(t, "the calls for a first delivery", r.db.Calls, nil)
 	a := r.seated(drivers.Delivery{Redelivered: true})
 	stagetest.GoesOn(t, "Recall() without an outcome", r.stage.Recall(t.Context(), a))
 	r.db.Entry.Found = capability.Done
 	a.Policy = policy.Policy{}
-	stagetest.Equal(t, "Recall()", r.stage.Recall(t.Context(), a), stage.EndAs(stage.Success()))
-	stagetest.Equal(t, "the attempts that the policy allows", a.Policy.MaxAttempts, 3)
+	checktest.Equal(t, "Recall()", r.stage.Recall(t.Context(), a), stage.EndAs(stage.Success()))
+	checktest.Equal(t, "the attempts that the policy allows", a.Policy.MaxAttempts, 3)
 }
 
 func TestCommitFails(t *testing.T) {
@@ -250,15 +251,15 @@ func TestCommitFails(t *testing.T) {
 		r.db.HasWrites = true
 		r.db.Failure = &abi.End{Cause: cause, Text: "no"}
 		r.stage.AfterRun(a)
-		stagetest.Equal(t, "the end", *a.End(), stage.NewEnd(kind, cause, "no"))
-		stagetest.Equal(t, "the follow-up messages", a.FollowUps, nil)
-		stagetest.Equal(t, "Committed and KeepState", a.Committed && a.KeepState, true)
+		checktest.Equal(t, "the end", *a.End(), stage.NewEnd(kind, cause, "no"))
+		checktest.Equal(t, "the follow-up messages", a.FollowUps, nil)
+		checktest.Equal(t, "Committed and KeepState", a.Committed && a.KeepState, true)
 	}
 	a := r.ran(engine.Result{End: stagetest.Returned(abi.Success)})
 	a.FollowUps = []stage.FollowUp{{Message: drivers.Message{Headers: drivers.Header{}, NotBefore: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)}}}
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "the cause if the outcome cannot be encoded", a.End().Cause, abi.Limit)
-	stagetest.Equal(t, "the calls", r.db.Calls, []string{"Leave"})
+	checktest.Equal(t, "the cause if the outcome cannot be encoded", a.End().Cause, abi.Limit)
+	checktest.Equal(t, "the calls", r.db.Calls, []string{"Leave"})
 }
 
 func TestFailedRunIsRolledBack(t *testing.T) {
@@ -268,8 +269,8 @@ func TestFailedRunIsRolledBack(t *testing.T) {
 		a.KeepState = true
 		r.db.HasWrites = tc.hasWrites
 		r.stage.AfterRun(a)
-		stagetest.Equal(t, fmt.Sprintf("KeepState for %+v", tc), a.KeepState, tc.keepsState)
-		stagetest.Equal(t, "the calls", r.db.Calls, []string{"Leave"})
+		checktest.Equal(t, fmt.Sprintf("KeepState for %+v", tc), a.KeepState, tc.keepsState)
+		checktest.Equal(t, "the calls", r.db.Calls, []string{"Leave"})
 	}
 	r.Log.Expect(t, "so the state is dropped too")
 }
@@ -281,8 +282,8 @@ func TestLostLease(t *testing.T) {
 		a.Lease = &stagetest.Lease{IsLost: true}
 		a.Input.Journal = withJournal
 		r.stage.AfterRun(a)
-		stagetest.Equal(t, "the cause", a.End().Cause, want)
-		stagetest.Equal(t, "Committed", a.Committed, want == abi.Returned)
+		checktest.Equal(t, "the cause", a.End().Cause, want)
+		checktest.Equal(t, "Committed", a.Committed, want == abi.Returned)
 	}
 }
 
@@ -300,20 +301,20 @@ func TestLookUp(t *testing.T) {
 	} {
 		a := r.seated(drivers.Delivery{})
 		r.db.Entry = tc.found
-		stagetest.Equal(t, "LastLookup() before LookUp", transaction.LastLookup(a), transaction.Lookup{})
-		stagetest.Equal(t, "LookUp()", r.LookUp(t.Context(), a, tc.into, "t"), nil)
-		stagetest.Equal(t, "LastLookup()", transaction.LastLookup(a), transaction.Lookup{Entry: tc.want, Asked: true})
-		stagetest.Equal(t, "the committed outcome", r.db.Committed, tc.want.Outcome)
-		stagetest.Equal(t, "the last call", r.db.Calls[len(r.db.Calls)-1], "Leave")
+		checktest.Equal(t, "LastLookup() before LookUp", transaction.LastLookup(a), transaction.Lookup{})
+		checktest.Equal(t, "LookUp()", r.LookUp(t.Context(), a, tc.into, "t"), nil)
+		checktest.Equal(t, "LastLookup()", transaction.LastLookup(a), transaction.Lookup{Entry: tc.want, Asked: true})
+		checktest.Equal(t, "the committed outcome", r.db.Committed, tc.want.Outcome)
+		checktest.Equal(t, "the last call", r.db.Calls[len(r.db.Calls)-1], "Leave")
 	}
 	a := r.seated(drivers.Delivery{})
-	stagetest.Equal(t, "Resume() of a merge", transaction.Resume(t.Context(), a, merged.Outcome), stage.EndAs(stage.Merged("merged", "7", "t")))
+	checktest.Equal(t, "Resume() of a merge", transaction.Resume(t.Context(), a, merged.Outcome), stage.EndAs(stage.Merged("merged", "7", "t")))
 
 	r.db.Full = true
 	wait := r.LookUp(t.Context(), a, "7", "t")
-	stagetest.Equal(t, "the wait", fmt.Sprint(wait.Why, " ", wait.For), "database 15s")
+	checktest.Equal(t, "the wait", fmt.Sprint(wait.Why, " ", wait.For), "database 15s")
 	r.db.Full = false
 	r.db.Failure = &abi.End{Text: "disk full"}
 	_, ok := wait.Hold(t.Context())
-	stagetest.Equal(t, "Hold() and the error", fmt.Sprint(ok, transaction.LastLookup(a).Err), "true database main: disk full")
+	checktest.Equal(t, "Hold() and the error", fmt.Sprint(ok, transaction.LastLookup(a).Err), "true database main: disk full")
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -40,48 +41,48 @@ func TestSuccess(t *testing.T) {
 	d := script("0")
 	d.ReplyTo = "inbox"
 	d.EnqueuedAt = time.Now().Add(-time.Hour)
-	stagetest.Equal(t, "the settlement", brief(r.handle(d)), acked)
-	stagetest.Equal(t, "the call of OnEnd", take(t, "OnEnd", r.ended), "q m success acked")
-	stagetest.Equal(t, "the replies", r.broker.replies, []string{"m success: attempt 1"})
-	stagetest.Between(t, "the time for the reply", r.broker.replyTimes[0], time.Second+1, 5*time.Second)
+	checktest.Equal(t, "the settlement", brief(r.handle(d)), acked)
+	checktest.Equal(t, "the call of OnEnd", take(t, "OnEnd", r.ended), "q m success acked")
+	checktest.Equal(t, "the replies", r.broker.replies, []string{"m success: attempt 1"})
+	checktest.Between(t, "the time for the reply", r.broker.replyTimes[0], time.Second+1, 5*time.Second)
 	row := r.rows("m")[0]
-	stagetest.Equal(t, "the row", fmt.Sprint(row.Attempt, " ", row.Outcome, " ", row.Worker, " ", len(row.Digest)), "1 success tester 64")
-	stagetest.Equal(t, "recorded starts, settled and running", fmt.Sprint(r.broker.started.Load(), r.Settled(), r.Running()), "1 1 0")
+	checktest.Equal(t, "the row", fmt.Sprint(row.Attempt, " ", row.Outcome, " ", row.Worker, " ", len(row.Digest)), "1 success tester 64")
+	checktest.Equal(t, "recorded starts, settled and running", fmt.Sprint(r.broker.started.Load(), r.Settled(), r.Running()), "1 1 0")
 	totals := r.QueueMetrics("q").Totals()[0]
-	stagetest.Equal(t, "the totals", fmt.Sprint(totals.Job, " ", totals.Runs, totals.Outcomes["success"]), "job 1 1")
+	checktest.Equal(t, "the totals", fmt.Sprint(totals.Job, " ", totals.Runs, totals.Outcomes["success"]), "job 1 1")
 	r.metric(`wait_seconds_count{handler="job",job="job",queue="q"} 1`)
 	r.Log.Expect(t, "level=DEBUG msg=run queue=q id=m job=job attempt=1 outcome=success")
 	_, failed := r.LastFailure("job")
-	stagetest.Equal(t, "the job has a failure", failed, false)
+	checktest.Equal(t, "the job has a failure", failed, false)
 
 	r.handle(drivers.Delivery{Carry: drivers.Carry{Tally: drivers.Tally{Delays: 1}}})
 	r.metric(`wait_seconds_count{handler="job",job="job",queue="q"} 1`)
 	r.handle(drivers.Delivery{Carry: drivers.Carry{Tally: drivers.Tally{Unrouted: 1}}})
 	r.metric(`wait_seconds_count{handler="job",job="job",queue="q"} 2`)
-	stagetest.Equal(t, "the number of replies", len(r.broker.replies), 1)
+	checktest.Equal(t, "the number of replies", len(r.broker.replies), 1)
 }
 
 func TestRunGetsTheMessage(t *testing.T) {
 	inputs := make(chan engine.Input, 1)
 	r := start(t, setup{queue: `jobs = { named = "job" }`, stages: stage.List{{AfterRun: func(a *stage.Attempt) {
-		stagetest.Equal(t, "the headers of the run", a.RunHeaders, a.Headers)
+		checktest.Equal(t, "the headers of the run", a.RunHeaders, a.Headers)
 		inputs <- a.Input
 	}}}})
 	d := drivers.Delivery{ID: "7", Job: "named", Payload: []byte("headers"), Headers: drivers.Header{"A": {"b"}}, EnqueuedAt: time.Unix(9, 0),
 		MaxAttempts: 2, ReplyTo: "inbox", Carry: drivers.Carry{Tally: drivers.Tally{Delays: 1}, State: []byte("s")}}
 	r.handle(d)
 	in := take(t, "the input", inputs)
-	stagetest.Equal(t, "the run has a logger, a bucket and an observer", in.Logger != nil && in.Bucket != nil && in.Observer != nil, true)
+	checktest.Equal(t, "the run has a logger, a bucket and an observer", in.Logger != nil && in.Bucket != nil && in.Observer != nil, true)
 	in.Logger, in.Bucket, in.Observer = nil, nil, nil
 	want := engine.Input{ID: "7", Job: "job", Queue: "q", Tally: d.Carry.Tally, MaxAttempts: 2, KeepLog: 4 << 10,
 		EnqueuedAt: d.EnqueuedAt, Headers: d.Headers, Payload: d.Payload, State: d.Carry.State}
 	want.Subject = "named"
-	stagetest.Equal(t, "the input", in, want)
-	stagetest.Equal(t, "the reply", r.broker.replies, []string{"7 success: A=b\n"})
+	checktest.Equal(t, "the input", in, want)
+	checktest.Equal(t, "the reply", r.broker.replies, []string{"7 success: A=b\n"})
 
 	r.handle(drivers.Delivery{ID: "8", Job: "named", Subject: "orders.eu", Payload: d.Payload})
 	in = take(t, "the input", inputs)
-	stagetest.Equal(t, "the subject", in.Subject, "orders.eu")
+	checktest.Equal(t, "the subject", in.Subject, "orders.eu")
 }
 
 func TestRunGetsTheQueuesARN(t *testing.T) {
@@ -89,7 +90,7 @@ func TestRunGetsTheQueuesARN(t *testing.T) {
 	r := start(t, setup{info: &drivers.Info{Lease: time.Hour, ARN: "arn:q"},
 		stages: stage.List{{AfterRun: func(a *stage.Attempt) { arns <- a.Input.QueueARN }}}})
 	r.handle(drivers.Delivery{ID: "7", Job: "job", Payload: []byte("headers")})
-	stagetest.Equal(t, "the ARN", take(t, "the ARN", arns), "arn:q")
+	checktest.Equal(t, "the ARN", take(t, "the ARN", arns), "arn:q")
 }
 
 func TestFailures(t *testing.T) {
@@ -99,63 +100,63 @@ func TestFailures(t *testing.T) {
 	var since time.Time
 	for n := 1; n <= 2; n++ {
 		s := r.handle(d)
-		stagetest.Equal(t, "the settlement", brief(s), fmt.Sprintf("requeue after 1m0s, failures %d, delays 0, interruptions 0", n))
-		stagetest.Equal(t, "Deferred, a death, and a log", s.Deferred || s.Death != nil || s.Carry.Errors[n-1].Log != "", false)
+		checktest.Equal(t, "the settlement", brief(s), fmt.Sprintf("requeue after 1m0s, failures %d, delays 0, interruptions 0", n))
+		checktest.Equal(t, "Deferred, a death, and a log", s.Deferred || s.Death != nil || s.Carry.Errors[n-1].Log != "", false)
 		d.Carry = s.Carry
 		f, _ := r.LastFailure("job")
 		since = cmp.Or(since, f.At)
-		stagetest.Equal(t, "the job's failure", f, worker.Failure{Text: s.Carry.Errors[n-1].Text, At: f.At, Retried: n, Since: since})
+		checktest.Equal(t, "the job's failure", f, worker.Failure{Text: s.Carry.Errors[n-1].Text, At: f.At, Retried: n, Since: since})
 		r.Log.Expect(t, "level=INFO msg=failed")
 	}
-	stagetest.Equal(t, "the replies and ends of retries", len(r.broker.replies)+len(r.ended), 0)
+	checktest.Equal(t, "the replies and ends of retries", len(r.broker.replies)+len(r.ended), 0)
 
 	s := r.handle(d)
-	stagetest.Equal(t, "the settlement", brief(s), "dead after 0s, failures 3, delays 0, interruptions 0")
+	checktest.Equal(t, "the settlement", brief(s), "dead after 0s, failures 3, delays 0, interruptions 0")
 	last := s.Carry.Errors[2]
-	stagetest.Equal(t, "the errors", fmt.Sprint(s.Carry.Errors[0].Text, s.Carry.Errors[1].Text, last.Attempt, last.Outcome, last.Cause, last.Log != ""),
+	checktest.Equal(t, "the errors", fmt.Sprint(s.Carry.Errors[0].Text, s.Carry.Errors[1].Text, last.Attempt, last.Outcome, last.Cause, last.Log != ""),
 		fmt.Sprint("first", "second", 3, "retry", "trap", true))
-	stagetest.Equal(t, "the death", *s.Death, drivers.Death{Reason: s.Reason, Outcome: "retry", Cause: "trap", Time: s.Death.Time,
+	checktest.Equal(t, "the death", *s.Death, drivers.Death{Reason: s.Reason, Outcome: "retry", Cause: "trap", Time: s.Death.Time,
 		Digest: r.rows("m")[0].Digest, Worker: "tester"})
-	stagetest.Equal(t, "the reply", r.broker.replies, []string{"m retry: " + s.Reason})
-	stagetest.Between(t, "the time for a reply after the settlement", r.broker.replyTimes[0], 0, time.Second)
-	stagetest.Equal(t, "the call of OnEnd", take(t, "OnEnd", r.ended), "q m retry dead")
+	checktest.Equal(t, "the reply", r.broker.replies, []string{"m retry: " + s.Reason})
+	checktest.Between(t, "the time for a reply after the settlement", r.broker.replyTimes[0], 0, time.Second)
+	checktest.Equal(t, "the call of OnEnd", take(t, "OnEnd", r.ended), "q m retry dead")
 	sent := r.Receive("events", 2)
-	stagetest.Equal(t, "the messages about the death", slices.Sorted(slices.Values([]string{sent[0].Job, sent[1].Job})), []string{"dead-lettered", "funeral"})
+	checktest.Equal(t, "the messages about the death", slices.Sorted(slices.Values([]string{sent[0].Job, sent[1].Job})), []string{"dead-lettered", "funeral"})
 	r.metric(`dead_letters_total{handler="job",job="job",queue="q"} 1`)
 	r.Log.Expect(t, "level=WARN msg=dead-lettered")
 	f, _ := r.LastFailure("job")
-	stagetest.Equal(t, "the retried runs after a death", f.Retried, 0)
+	checktest.Equal(t, "the retried runs after a death", f.Retried, 0)
 
 	full := script("1")
 	full.Carry.Errors = make([]drivers.RunError, drivers.MaxErrors)
 	s = r.handle(full)
-	stagetest.Equal(t, "the number of errors, and the last text", fmt.Sprint(len(s.Carry.Errors), s.Carry.Errors[drivers.MaxErrors-1].Text), fmt.Sprint(drivers.MaxErrors, s.Reason))
+	checktest.Equal(t, "the number of errors, and the last text", fmt.Sprint(len(s.Carry.Errors), s.Carry.Errors[drivers.MaxErrors-1].Text), fmt.Sprint(drivers.MaxErrors, s.Reason))
 	r.handle(script("0"))
 	f, _ = r.LastFailure("job")
-	stagetest.Equal(t, "the retried runs after a success", f.Retried, 0)
+	checktest.Equal(t, "the retried runs after a success", f.Retried, 0)
 }
 
 func TestOtherOutcomes(t *testing.T) {
 	r := start(t, setup{queue: `retry = { max_attempts = 3, max_wait = "1h" }`})
 	s := r.handle(script(fmt.Sprint(abi.CodeDelay, " 7200000")))
-	stagetest.Equal(t, "a delay", fmt.Sprint(brief(s), s.Deferred, s.Carry.Errors), "requeue after 1h0m0s, failures 0, delays 1, interruptions 0true []")
+	checktest.Equal(t, "a delay", fmt.Sprint(brief(s), s.Deferred, s.Carry.Errors), "requeue after 1h0m0s, failures 0, delays 1, interruptions 0true []")
 	r.Log.Expect(t, "max_wait shortened")
 
 	rejected := script(fmt.Sprint(abi.CodeReject, ";spam"))
 	rejected.ReplyTo = "inbox"
-	stagetest.Equal(t, "a rejection", brief(r.handle(rejected)), "reject after 0s, failures 1, delays 0, interruptions 0")
-	stagetest.Equal(t, "the reply", r.broker.replies, []string{"m reject: spam"})
-	stagetest.Equal(t, "the event", r.event(), "rejected m 1 reject")
+	checktest.Equal(t, "a rejection", brief(r.handle(rejected)), "reject after 0s, failures 1, delays 0, interruptions 0")
+	checktest.Equal(t, "the reply", r.broker.replies, []string{"m reject: spam"})
+	checktest.Equal(t, "the event", r.event(), "rejected m 1 reject")
 	r.Log.Expect(t, "level=INFO msg=rejected")
 
-	stagetest.Equal(t, "a pause", brief(r.handle(script(fmt.Sprint(abi.CodePause, " 600000")))), "requeue after 10m0s, failures 0, delays 1, interruptions 0")
-	stagetest.Equal(t, "the pauses of another job", r.HandlerPauses("q", "other"), nil)
+	checktest.Equal(t, "a pause", brief(r.handle(script(fmt.Sprint(abi.CodePause, " 600000")))), "requeue after 10m0s, failures 0, delays 1, interruptions 0")
+	checktest.Equal(t, "the pauses of another job", r.HandlerPauses("q", "other"), nil)
 	pause := r.HandlerPauses("q", "")[0]
-	stagetest.Between(t, "the pause", time.Until(pause.Until), 5*time.Minute, 10*time.Minute)
-	stagetest.Equal(t, "the pause", pause, worker.Pause{Queue: "q", Job: "job", Until: pause.Until, ByHandler: true})
-	stagetest.Equal(t, "the number of the job's pauses", len(r.HandlerPauses("q", "job")), 1)
+	checktest.Between(t, "the pause", time.Until(pause.Until), 5*time.Minute, 10*time.Minute)
+	checktest.Equal(t, "the pause", pause, worker.Pause{Queue: "q", Job: "job", Until: pause.Until, ByHandler: true})
+	checktest.Equal(t, "the number of the job's pauses", len(r.HandlerPauses("q", "job")), 1)
 	r.ResumeHandler("job")
-	stagetest.Equal(t, "a run after the pause", brief(r.handle(script("0"))), acked)
+	checktest.Equal(t, "a run after the pause", brief(r.handle(script("0"))), acked)
 }
 
 func TestState(t *testing.T) {
@@ -178,15 +179,15 @@ func TestState(t *testing.T) {
 		changes <- tc.change
 		d := script("state")
 		d.Carry.State = []byte{0}
-		stagetest.Equal(t, "the size of the state after "+name, len(r.handle(d).Carry.State), tc.want)
+		checktest.Equal(t, "the size of the state after "+name, len(r.handle(d).Carry.State), tc.want)
 	}
 }
 
 func TestStarvedRunWaits(t *testing.T) {
 	r := start(t, setup{stages: stage.List{pretends(func(r *engine.Result) { *r = engine.Result{End: abi.End{Cause: abi.Interrupted}, Starved: true} })}})
 	s := r.handle(script("0"))
-	stagetest.Between(t, "the delay", s.Delay, time.Second, 2*time.Second)
-	stagetest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{Interruptions: 1})
+	checktest.Between(t, "the delay", s.Delay, time.Second, 2*time.Second)
+	checktest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{Interruptions: 1})
 	r.Log.Expect(t, "level=INFO msg=interrupted")
 }
 
@@ -208,25 +209,25 @@ func TestMessagesThatCannotRun(t *testing.T) {
 			t.Errorf("the message ends with %s and %+v, want a dead letter with its old tally, %s, %s and %q", brief(s), s.Death, tc.outcome, tc.cause, tc.text)
 		}
 	}
-	stagetest.Equal(t, "the number of runs", r.broker.started.Load(), 0)
+	checktest.Equal(t, "the number of runs", r.broker.started.Load(), 0)
 	r.metric(`dead_letters_total{handler="` + metrics.Unknown + `",job="` + metrics.Unknown + `",queue="q"} 3`)
-	stagetest.Equal(t, "a payload at the limit", brief(r.handle(drivers.Delivery{Payload: make([]byte, 1024)})), acked)
+	checktest.Equal(t, "a payload at the limit", brief(r.handle(drivers.Delivery{Payload: make([]byte, 1024)})), acked)
 
 	for job, logged := range map[string]string{"absent": "no handler; the message is put back", "unserved": "does not serve a job"} {
 		s := r.handle(drivers.Delivery{Job: job})
-		stagetest.Between(t, "the delay of the job "+job, s.Delay, 59*time.Second, 2*time.Minute)
-		stagetest.Equal(t, "its tally", s.Carry.Tally, drivers.Tally{Unrouted: 1})
+		checktest.Between(t, "the delay of the job "+job, s.Delay, 59*time.Second, 2*time.Minute)
+		checktest.Equal(t, "its tally", s.Carry.Tally, drivers.Tally{Unrouted: 1})
 		r.Log.Expect(t, logged)
 	}
-	stagetest.Equal(t, "HasHandler()", fmt.Sprint(r.HasHandler("job"), r.HasHandler("absent")), "true false")
+	checktest.Equal(t, "HasHandler()", fmt.Sprint(r.HasHandler("job"), r.HasHandler("absent")), "true false")
 }
 
 func TestHandlerIsNotReady(t *testing.T) {
 	r := start(t, setup{queue: `unknown_job = { wait = "1m", tries = 1 }`})
 	hosttest.Install(t, r.Site.Config.Plugins, "new", []byte("no module"))
 	s := r.handle(drivers.Delivery{Job: "new"})
-	stagetest.Between(t, "the delay while the module is loading", s.Delay, time.Second/2, 5*time.Second)
-	stagetest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{})
+	checktest.Between(t, "the delay while the module is loading", s.Delay, time.Second/2, 5*time.Second)
+	checktest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{})
 	ctx, stop := context.WithCancel(t.Context())
 	var watching sync.WaitGroup
 	defer func() { stop(); watching.Wait() }()
@@ -237,19 +238,19 @@ func TestHandlerIsNotReady(t *testing.T) {
 	})
 	hosttest.Eventually(t, patience, "the refusal", func() bool { _, state := r.Plugins.Acquire("new"); return state == plugindir.Broken })
 	s = r.handle(drivers.Delivery{Job: "new", Carry: drivers.Carry{Tally: drivers.Tally{Unrouted: 1}}})
-	stagetest.Between(t, "the delay while the module is broken", s.Delay, 59*time.Second, 2*time.Minute)
+	checktest.Between(t, "the delay while the module is broken", s.Delay, 59*time.Second, 2*time.Minute)
 	r.Log.Expect(t, "handler cannot be loaded")
 }
 
 func TestLeaseThatCannotBeRenewed(t *testing.T) {
 	r := start(t, setup{top: "[handlers.job]\ntimeout = \"20s\"\n[handlers.slow]\ntimeout = \"9m21s\"", queue: `unknown_job = { wait = "1m" }`,
 		info: &drivers.Info{Lease: 10 * time.Minute}})
-	stagetest.Equal(t, "a run that fits", brief(r.handle(script("0"))), acked)
-	stagetest.Equal(t, "a handler whose timeout is too long", brief(r.handle(drivers.Delivery{Job: "slow"})), "requeue after 1m0s, failures 0, delays 0, interruptions 0")
+	checktest.Equal(t, "a run that fits", brief(r.handle(script("0"))), acked)
+	checktest.Equal(t, "a handler whose timeout is too long", brief(r.handle(drivers.Delivery{Job: "slow"})), "requeue after 1m0s, failures 0, delays 0, interruptions 0")
 	r.Log.Expect(t, "longer than a lease")
 	s := r.handle(drivers.Delivery{Received: time.Now().Add(-9*time.Minute - 15*time.Second)})
-	stagetest.Between(t, "the delay if the lease is nearly over", s.Delay, time.Second, 2*time.Second)
-	stagetest.Equal(t, "the number of runs", r.broker.started.Load(), 1)
+	checktest.Between(t, "the delay if the lease is nearly over", s.Delay, time.Second, 2*time.Second)
+	checktest.Equal(t, "the number of runs", r.broker.started.Load(), 1)
 }
 
 func TestLostLease(t *testing.T) {
@@ -272,11 +273,11 @@ func TestLostLease(t *testing.T) {
 		results <- tc.result
 		r.holds(0)
 		row := r.rows(id)[0]
-		stagetest.Equal(t, "the row", row.Outcome+" "+row.Settlement, tc.want)
-		stagetest.Equal(t, "the event", r.event(), "lease-lost "+id+" 1 ")
+		checktest.Equal(t, "the row", row.Outcome+" "+row.Settlement, tc.want)
+		checktest.Equal(t, "the event", r.event(), "lease-lost "+id+" 1 ")
 		r.Log.Expect(t, `msg="lease lost"`)
 	}
-	stagetest.Equal(t, "the settlements and ends", fmt.Sprint(len(r.broker.settlements), len(r.ended)), "1 1")
+	checktest.Equal(t, "the settlements and ends", fmt.Sprint(len(r.broker.settlements), len(r.ended)), "1 1")
 	r.metric(`lease_lost_total{queue="q"} 3`)
 }
 
@@ -295,10 +296,10 @@ func TestStalls(t *testing.T) {
 			}
 		}
 		slices.Sort(attempts)
-		stagetest.Equal(t, "the rows after "+id+" stalls", len(r.rows(id)), tc.rows)
-		stagetest.Equal(t, "the stalled attempts are the last ones", attempts[len(attempts)-1] == tc.stalls && attempts[0] == tc.stalls-len(attempts)+1, true)
+		checktest.Equal(t, "the rows after "+id+" stalls", len(r.rows(id)), tc.rows)
+		checktest.Equal(t, "the stalled attempts are the last ones", attempts[len(attempts)-1] == tc.stalls && attempts[0] == tc.stalls-len(attempts)+1, true)
 	}
-	stagetest.Equal(t, "the first event", r.event(), "stalled 2 2 ")
+	checktest.Equal(t, "the first event", r.event(), "stalled 2 2 ")
 	r.metric(`runs_total{handler="job",job="job",outcome="stalled",queue="q"} 22`)
 	r.metric(`runs_total{handler="` + metrics.Unknown + `",job="` + metrics.Unknown + `",outcome="stalled",queue="q"} 1`)
 	r.Log.Expect(t, "level=WARN msg=stalled")
@@ -307,17 +308,17 @@ func TestStalls(t *testing.T) {
 func TestDrain(t *testing.T) {
 	r := start(t, setup{top: "drain = \"50ms\"\n[handlers.job]\ntimeout = \"10m\"", queue: "concurrency = 1"})
 	r.hang(drivers.Delivery{})
-	stagetest.Equal(t, "Running()", r.Running(), 1)
+	checktest.Equal(t, "Running()", r.Running(), 1)
 	r.stop()
-	stagetest.Equal(t, "the settlement", brief(r.settlement(0)), "requeue after 0s, failures 0, delays 0, interruptions 1")
+	checktest.Equal(t, "the settlement", brief(r.settlement(0)), "requeue after 0s, failures 0, delays 0, interruptions 1")
 
 	r = start(t, setup{top: "drain = \"50s\"\n[handlers.job]\ntimeout = \"10m\""})
 	r.deliver(script("give-way 1"))
 	hosttest.Eventually(t, patience, "the run", func() bool { return r.Running() == 1 })
 	r.stop()
 	s := r.settlement(0)
-	stagetest.Equal(t, "the settlement of a run that gives way", brief(s), "requeue after 0s, failures 0, delays 0, interruptions 1")
-	stagetest.Equal(t, "the size of its state", len(s.Carry.State), 3)
+	checktest.Equal(t, "the settlement of a run that gives way", brief(s), "requeue after 0s, failures 0, delays 0, interruptions 1")
+	checktest.Equal(t, "the size of its state", len(s.Carry.State), 3)
 }
 
 func TestBrokerRefusesARetry(t *testing.T) {
@@ -334,8 +335,8 @@ func TestBrokerRefusesARetry(t *testing.T) {
 	})}})
 	r.broker.failWith("requeue", drivers.ErrTooLarge)
 	s := r.handle(script("1"))
-	stagetest.Equal(t, "the settlement", fmt.Sprint(s.Verdict, " ", s.Carry.Failures, " ", s.Reason), "dead 1 retry refused: "+drivers.ErrTooLarge.Error())
-	stagetest.Equal(t, "the death's reason", s.Death.Reason, s.Reason)
+	checktest.Equal(t, "the settlement", fmt.Sprint(s.Verdict, " ", s.Carry.Failures, " ", s.Reason), "dead 1 retry refused: "+drivers.ErrTooLarge.Error())
+	checktest.Equal(t, "the death's reason", s.Death.Reason, s.Reason)
 	take(t, "the end", r.settled)
 
 	for id, steps := range map[string]string{"interrupted": "1;interrupt", "unstored": "1"} {
@@ -343,7 +344,7 @@ func TestBrokerRefusesARetry(t *testing.T) {
 		r.deliver(drivers.Delivery{ID: id, Payload: []byte(steps)})
 		take(t, "the end", r.settled)
 		r.holds(0)
-		stagetest.Equal(t, "the settlement in the ledger", r.rows(id)[0].Settlement, ledger.Failed)
+		checktest.Equal(t, "the settlement in the ledger", r.rows(id)[0].Settlement, ledger.Failed)
 		r.Log.Expect(t, `level=ERROR msg="could not settle a message, it may run again" queue=q verdict=requeue`)
 	}
 	r.deliver(drivers.Delivery{Job: "absent"})
@@ -354,7 +355,7 @@ func TestBrokerRefusesARetry(t *testing.T) {
 	take(t, "the end", r.settled)
 	r.holds(0)
 	r.Log.Expect(t, `level=WARN msg="could not settle`)
-	stagetest.Equal(t, "further settlements, ends and replies", len(r.broker.settlements)+len(r.ended)-1+len(r.broker.replies), 0)
+	checktest.Equal(t, "further settlements, ends and replies", len(r.broker.settlements)+len(r.ended)-1+len(r.broker.replies), 0)
 	r.metric(`settle_errors_total{queue="q"} 4`)
 	r.metric(`dead_letters_total{handler="` + metrics.Unknown + `",job="` + metrics.Unknown + `",queue="q"} 0`)
 }
@@ -364,26 +365,26 @@ func TestRepliesThatFail(t *testing.T) {
 	asks := drivers.Delivery{ReplyTo: "inbox"}
 	for _, err := range []error{drivers.ErrTooLarge, drivers.ErrClosed, nil} {
 		r.broker.failWith("reply", err)
-		stagetest.Equal(t, "the settlement", brief(r.handle(asks)), acked)
+		checktest.Equal(t, "the settlement", brief(r.handle(asks)), acked)
 	}
 	r.Log.Expect(t, "a reply was not sent")
-	stagetest.Between(t, "the time for a reply after a refusal", r.broker.replyTimes[1], time.Second, 5*time.Second)
-	stagetest.Between(t, "the time for a reply after a failure", r.broker.replyTimes[2], -time.Minute, 20*time.Millisecond)
+	checktest.Between(t, "the time for a reply after a refusal", r.broker.replyTimes[1], time.Second, 5*time.Second)
+	checktest.Between(t, "the time for a reply after a failure", r.broker.replyTimes[2], -time.Minute, 20*time.Millisecond)
 
 	r = start(t, setup{wrap: func(b *broker) drivers.Queue { return struct{ drivers.Queue }{b} }})
-	stagetest.Equal(t, "the settlement at a broker without replies", brief(r.handle(asks)), acked)
+	checktest.Equal(t, "the settlement at a broker without replies", brief(r.handle(asks)), acked)
 	r.Log.Expect(t, "which this broker cannot carry")
 }
 
 func TestTrace(t *testing.T) {
-	var spans stagetest.Log
+	var spans checktest.Log
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if _, err := io.Copy(&spans, r.Body); err != nil {
 			t.Errorf("reading spans: %v", err)
 		}
 	}))
 	defer collector.Close()
-	tracer := stagetest.Must(tracing.Open(t.Context(), tracing.Options{Endpoint: collector.URL, Sample: 1, Logger: slog.New(slog.DiscardHandler)}))(t)
+	tracer := checktest.Must(tracing.Open(t.Context(), tracing.Options{Endpoint: collector.URL, Sample: 1, Logger: slog.New(slog.DiscardHandler)}))(t)
 	r := start(t, setup{tracer: tracer, stages: stage.List{{AfterRun: func(a *stage.Attempt) {
 		a.Input.Observer.Called("kv", &engine.OutsideCall{Name: "kv_get"}, time.Now(), errDown)
 	}}}})
@@ -395,13 +396,13 @@ func TestTrace(t *testing.T) {
 		t.Errorf("the run saw the headers %q, want the trace of %q with the run's own span", seen, sent)
 	}
 	r.handle(drivers.Delivery{Payload: []byte("headers"), ReplyTo: "inbox"})
-	stagetest.Equal(t, "a new trace has a state", strings.Contains(r.broker.replies[1], "tracestate"), false)
+	checktest.Equal(t, "a new trace has a state", strings.Contains(r.broker.replies[1], "tracestate"), false)
 	r.handle(script("1;the-run-failed"))
 	r.handle(drivers.Delivery{Broken: "never-ran"})
 	r.metric(`calls_total{capability="kv",handler="job",job="job",result="failed"} 3`)
 	r.metric(`call_seconds_count{capability="kv",handler="job",job="job"} 3`)
-	stagetest.OK(t, "closing the tracer", tracer.Close(t.Context()))
+	checktest.OK(t, "closing the tracer", tracer.Close(t.Context()))
 	for _, want := range []string{"the-run-failed", "never-ran", "requeue", "kv", "memory"} {
-		stagetest.Equal(t, "the spans contain "+want, strings.Contains(spans.String(), want), true)
+		checktest.Equal(t, "the spans contain "+want, strings.Contains(spans.String(), want), true)
 	}
 }

@@ -10,24 +10,24 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 func TestCancelRun(t *testing.T) {
 	r := start(t, setup{top: "[handlers.job]\ntimeout = \"10m\""})
 	r.hang(drivers.Delivery{ReplyTo: "inbox"})
-	stagetest.Equal(t, "Cancel() of other messages", append(r.Cancel("q", worker.Target{ID: "other"}), r.Cancel("other", worker.Target{ID: "m"})...), nil)
+	checktest.Equal(t, "Cancel() of other messages", append(r.Cancel("q", worker.Target{ID: "other"}), r.Cancel("other", worker.Target{ID: "m"})...), nil)
 	cancelled := r.Cancel("q", worker.Target{ID: "m"})[0]
 	take(t, "the end", cancelled.Done)
-	stagetest.Equal(t, "the outcome", cancelled.Outcome, "cancelled")
-	stagetest.Equal(t, "the settlement", brief(r.settlement(0)), acked)
-	stagetest.Equal(t, "the event", r.event(), "cancelled m 1 cancelled")
-	stagetest.Equal(t, "the reply has the run's output", strings.Contains(r.broker.replies[0], "attempt 1"), false)
+	checktest.Equal(t, "the outcome", cancelled.Outcome, "cancelled")
+	checktest.Equal(t, "the settlement", brief(r.settlement(0)), acked)
+	checktest.Equal(t, "the event", r.event(), "cancelled m 1 cancelled")
+	checktest.Equal(t, "the reply has the run's output", strings.Contains(r.broker.replies[0], "attempt 1"), false)
 
 	r.hang(drivers.Delivery{})
-	stagetest.Equal(t, "CancelMarked() for an earlier message", r.CancelMarked("q", worker.Mark{Target: worker.Target{ID: "m"}}), nil)
+	checktest.Equal(t, "CancelMarked() for an earlier message", r.CancelMarked("q", worker.Mark{Target: worker.Target{ID: "m"}}), nil)
 	take(t, "the end", r.CancelMarked("q", worker.Mark{Target: worker.Target{ID: "m"}, At: time.Now()})[0].Done)
 }
 
@@ -39,7 +39,7 @@ func TestCancelComesLate(t *testing.T) {
 			cancellations <- r.Cancel("q", worker.Target{ID: a.ID})[0]
 		}
 	}
-	var persisted stagetest.Log
+	var persisted checktest.Log
 	r = start(t, setup{stages: stage.List{{
 		BeforeRun: func(_ context.Context, a *stage.Attempt) *stage.Answer {
 			cancel(a, "before")
@@ -56,10 +56,10 @@ func TestCancelComesLate(t *testing.T) {
 		{"after a failure", "1", "ack", "cancelled", "retry cancelled "},
 		{"after a commit", "1", "requeue", "", "retry "},
 	} {
-		stagetest.Equal(t, "the verdict "+tc.id, r.handle(drivers.Delivery{ID: tc.id, Payload: []byte(tc.steps)}).Verdict.String(), tc.verdict)
+		checktest.Equal(t, "the verdict "+tc.id, r.handle(drivers.Delivery{ID: tc.id, Payload: []byte(tc.steps)}).Verdict.String(), tc.verdict)
 		c := take(t, "the cancellation", cancellations)
 		take(t, "its end", c.Done)
-		stagetest.Equal(t, "the outcome "+tc.id, c.Outcome, tc.outcome)
+		checktest.Equal(t, "the outcome "+tc.id, c.Outcome, tc.outcome)
 		persisted.Expect(t, tc.persisted)
 	}
 }
@@ -68,11 +68,11 @@ func TestMarkedMessageEnds(t *testing.T) {
 	r := start(t, setup{})
 	r.marks.ids.Store("m", true)
 	listed := worker.Waiting{Queue: "q", ID: "m"}
-	stagetest.Equal(t, "WasCancelled() and IsMarked()", r.WasCancelled("q", "m") && r.IsMarked(listed), true)
-	stagetest.Equal(t, "the same for another queue", r.WasCancelled("other", "m") || r.IsMarked(worker.Waiting{ID: "m"}), false)
+	checktest.Equal(t, "WasCancelled() and IsMarked()", r.WasCancelled("q", "m") && r.IsMarked(listed), true)
+	checktest.Equal(t, "the same for another queue", r.WasCancelled("other", "m") || r.IsMarked(worker.Waiting{ID: "m"}), false)
 	r.handle(script("1"))
-	stagetest.Equal(t, "the end", take(t, "OnEnd", r.ended), "q m cancelled acked")
-	stagetest.Equal(t, "the mark remains", r.WasCancelled("q", "m") || r.IsMarked(listed), false)
+	checktest.Equal(t, "the end", take(t, "OnEnd", r.ended), "q m cancelled acked")
+	checktest.Equal(t, "the mark remains", r.WasCancelled("q", "m") || r.IsMarked(listed), false)
 }
 
 // oneMark has one mark that tells messages with the same id apart.
@@ -128,16 +128,16 @@ func TestWhichMessageAMarkIsFor(t *testing.T) {
 		"the named job":                 {delivery: drivers.Delivery{EnqueuedAt: before, Job: "named"}, target: worker.Target{Jobs: []string{"named"}}, want: true},
 		"the job's handler":             {delivery: drivers.Delivery{EnqueuedAt: before, Job: "named"}, target: worker.Target{Jobs: []string{"job"}}, want: true},
 	} {
-		stagetest.Equal(t, "Narrow() for "+name, tc.target.Narrow(), tc.target.Ticket != "" || tc.target.Jobs != nil)
+		checktest.Equal(t, "Narrow() for "+name, tc.target.Narrow(), tc.target.Ticket != "" || tc.target.Jobs != nil)
 		tc.target.ID = "m"
 		*m = oneMark{mark: worker.Mark{Target: tc.target, At: at}, strict: tc.strict, claimed: tc.claimed}
 		r.handle(tc.delivery)
-		stagetest.Equal(t, name+" is cancelled", strings.Contains(take(t, "OnEnd", r.ended), "cancelled"), tc.want)
-		stagetest.Equal(t, name+" uses the mark", m.used, tc.want)
+		checktest.Equal(t, name+" is cancelled", strings.Contains(take(t, "OnEnd", r.ended), "cancelled"), tc.want)
+		checktest.Equal(t, name+" uses the mark", m.used, tc.want)
 	}
 	m.mark = worker.Mark{Target: worker.Target{ID: "m", Jobs: []string{"named"}}, At: at}
 	for listed, want := range map[worker.Waiting]bool{{Job: "job", Since: before}: true, {Job: "named", Since: at}: true, {Job: "job", Since: after}: false, {Job: "other"}: false} {
 		listed.Queue = "q"
-		stagetest.Equal(t, fmt.Sprintf("IsMarked() for the job %s since %s", listed.Job, listed.Since), r.IsMarked(listed), want)
+		checktest.Equal(t, fmt.Sprintf("IsMarked() for the job %s since %s", listed.Job, listed.Since), r.IsMarked(listed), want)
 	}
 }

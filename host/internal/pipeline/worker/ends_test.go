@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // The sender already has the reply of another delivery. A failure of a later stage must not send a second, different reply.
@@ -19,10 +19,10 @@ func TestReplacedEndSendsNoSecondReply(t *testing.T) {
 		Persist: func(*stage.Attempt) *stage.End { return new(stage.DeadLetter("no room")) },
 		Settled: func(a *stage.Attempt) { last <- *a.End() },
 	}}})
-	stagetest.Equal(t, "the verdict", r.handle(drivers.Delivery{ReplyTo: "inbox"}).Verdict, drivers.Dead)
-	stagetest.Equal(t, "the replies", r.broker.replies, nil)
+	checktest.Equal(t, "the verdict", r.handle(drivers.Delivery{ReplyTo: "inbox"}).Verdict, drivers.Dead)
+	checktest.Equal(t, "the replies", r.broker.replies, nil)
 	end := take(t, "the last End", last)
-	stagetest.Equal(t, "the message that it was merged into", end.MergedInto+" "+end.MergedTicket, "7 ticket")
+	checktest.Equal(t, "the message that it was merged into", end.MergedInto+" "+end.MergedTicket, "7 ticket")
 }
 
 // A stage cancels a message just as the queue stops. The message must end, although the stage's context has ended.
@@ -44,5 +44,5 @@ func TestStageCancelsWhileQueueStops(t *testing.T) {
 	r.deliver(drivers.Delivery{})
 	take(t, "the call of Arrive", arrived)
 	r.stop()
-	stagetest.Equal(t, "the verdict", r.settlement(0).Verdict, drivers.Ack)
+	checktest.Equal(t, "the verdict", r.settlement(0).Verdict, drivers.Ack)
 }

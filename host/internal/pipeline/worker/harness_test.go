@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/events"
@@ -148,10 +149,10 @@ func start(t *testing.T, s setup) *rig {
 	log := site.Log.Logger()
 	emitter := events.New(events.Options{Config: site.Host.Config, Count: func(string) {}, Logger: log,
 		Queue: func(_ context.Context, name string) (drivers.Queue, error) { return site.Queues[name], nil }})
-	history := stagetest.Must(ledger.Open(t.Context(), ledger.Options{Path: filepath.Join(t.TempDir(), "ledger.db"), Logger: log}))(t)
+	history := checktest.Must(ledger.Open(t.Context(), ledger.Options{Path: filepath.Join(t.TempDir(), "ledger.db"), Logger: log}))(t)
 	r.Worker = worker.New(worker.Options{Name: "tester", Config: site.Host.Config, Plugins: site.Host.Plugins, Logger: log,
 		Stages: append(s.stages, stage.Stage{Settled: func(*stage.Attempt) { r.settled <- struct{}{} }}),
-		Pauses: stagetest.Must(worker.OpenPauses(filepath.Join(t.TempDir(), "pauses.json")))(t),
+		Pauses: checktest.Must(worker.OpenPauses(filepath.Join(t.TempDir(), "pauses.json")))(t),
 		Events: emitter, Metrics: metrics.New(""), Ledger: history, Tracer: s.tracer, Memory: s.memory,
 		Bucket: func(string, *config.Handler) drivers.Bucket { return site.Bucket("values") },
 		OnEnd: func(queue string, d *drivers.Delivery, outcome, settlement string) {
@@ -161,7 +162,7 @@ func start(t *testing.T, s setup) *rig {
 	if s.wrap != nil {
 		driver = s.wrap(r.broker)
 	}
-	stagetest.OK(t, "Add", r.Add(t.Context(), site.Config.Queues["q"], driver, cmp.Or[worker.Marks](s.marks, r.marks)))
+	checktest.OK(t, "Add", r.Add(t.Context(), site.Config.Queues["q"], driver, cmp.Or[worker.Marks](s.marks, r.marks)))
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { r.Run(ctx) })
@@ -169,7 +170,7 @@ func start(t *testing.T, s setup) *rig {
 	t.Cleanup(func() {
 		r.stop()
 		emitter.Close()
-		stagetest.OK(t, "closing the ledger", history.Close(context.Background()))
+		checktest.OK(t, "closing the ledger", history.Close(context.Background()))
 	})
 	return r
 }
@@ -229,15 +230,15 @@ func (r *rig) hang(d drivers.Delivery) {
 // rows returns the ledger's rows for a message, the newest first.
 func (r *rig) rows(id string) []ledger.Row {
 	r.t.Helper()
-	stagetest.OK(r.t, "Flush", r.Ledger.Flush(r.t.Context()))
-	return stagetest.Must(r.Ledger.Runs(r.t.Context(), ledger.Filter{ID: id}))(r.t)
+	checktest.OK(r.t, "Flush", r.Ledger.Flush(r.t.Context()))
+	return checktest.Must(r.Ledger.Runs(r.t.Context(), ledger.Filter{ID: id}))(r.t)
 }
 
 // event returns the kind, id, attempt and outcome of the next event.
 func (r *rig) event() string {
 	r.t.Helper()
 	var e events.Event
-	stagetest.OK(r.t, "reading an event", json.Unmarshal(r.Receive("events", 1)[0].Payload, &e))
+	checktest.OK(r.t, "reading an event", json.Unmarshal(r.Receive("events", 1)[0].Payload, &e))
 	return fmt.Sprintf("%s %s %d %s", e.Kind, e.ID, e.Attempt, e.Outcome)
 }
 

@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -22,7 +22,7 @@ func TestEveryLogIsMasked(t *testing.T) {
 	}}})
 	r.hang(drivers.Delivery{})
 	running := r.RunningLogs(ledger.Filter{})
-	stagetest.Equal(t, "the number of runs in progress", len(running), 1)
+	checktest.Equal(t, "the number of runs in progress", len(running), 1)
 	take(t, "the end", r.Cancel("q", worker.Target{ID: "m"})[0].Done)
 	r.settlement(0)
 	for what, log := range map[string]string{"the run in progress": running[0].Log, "the ledger": r.rows("m")[0].Log, "the kept result": forSender} {

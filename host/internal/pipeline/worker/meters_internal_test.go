@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -86,14 +87,11 @@ func TestWarningsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var warnings warningLimiter
 		var lines lineLimiter
-		got := []bool{warnings.due("a"), warnings.due("a"), warnings.due("b")}
+		checktest.Equal(t, "at first", []bool{warnings.due("a"), warnings.due("a"), warnings.due("b")}, []bool{true, false, true})
 		time.Sleep(10*time.Minute - time.Second)
-		got = append(got, warnings.due("a"))
+		checktest.Equal(t, "due() just before ten minutes", warnings.due("a"), false)
 		time.Sleep(time.Second)
-		got = append(got, warnings.due("a"))
-		if want := []bool{true, false, true, false, true}; !slices.Equal(got, want) {
-			t.Errorf("due() = %v, want %v", got, want)
-		}
+		checktest.Equal(t, "due() after ten minutes", warnings.due("a"), true)
 		for range lineBurst + 3 {
 			lines.allow("failed", "job")
 		}

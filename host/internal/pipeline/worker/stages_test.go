@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -20,7 +21,7 @@ import (
 )
 
 // spy returns a stage that notes the name of each of its functions that is called.
-func spy(calls *stagetest.Log) stage.Stage {
+func spy(calls *checktest.Log) stage.Stage {
 	note := func(name string) { fmt.Fprint(calls, name, " ") }
 	asks := func(name string) func(context.Context, *stage.Attempt) *stage.Answer {
 		return func(context.Context, *stage.Attempt) *stage.Answer { note(name); return nil }
@@ -47,7 +48,7 @@ func spy(calls *stagetest.Log) stage.Stage {
 }
 
 func TestOrderOfStages(t *testing.T) {
-	var calls stagetest.Log
+	var calls checktest.Log
 	r := start(t, setup{stages: stage.List{spy(&calls)}})
 	const untilRun = "Arrive BeforeAdmission EarlyRule Rule BeforeRun Run AfterRun "
 	for _, tc := range []struct {
@@ -63,13 +64,13 @@ func TestOrderOfStages(t *testing.T) {
 	} {
 		r.marks.ids.Store("marked", true)
 		r.handle(tc.delivery)
-		stagetest.Equal(t, "the calls", calls.String(), tc.want)
+		checktest.Equal(t, "the calls", calls.String(), tc.want)
 		calls.Expect(t, tc.want)
 	}
 	r.Cancelled("q", []*drivers.Delivery{{ID: "removed", Job: "job", ReplyTo: "inbox"}})
-	stagetest.Equal(t, "the calls for a message that the broker has removed", calls.String(), "Persist:cancelled,removed BeforeSettle Settled:true. ")
-	stagetest.Equal(t, "its reply", r.broker.replies, []string{"removed cancelled: "})
-	stagetest.Equal(t, "its row", r.rows("removed")[0].Outcome, "cancelled")
+	checktest.Equal(t, "the calls for a message that the broker has removed", calls.String(), "Persist:cancelled,removed BeforeSettle Settled:true. ")
+	checktest.Equal(t, "its reply", r.broker.replies, []string{"removed cancelled: "})
+	checktest.Equal(t, "its row", r.rows("removed")[0].Outcome, "cancelled")
 	hosttest.Eventually(t, patience, "its event", func() bool { return r.event() == "cancelled removed 0 cancelled" })
 }
 
@@ -93,18 +94,18 @@ func TestAnswers(t *testing.T) {
 		carry := drivers.Carry{Tally: drivers.Tally{Delays: 2}, State: []byte("s")}
 		for id, want := range map[string]string{"back": "requeue 1h0m0s false", "deferred": "requeue 1h0m0s true", "dead": "dead 0s false", "done": "ack 0s false"} {
 			got := r.handle(drivers.Delivery{ID: id, Carry: carry, ReplyTo: "inbox"})
-			stagetest.Equal(t, name+": the settlement of "+id, fmt.Sprint(got.Verdict, got.Delay, got.Deferred), want)
+			checktest.Equal(t, name+": the settlement of "+id, fmt.Sprint(got.Verdict, got.Delay, got.Deferred), want)
 			if got.Verdict != drivers.Ack {
-				stagetest.Equal(t, name+": the carry of "+id, got.Carry, carry)
+				checktest.Equal(t, name+": the carry of "+id, got.Carry, carry)
 			}
 		}
 		ids, _ := r.Held(ledger.Filter{})
-		stagetest.Equal(t, name+": the messages that are listed as put back", ids, map[string]bool{"back": true})
+		checktest.Equal(t, name+": the messages that are listed as put back", ids, map[string]bool{"back": true})
 		r.Promoted("q", "back")
 		ids, _ = r.Held(ledger.Filter{})
-		stagetest.Equal(t, name+": the listed messages after a promotion", len(ids), 0)
-		stagetest.Equal(t, name+": the replies", r.broker.replies, []string{"done success: "})
-		stagetest.Equal(t, name+": the number of runs", r.broker.started.Load(), 0)
+		checktest.Equal(t, name+": the listed messages after a promotion", len(ids), 0)
+		checktest.Equal(t, name+": the replies", r.broker.replies, []string{"done success: "})
+		checktest.Equal(t, name+": the number of runs", r.broker.started.Load(), 0)
 	}
 }
 
@@ -131,25 +132,25 @@ func TestRule(t *testing.T) {
 			return nil, waits[a.ID]
 		},
 		AfterRun: func(a *stage.Attempt) { // the rule is not asked again after its Hold
-			stagetest.Equal(t, "the notes of the held message", fmt.Sprint(len(a.Notes), *stage.Find[int](a.DeliveryNotes)), "0 1")
+			checktest.Equal(t, "the notes of the held message", fmt.Sprint(len(a.Notes), *stage.Find[int](a.DeliveryNotes)), "0 1")
 		}}}})
 	for _, id := range []string{"stale", "held", "away"} {
 		r.deliver(drivers.Delivery{ID: id, Headers: drivers.Header{"Tenant": {"of " + id}}})
 	}
-	stagetest.Equal(t, "the first end", take(t, "OnEnd", r.ended), "q stale stale acked")
+	checktest.Equal(t, "the first end", take(t, "OnEnd", r.ended), "q stale stale acked")
 	var all []worker.Waiting
 	hosttest.Eventually(t, patience, "a message here and one at the broker", func() bool {
 		_, all = r.Held(ledger.Filter{})
 		return len(all) == 2 && all[0].Here && !all[1].Here
 	})
 	for _, one := range all {
-		stagetest.Equal(t, "the reason and the customer", string(one.Why)+" "+one.Customer, string(waits[one.ID].Why)+" of "+one.ID)
-		stagetest.Equal(t, "the reason is older than the message", one.WhySince.Before(one.Since), false)
+		checktest.Equal(t, "the reason and the customer", string(one.Why)+" "+one.Customer, string(waits[one.ID].Why)+" of "+one.ID)
+		checktest.Equal(t, "the reason is older than the message", one.WhySince.Before(one.Since), false)
 	}
-	stagetest.Between(t, "the time until the message returns", time.Until(all[1].Until), 50*time.Minute, 61*time.Minute)
+	checktest.Between(t, "the time until the message returns", time.Until(all[1].Until), 50*time.Minute, 61*time.Minute)
 	close(free)
-	stagetest.Equal(t, "the second end", take(t, "OnEnd", r.ended), "q held success acked")
-	stagetest.Equal(t, "the place was used", take(t, "the place", givenBack), true)
+	checktest.Equal(t, "the second end", take(t, "OnEnd", r.ended), "q held success acked")
+	checktest.Equal(t, "the place was used", take(t, "the place", givenBack), true)
 }
 
 func TestStagesThatFail(t *testing.T) {
@@ -182,12 +183,12 @@ func TestStagesThatFail(t *testing.T) {
 		"closed":      "requeue after 0s, failures 0, delays 0, interruptions 1",
 		"unstored":    "dead after 0s, failures 0, delays 0, interruptions 0",
 	} {
-		stagetest.Equal(t, "the settlement of "+id, brief(r.handle(drivers.Delivery{ID: id})), want)
+		checktest.Equal(t, "the settlement of "+id, brief(r.handle(drivers.Delivery{ID: id})), want)
 	}
-	stagetest.Equal(t, "the tries of the two messages that failed once", tries.Load(), 4)
-	stagetest.Equal(t, "the error in the ledger", r.rows("refused")[0].Error, "message_send: the broker is down")
+	checktest.Equal(t, "the tries of the two messages that failed once", tries.Load(), 4)
+	checktest.Equal(t, "the error in the ledger", r.rows("refused")[0].Error, "message_send: the broker is down")
 	r.Log.Expect(t, "follow-up messages could not be sent")
-	stagetest.Equal(t, "the delay with RecheckAfter", r.handle(drivers.Delivery{ID: "recheck", Payload: []byte("1")}).Delay, time.Second)
+	checktest.Equal(t, "the delay with RecheckAfter", r.handle(drivers.Delivery{ID: "recheck", Payload: []byte("1")}).Delay, time.Second)
 }
 
 // A message that was merged may stand for others at the worker that has it now.
@@ -197,11 +198,11 @@ func TestMergeNeedsTheLease(t *testing.T) {
 	}}}})
 	r.deliver(drivers.Delivery{Received: time.Now().Add(-2 * time.Hour)})
 	take(t, "the end", r.settled)
-	stagetest.Equal(t, "the settlement in the ledger", r.rows("m")[0].Settlement, ledger.Failed)
+	checktest.Equal(t, "the settlement in the ledger", r.rows("m")[0].Settlement, ledger.Failed)
 }
 
 func TestADiscardedRunDoesNotCount(t *testing.T) {
-	var calls stagetest.Log
+	var calls checktest.Log
 	s := spy(&calls)
 	s.Discard = func(a *stage.Attempt) { fmt.Fprint(&calls, "Discard:", a.End().Word(), " ") }
 	s.Work = func(ctx context.Context, a *stage.Attempt, steps stage.Steps) *stage.Answer {
@@ -218,15 +219,15 @@ func TestADiscardedRunDoesNotCount(t *testing.T) {
 	r := start(t, setup{stages: stage.List{s}})
 	d := script(fmt.Sprint(abi.CodePermanent, ";bad"))
 	d.Headers = drivers.Header{"Sends": {"1"}}
-	stagetest.Equal(t, "the verdict", r.handle(d).Verdict, drivers.Ack)
-	stagetest.Equal(t, "the calls", calls.String(), "Arrive BeforeAdmission EarlyRule Rule BeforeRun Run AfterRun Discard:permanent "+
+	checktest.Equal(t, "the verdict", r.handle(d).Verdict, drivers.Ack)
+	checktest.Equal(t, "the calls", calls.String(), "Arrive BeforeAdmission EarlyRule Rule BeforeRun Run AfterRun Discard:permanent "+
 		"BeforeRun Run AfterRun Publish Persist:success BeforeSettle Settled:true. ")
 	var rows []string
 	for _, row := range r.rows("m") {
 		rows = append(rows, fmt.Sprintf("%d %d %s %s %s", row.Attempt, row.Failures, row.Outcome, row.Settlement, row.Error))
 	}
-	stagetest.Equal(t, "the rows", rows, []string{"1 0 success acked ", "1 0 permanent fell-back bad"})
-	stagetest.Equal(t, "the recorded starts", r.broker.started.Load(), 1)
+	checktest.Equal(t, "the rows", rows, []string{"1 0 success acked ", "1 0 permanent fell-back bad"})
+	checktest.Equal(t, "the recorded starts", r.broker.started.Load(), 1)
 }
 
 func TestAnInterruptionEndsOnlyTheRunThatIsDiscarded(t *testing.T) {
@@ -246,10 +247,10 @@ func TestAnInterruptionEndsOnlyTheRunThatIsDiscarded(t *testing.T) {
 	}}}})
 	r.hang(drivers.Delivery{})
 	(<-interrupters)()
-	stagetest.Equal(t, "the verdict", r.settlement(0).Verdict, drivers.Ack)
+	checktest.Equal(t, "the verdict", r.settlement(0).Verdict, drivers.Ack)
 	early := script("hang")
 	early.ID = "early"
-	stagetest.Equal(t, "the verdict after an interruption before the run", r.handle(early).Verdict, drivers.Ack)
+	checktest.Equal(t, "the verdict after an interruption before the run", r.handle(early).Verdict, drivers.Ack)
 }
 
 func TestASparedMessageOutlivesARefusedDelay(t *testing.T) {
@@ -267,13 +268,13 @@ func TestASparedMessageOutlivesARefusedDelay(t *testing.T) {
 		}}}})
 	r.broker.failWith("requeue", drivers.ErrTooLarge)
 	s := r.handle(script(fmt.Sprint(abi.CodeDelay)))
-	stagetest.Equal(t, "the settlement", fmt.Sprintf("%v %v %q %s", s.Verdict, s.Delay, s.Carry.State, s.Carry.Errors[0].Text),
+	checktest.Equal(t, "the settlement", fmt.Sprintf("%v %v %q %s", s.Verdict, s.Delay, s.Carry.State, s.Carry.Errors[0].Text),
 		`requeue 1h0m0s "" noted: delay refused: `+drivers.ErrTooLarge.Error())
-	stagetest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{Interruptions: 1})
+	checktest.Equal(t, "the tally", s.Carry.Tally, drivers.Tally{Interruptions: 1})
 }
 
 func TestMessagesPassOnlyTheirStages(t *testing.T) {
-	var calls stagetest.Log
+	var calls checktest.Log
 	s := spy(&calls)
 	s.Headers = []string{"Wanted"}
 	s.Uses = func(a *stage.Attempt) bool { return a.Handler.Concurrency == 3 }
@@ -286,6 +287,6 @@ func TestMessagesPassOnlyTheirStages(t *testing.T) {
 		before := len(calls.String())
 		r := start(t, setup{top: tc.settings, stages: stage.List{s}})
 		r.handle(drivers.Delivery{Headers: drivers.Header{tc.header: {"1"}}})
-		stagetest.Equal(t, "the calls for "+tc.header+" with "+tc.settings, calls.String()[before:], tc.want)
+		checktest.Equal(t, "the calls for "+tc.header+" with "+tc.settings, calls.String()[before:], tc.want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/dns"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/tcp"
@@ -102,32 +103,32 @@ func TestStepsOfACall(t *testing.T) {
 		r.run.output.toldToStop = true
 		received := &capability.Op{Name: "quick", Effect: capability.Reads, Received: func(a *Answer) { a.Status = 7 }}
 		x := s.call(r, received, OutsideCall{Target: "a", TTL: time.Second})
-		want(t, "id, time, body and status of a quick call", fmt.Sprintf("%d %s %s %d", x.ID, x.Took, x.Answer.Body, x.Answer.Status), "0 1s a 7")
-		want(t, "the announced waits", s.waits, 0)
-		want(t, "toldToStop after a quick call", r.run.output.toldToStop, true)
-		want(t, "whether lastAnswer is set", cs.lastAnswer.IsZero(), false)
+		checktest.Same(t, "id, time, body and status of a quick call", fmt.Sprintf("%d %s %s %d", x.ID, x.Took, x.Answer.Body, x.Answer.Status), "0 1s a 7")
+		checktest.Same(t, "the announced waits", s.waits, 0)
+		checktest.Same(t, "toldToStop after a quick call", r.run.output.toldToStop, true)
+		checktest.Same(t, "whether lastAnswer is set", cs.lastAnswer.IsZero(), false)
 
-		want(t, "the id of a slow call", s.call(r, opSlowRead, OutsideCall{}).ID, 3)
-		want(t, "the announced waits", s.waits, 1)
-		want(t, "toldToStop after a slow call", r.run.output.toldToStop, false)
+		checktest.Same(t, "the id of a slow call", s.call(r, opSlowRead, OutsideCall{}).ID, 3)
+		checktest.Same(t, "the announced waits", s.waits, 1)
+		checktest.Same(t, "toldToStop after a slow call", r.run.output.toldToStop, false)
 		r.run.output.toldToStop = true
-		want(t, "the body for a deferred call", string(s.call(r, opDeferred, OutsideCall{Target: "d"}).Answer.Body), "d")
-		want(t, "toldToStop after a deferred call", r.run.output.toldToStop, false)
+		checktest.Same(t, "the body for a deferred call", string(s.call(r, opDeferred, OutsideCall{Target: "d"}).Answer.Body), "d")
+		checktest.Same(t, "toldToStop after a deferred call", r.run.output.toldToStop, false)
 
-		want(t, "the answer of a failed call", s.call(r, opQuickRead, OutsideCall{Target: "fail"}).Answer, nil)
-		want(t, "the explanation", r.run.refusals.latest, explanation{tooLarge, "raise the limit"})
+		checktest.Same(t, "the answer of a failed call", s.call(r, opQuickRead, OutsideCall{Target: "fail"}).Answer, nil)
+		checktest.Same(t, "the explanation", r.run.refusals.latest, explanation{tooLarge, "raise the limit"})
 		open := s.begin(r, opQuickRead, OutsideCall{})
-		want(t, "id, Done and accepted of a quick open call", fmt.Sprint(open.ID, open.Done, open.accepted), "4 true true")
+		checktest.Same(t, "id, Done and accepted of a quick open call", fmt.Sprint(open.ID, open.Done, open.accepted), "4 true true")
 		run := (*capabilityRun)(r.Call)
-		want(t, "Wait() of another capability", run.Wait(web.Kind, 4, nil), nil)
-		want(t, "Wait()", run.Wait(s.k, 4, nil), &open.Exchange.Exchange)
-		want(t, "the second Wait()", run.Wait(s.k, 4, nil), nil)
+		checktest.Same(t, "Wait() of another capability", run.Wait(web.Kind, 4, nil), nil)
+		checktest.Same(t, "Wait()", run.Wait(s.k, 4, nil), &open.Exchange.Exchange)
+		checktest.Same(t, "the second Wait()", run.Wait(s.k, 4, nil), nil)
 		s.admit = capability.ErrMalformed
 		s.call(r, opQuickRead, OutsideCall{})
-		want(t, "the answers", fmt.Sprint(s.answered), "[<nil> <nil> <nil> too large: raise the limit <nil> malformed]")
-		want(t, "the observed calls", strings.Join(observed, ", "),
+		checktest.Same(t, "the answers", fmt.Sprint(s.answered), "[<nil> <nil> <nil> too large: raise the limit <nil> malformed]")
+		checktest.Same(t, "the observed calls", strings.Join(observed, ", "),
 			"timed quick <nil>, timed slow <nil>, timed quick too large: raise the limit, timed quick <nil>")
-		want(t, "the number of sessions", len(cs.sessions), 1)
+		checktest.Same(t, "the number of sessions", len(cs.sessions), 1)
 	})
 }
 
@@ -135,7 +136,7 @@ func TestResultSaysWhetherTheRunWrote(t *testing.T) {
 	for op, wrote := range map[*capability.Op]bool{opQuickRead: false, {Name: "write", Effect: capability.Writes}: true} {
 		r := beginRun(t, Config{}, Input{})
 		got := resultAfter(r, func() { newTimedSession().call(r, op, OutsideCall{}) })
-		want(t, "Wrote after the call "+op.Name, got.Wrote, wrote)
+		checktest.Same(t, "Wrote after the call "+op.Name, got.Wrote, wrote)
 	}
 }
 
@@ -143,14 +144,14 @@ func TestCallsDuringAStart(t *testing.T) {
 	r := beginRun(t, Config{}, Input{})
 	s := newTimedSession()
 	r.run.starting = true
-	want(t, "Starting()", (*capabilityRun)(r.Call).Starting(), true)
-	want(t, "the error of a relay", s.call(r, opRelay, OutsideCall{}).Err, nil)
-	want(t, "the error of a read", fmt.Sprint(s.call(r, opQuickRead, OutsideCall{}).Err), "not granted while an instance starts")
-	want(t, "the explanation", r.run.refusals.latest,
+	checktest.Same(t, "Starting()", (*capabilityRun)(r.Call).Starting(), true)
+	checktest.Same(t, "the error of a relay", s.call(r, opRelay, OutsideCall{}).Err, nil)
+	checktest.Same(t, "the error of a read", fmt.Sprint(s.call(r, opQuickRead, OutsideCall{}).Err), "not granted while an instance starts")
+	checktest.Same(t, "the explanation", r.run.refusals.latest,
 		explanation{"not granted", `only with instances = "worker" can a module do that while it starts`})
 	r.host(callStart, "run_strict", "", "", 0)
 	r.host(callStart, "run_keep_sends", "", "", 0)
-	want(t, "strict or keepSends", r.run.refusals.strict || r.run.output.keepSends, false)
+	checktest.Same(t, "strict or keepSends", r.run.refusals.strict || r.run.output.keepSends, false)
 }
 
 func TestCallsThatTheRunsEndCutsOff(t *testing.T) {
@@ -173,8 +174,8 @@ func TestCallsThatTheRunsEndCutsOff(t *testing.T) {
 		withTimedSession(t, Input{}, func(t *testing.T, r *openRun, s *timedSession) {
 			time.AfterFunc(time.Second, func() { r.Stop(abi.LeaseLost) })
 			catchAbort(func() { step(r, s) })
-			want(t, "the end of "+name, r.run.ending.forcedEnd.Cause, abi.LeaseLost)
-			want(t, "the answers after "+name, len(s.answered), 0)
+			checktest.Same(t, "the end of "+name, r.run.ending.forcedEnd.Cause, abi.LeaseLost)
+			checktest.Same(t, "the answers after "+name, len(s.answered), 0)
 		})
 	}
 }
@@ -188,19 +189,19 @@ func TestWhichOpenCallsAreAwaited(t *testing.T) {
 		s.begin(r, slowWrite, OutsideCall{Target: "fail", TTL: 2 * time.Second})
 		cs.awaitWrites()
 		cs.awaitWrites()
-		want(t, "the wait", time.Since(began), 2*time.Second)
-		want(t, "the announced waits", s.waits, 2)
-		want(t, "the answers", fmt.Sprint(s.answered), "[too large: raise the limit]")
+		checktest.Same(t, "the wait", time.Since(began), 2*time.Second)
+		checktest.Same(t, "the announced waits", s.waits, 2)
+		checktest.Same(t, "the answers", fmt.Sprint(s.answered), "[too large: raise the limit]")
 		end := abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}
 		cs.judgeWrites(&end)
-		want(t, "the outcome", end.Outcome.Kind, abi.Retry)
-		want(t, "the error", end.Text, "the handler has returned, but a write that it did not wait for has failed: too large: raise the limit")
+		checktest.Same(t, "the outcome", end.Outcome.Kind, abi.Retry)
+		checktest.Same(t, "the error", end.Text, "the handler has returned, but a write that it did not wait for has failed: too large: raise the limit")
 		s.begin(r, slowWrite, OutsideCall{TTL: time.Hour})
 		r.wantAbort(abi.Timeout, "deadline of 30s exceeded; the handler had returned, but its write was not finished", cs.awaitWrites)
 		s.answered = nil
 		r.finish()
-		want(t, "the answers after the run", fmt.Sprint(s.answered), fmt.Sprint([]error{capability.ErrLeft, capability.ErrLeft}))
-		want(t, "the open calls", len(cs.open), 0)
+		checktest.Same(t, "the answers after the run", fmt.Sprint(s.answered), fmt.Sprint([]error{capability.ErrLeft, capability.ErrLeft}))
+		checktest.Same(t, "the open calls", len(cs.open), 0)
 	})
 }
 
@@ -213,11 +214,11 @@ func TestLimitOfOpenCallsByCapability(t *testing.T) {
 	shared.begin(r, opQuickRead, OutsideCall{})
 	other.begin(r, opQuickRead, OutsideCall{})
 	own.begin(r, opQuickRead, OutsideCall{})
-	want(t, "countOpen of a shared and an own limit", fmt.Sprint(r.run.calls.countOpen(shared.k), r.run.calls.countOpen(own.k)), "2 1")
+	checktest.Same(t, "countOpen of a shared and an own limit", fmt.Sprint(r.run.calls.countOpen(shared.k), r.run.calls.countOpen(own.k)), "2 1")
 	_, err := (*capabilityRun)(r.Call).Start(own.k, opQuickRead, OutsideCall{})
-	want(t, "Start() at the limit", fmt.Sprint(err), "too large: a run can have 1 requests at once; wait for one first")
-	want(t, "the refusal", r.run.refusals.worst, capability.Refusal{})
-	want(t, "Do() at the limit", own.call(r, opQuickRead, OutsideCall{}).Err, nil)
+	checktest.Same(t, "Start() at the limit", fmt.Sprint(err), "too large: a run can have 1 requests at once; wait for one first")
+	checktest.Same(t, "the refusal", r.run.refusals.worst, capability.Refusal{})
+	checktest.Same(t, "Do() at the limit", own.call(r, opQuickRead, OutsideCall{}).Err, nil)
 }
 
 func TestMemoryThatCallsHold(t *testing.T) {
@@ -225,7 +226,7 @@ func TestMemoryThatCallsHold(t *testing.T) {
 		run := (*capabilityRun)(r.Call)
 		held := func(when string, size uint64) {
 			t.Helper()
-			want(t, "the bytes held "+when, r.inst.memory.bodies, size)
+			checktest.Same(t, "the bytes held "+when, r.inst.memory.bodies, size)
 		}
 		first := s.call(r, opQuickRead, OutsideCall{Body: make([]byte, 100)})
 		held("after a call", 100)
@@ -240,10 +241,10 @@ func TestMemoryThatCallsHold(t *testing.T) {
 
 		began := time.Now()
 		x := s.begin(r, opSlowRead, OutsideCall{Body: make([]byte, 30), TTL: time.Hour})
-		want(t, "fd_close of an open call", r.wasi("fd_close", int(x.ID)), errnoSuccess)
-		want(t, "its wait, error and the open calls", fmt.Sprint(time.Since(began), x.Err, len(r.run.calls.open)), "0s context canceled 0")
+		checktest.Same(t, "fd_close of an open call", r.wasi("fd_close", int(x.ID)), errnoSuccess)
+		checktest.Same(t, "its wait, error and the open calls", fmt.Sprint(time.Since(began), x.Err, len(r.run.calls.open)), "0s context canceled 0")
 		held("after fd_close", 5)
-		want(t, "the second fd_close", r.wasi("fd_close", int(x.ID)), errnoSuccess)
+		checktest.Same(t, "the second fd_close", r.wasi("fd_close", int(x.ID)), errnoSuccess)
 
 		r.fillHost()
 		r.wantAbort(abi.Interrupted, "the host has reached", func() { s.call(r, opQuickRead, OutsideCall{Body: make([]byte, 1<<20)}) })
@@ -259,13 +260,13 @@ func TestPollOfCallsAndTimers(t *testing.T) {
 			due := r.run.recording.poll(&tape.Poll{Calls: []*tape.Exchange{&x.Exchange}, After: after})
 			return fmt.Sprintf("due %t after %s, announced %d", due, time.Since(began), s.waits)
 		}
-		want(t, "poll(0)", poll(0), "due true after 0s, announced 0")
-		want(t, "a short poll", poll(shortWait-time.Millisecond), "due true after 9ms, announced 0")
-		want(t, "a long poll", poll(shortWait), "due true after 10ms, announced 1")
-		want(t, "a poll without a timer", poll(-1), "due false after 981ms, announced 1")
+		checktest.Same(t, "poll(0)", poll(0), "due true after 0s, announced 0")
+		checktest.Same(t, "a short poll", poll(shortWait-time.Millisecond), "due true after 9ms, announced 0")
+		checktest.Same(t, "a long poll", poll(shortWait), "due true after 10ms, announced 1")
+		checktest.Same(t, "a poll without a timer", poll(-1), "due false after 981ms, announced 1")
 		x = s.begin(r, opSlowRead, OutsideCall{})
 		synctest.Wait()
-		want(t, "poll(0) after the answer", poll(0), "due false after 0s, announced 0")
+		checktest.Same(t, "poll(0) after the answer", poll(0), "due false after 0s, announced 0")
 	})
 }
 
@@ -279,13 +280,13 @@ func TestGoroutineOfACallEndsItsContext(t *testing.T) {
 	run := (*capabilityRun)(r.Call)
 	wait := func(op *capability.Op) *capability.Exchange {
 		id, err := run.Start(k, op, OutsideCall{})
-		want(t, "the error of Start", err, nil)
+		checktest.Same(t, "the error of Start", err, nil)
 		return run.Wait(k, id, nil)
 	}
 	wait(opSlowRead)
-	want(t, "the context's error", given.Err(), context.Canceled)
+	checktest.Same(t, "the context's error", given.Err(), context.Canceled)
 	x := wait(&capability.Op{Effect: capability.Reads, Concurrent: true, Received: func(*Answer) { panic("a bug") }})
-	want(t, "the answer after a panic", x.Answer, nil)
+	checktest.Same(t, "the answer after a panic", x.Answer, nil)
 }
 
 func TestSessionsAtTheEndOfARun(t *testing.T) {
@@ -296,12 +297,12 @@ func TestSessionsAtTheEndOfARun(t *testing.T) {
 	r.run.calls.sessions = []session{{s.k, s}, {s.k, watcher}}
 	r.run.instance = nil
 	r.run.calls.endSessions(r.inst, new(abi.End))
-	want(t, "the leftover of finished sessions", r.inst.leftover, "")
-	want(t, "whether Ends finds its state", watcher.found, true)
-	want(t, "the run's instance", r.run.instance, nil)
+	checktest.Same(t, "the leftover of finished sessions", r.inst.leftover, "")
+	checktest.Same(t, "whether Ends finds its state", watcher.found, true)
+	checktest.Same(t, "the run's instance", r.run.instance, nil)
 	s.finished = false
 	r.run.calls.endSessions(r.inst, new(abi.End))
-	want(t, "the leftover of a Spoiler", r.inst.leftover, "spoiled")
+	checktest.Same(t, "the leftover of a Spoiler", r.inst.leftover, "spoiled")
 }
 
 // keptWatcher notes whether Run.Kept works while its session ends.
@@ -327,17 +328,17 @@ func TestCallStartAndWaitRefuse(t *testing.T) {
 		{"run_progress", "2", "the target of run_progress is a number from 0 to 1, or empty"},
 		{"run_refused", "grant", "run_refused needs a text, and the target address, grant, limit or fatal"},
 	} {
-		want(t, "call_start of "+tc.name, r.host(callStart, tc.name, tc.target, "", 0), abi.ErrMalformed)
-		want(t, "the explanation for "+tc.name, r.run.refusals.latest, explanation{malformed, tc.why})
+		checktest.Same(t, "call_start of "+tc.name, r.host(callStart, tc.name, tc.target, "", 0), abi.ErrMalformed)
+		checktest.Same(t, "the explanation for "+tc.name, r.run.refusals.latest, explanation{malformed, tc.why})
 	}
-	want(t, "call_start without a grant", r.host(callStart, "kv_get", "key", "", 0), abi.ErrNotGranted)
-	want(t, "call_wait for a notice", r.host(callWait, noticeID, answerAt, 10), 0)
-	want(t, "call_wait without a computation", r.host(callWait, computeID, answerAt, 10), abi.ErrAbsent)
+	checktest.Same(t, "call_start without a grant", r.host(callStart, "kv_get", "key", "", 0), abi.ErrNotGranted)
+	checktest.Same(t, "call_wait for a notice", r.host(callWait, noticeID, answerAt, 10), 0)
+	checktest.Same(t, "call_wait without a computation", r.host(callWait, computeID, answerAt, 10), abi.ErrAbsent)
 	s := newTimedSession()
 	named := int(s.begin(r, opQuickRead, OutsideCall{Target: "body"}).ID)
 	unnamed := int(s.begin(r, &capability.Op{Effect: capability.Reads}, OutsideCall{}).ID)
-	want(t, "call_wait", r.answer(r.host(callWait, named, answerAt, 10)), "body")
-	want(t, "call_wait for an Op without a name", r.host(callWait, unnamed, answerAt, 10), abi.ErrAbsent)
+	checktest.Same(t, "call_wait", r.answer(r.host(callWait, named, answerAt, 10)), "body")
+	checktest.Same(t, "call_wait for an Op without a name", r.host(callWait, unnamed, answerAt, 10), abi.ErrAbsent)
 	r.Stop(abi.Cancelled)
 	r.wantAbort(abi.Cancelled, "", func() { r.host(callWait, named, answerAt, costlyBytes+1) })
 }
@@ -355,34 +356,34 @@ func (refusingOutbox) Check(queue string, _ *drivers.Message) error { return err
 func TestRunAsCapabilitiesSeeIt(t *testing.T) {
 	r := beginRun(t, Config{}, Input{})
 	run := (*capabilityRun)(r.Call)
-	want(t, "Taped(), Durable() and Debugs()", fmt.Sprint(run.Taped(), run.Durable(), run.Debugs()), "false false false")
-	want(t, "MayStream()", run.MayStream(web.Kind), true)
+	checktest.Same(t, "Taped(), Durable() and Debugs()", fmt.Sprint(run.Taped(), run.Durable(), run.Debugs()), "false false false")
+	checktest.Same(t, "MayStream()", run.MayStream(web.Kind), true)
 	r.StandIn = standInFor(web.Kind.Name)
-	want(t, "MayStream() with and without a stand-in", fmt.Sprint(run.MayStream(web.Kind), run.MayStream(tcp.Kind)), "false true")
+	checktest.Same(t, "MayStream() with and without a stand-in", fmt.Sprint(run.MayStream(web.Kind), run.MayStream(tcp.Kind)), "false true")
 	r.Replay = &Record{}
-	want(t, "MayStream() in a replay", run.MayStream(tcp.Kind), false)
+	checktest.Same(t, "MayStream() in a replay", run.MayStream(tcp.Kind), false)
 	r.Replay = nil
 	r.run.m.cfg.Durable = true
-	want(t, "MayStream() of a durable handler", run.MayStream(tcp.Kind), false)
+	checktest.Same(t, "MayStream() of a durable handler", run.MayStream(tcp.Kind), false)
 
 	started := run.Started(web.Kind)
-	want(t, "the second Started()", run.Started(web.Kind), started)
-	want(t, "whether capabilities share Started()", run.Started(tcp.Kind) == started, false)
+	checktest.Same(t, "the second Started()", run.Started(web.Kind), started)
+	checktest.Same(t, "whether capabilities share Started()", run.Started(tcp.Kind) == started, false)
 
 	x := &capability.Exchange{Kind: web.Kind}
-	want(t, "Defer() without an outbox", run.Defer(x, Send{Queue: "a"}), nil)
+	checktest.Same(t, "Defer() without an outbox", run.Defer(x, Send{Queue: "a"}), nil)
 	r.Input.Outbox = refusingOutbox{}
-	want(t, "Defer() that the outbox refuses", fmt.Sprint(run.Defer(x, Send{Queue: "b"})), "no b")
-	want(t, "the number of sends", len(r.run.output.sends), 1)
+	checktest.Same(t, "Defer() that the outbox refuses", fmt.Sprint(run.Defer(x, Send{Queue: "b"})), "no b")
+	checktest.Same(t, "the number of sends", len(r.run.output.sends), 1)
 
 	run.Refused(capability.Refusal{Class: capability.NoGrant, Why: "why"})
 	run.Log(slog.LevelInfo, "a line", slog.String("error", "that is why"))
-	want(t, "worstLogged after an info", r.run.refusals.worstLogged, false)
+	checktest.Same(t, "worstLogged after an info", r.run.refusals.worstLogged, false)
 	run.Log(slog.LevelWarn, "a line", slog.String("error", "another"))
-	want(t, "worstLogged after another warning", r.run.refusals.worstLogged, false)
+	checktest.Same(t, "worstLogged after another warning", r.run.refusals.worstLogged, false)
 	run.Log(slog.LevelWarn, "a line", slog.String("error", "that is why"))
-	want(t, "worstLogged after a warning", r.run.refusals.worstLogged, true)
-	want(t, "the lines in the log", strings.Count(r.log.String(), "a line"), 3)
+	checktest.Same(t, "worstLogged after a warning", r.run.refusals.worstLogged, true)
+	checktest.Same(t, "the lines in the log", strings.Count(r.log.String(), "a line"), 3)
 
 	for _, f := range capabilityFuncs() {
 		if f.name == "kv_get" {
@@ -395,14 +396,14 @@ func TestGrantsForLookupsAndStandIns(t *testing.T) {
 	r := beginRun(t, Config{HTTPCalls: 5, Grants: map[string]drivers.Settings{"tcp": {}}}, Input{})
 	cs := &r.run.calls
 	through := cs.grant(dns.Kind).(*dns.Grant).Through
-	want(t, "whether lookups go through tcp alone", len(through) == 1 && through[0] == tcp.Kind, true)
-	want(t, "the grant for requests", cs.grant(web.Kind), nil)
+	checktest.Same(t, "whether lookups go through tcp alone", len(through) == 1 && through[0] == tcp.Kind, true)
+	checktest.Same(t, "the grant for requests", cs.grant(web.Kind), nil)
 	for name, looksUp := range map[string]bool{web.Kind.Name: false, tcp.Kind.Name: false, dns.Kind.Name: true, "kv": true} {
 		r.StandIn = standInFor(name)
-		want(t, "whether lookups are granted with a stand-in for "+name, cs.grant(dns.Kind) != nil, looksUp)
+		checktest.Same(t, "whether lookups are granted with a stand-in for "+name, cs.grant(dns.Kind) != nil, looksUp)
 	}
 	r.StandIn = standInFor(web.Kind.Name)
-	want(t, "the limit of requests with a stand-in", cs.grant(web.Kind).(*web.Grant).Calls, 5)
+	checktest.Same(t, "the limit of requests with a stand-in", cs.grant(web.Kind).(*web.Grant).Calls, 5)
 
 	var seen []int
 	in := &Input{OnHTTP: func(_, _ string, status int, _ time.Time, _ error) { seen = append(seen, status) }}
@@ -414,12 +415,12 @@ func TestGrantsForLookupsAndStandIns(t *testing.T) {
 	} {
 		notifyReleasedObserver(in, &exchange{Exchange: tape.Exchange{Exchange: x}}, time.Time{}, nil)
 	}
-	want(t, "the statuses that OnHTTP got", fmt.Sprint(seen), "[204 0]")
+	checktest.Same(t, "the statuses that OnHTTP got", fmt.Sprint(seen), "[204 0]")
 }
 
 func TestNeedsFindsEachKindOfQuote(t *testing.T) {
 	for _, script := range []string{`"kv_get"`, "'kv_get'", "`kv_get`"} {
-		want(t, "Needs("+script+")", fmt.Sprint(Needs(nil, nil, []byte(script))), "[kv]")
+		checktest.Same(t, "Needs("+script+")", fmt.Sprint(Needs(nil, nil, []byte(script))), "[kv]")
 	}
-	want(t, "Needs of a module without a call's name", len(Needs([]string{abi.Module + ".call_start"}, []byte("x"), nil)), 0)
+	checktest.Same(t, "Needs of a module without a call's name", len(Needs([]string{abi.Module + ".call_start"}, []byte("x"), nil)), 0)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/budget"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/guestlog"
@@ -79,30 +80,30 @@ func TestHowAMessageEnds(t *testing.T) {
 		}
 		var end abi.End
 		e.ofMessage(r.inst, err, "", &end)
-		want(t, "the end of "+tc.name, fmt.Sprintf("%s %q", end.Cause, end.Text), fmt.Sprintf("%s %q", tc.cause, tc.text))
-		want(t, "starved() after "+tc.name, e.starved(&end), tc.cause == abi.Interrupted)
+		checktest.Same(t, "the end of "+tc.name, fmt.Sprintf("%s %q", end.Cause, end.Text), fmt.Sprintf("%s %q", tc.cause, tc.text))
+		checktest.Same(t, "starved() after "+tc.name, e.starved(&end), tc.cause == abi.Interrupted)
 	}
-	want(t, "the refusal after failures without memory", r.run.refusals.worst, capability.Refusal{})
+	checktest.Same(t, "the refusal after failures without memory", r.run.refusals.worst, capability.Refusal{})
 }
 
 func TestFirstForcedEndStands(t *testing.T) {
 	inst := new(instance)
 	var e ending
-	want(t, "reportsSuccess() after code 0", e.reportsSuccess(inst, nil), true)
-	want(t, "reportsSuccess() after a trap", e.reportsSuccess(inst, errEnded), false)
+	checktest.Same(t, "reportsSuccess() after code 0", e.reportsSuccess(inst, nil), true)
+	checktest.Same(t, "reportsSuccess() after a trap", e.reportsSuccess(inst, errEnded), false)
 	inst.stack[0] = 1
-	want(t, "reportsSuccess() after code 1", e.reportsSuccess(inst, nil), false)
+	checktest.Same(t, "reportsSuccess() after code 1", e.reportsSuccess(inst, nil), false)
 	e.force(abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(0)})
 	e.force(abi.End{Cause: abi.Trap})
 	e.forceStop(abi.Interrupted)
-	want(t, "reportsSuccess() after exit 0", e.reportsSuccess(inst, errEnded), true)
-	want(t, "the interruption after a late stop", e.interruption, byCapability)
+	checktest.Same(t, "reportsSuccess() after exit 0", e.reportsSuccess(inst, errEnded), true)
+	checktest.Same(t, "the interruption after a late stop", e.interruption, byCapability)
 	e = ending{}
 	e.forceStop(abi.Interrupted)
-	want(t, "the interruption after a stop", e.interruption, byStop)
-	want(t, "reportsSuccess() after a stop", e.reportsSuccess(inst, nil), false)
+	checktest.Same(t, "the interruption after a stop", e.interruption, byStop)
+	checktest.Same(t, "reportsSuccess() after a stop", e.reportsSuccess(inst, nil), false)
 
-	defer func() { want(t, "the panic that catchAbort passes on", recover(), any("a bug")) }()
+	defer func() { checktest.Same(t, "the panic that catchAbort passes on", recover(), any("a bug")) }()
 	catchAbort(func() { panic("a bug") })
 }
 
@@ -115,28 +116,28 @@ func TestResultIsCompleted(t *testing.T) {
 	r.run.calls.lastID = 9
 	got := Result{End: abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(0)}, Started: time.Now().Add(-time.Hour)}
 	completeResult(r.Call, &got)
-	want(t, "output, state, sends and log", fmt.Sprintf("%s %s %d %q", got.Output, got.State, len(got.Sends), got.Log), `out state 2 ""`)
-	want(t, "StateWritten, ToldToStop, KeepState and KeepSends",
+	checktest.Same(t, "output, state, sends and log", fmt.Sprintf("%s %s %d %q", got.Output, got.State, len(got.Sends), got.Log), `out state 2 ""`)
+	checktest.Same(t, "StateWritten, ToldToStop, KeepState and KeepSends",
 		fmt.Sprint(got.StateWritten, got.ToldToStop, got.KeepState, got.KeepSends), "true true false true")
-	want(t, "whether Duration counts from Started", got.Duration >= time.Hour, true)
-	want(t, "whether the Call keeps its objects", r.run.kernel != nil || r.run.function != nil || r.run.calls.lastID != 0, false)
+	checktest.Same(t, "whether Duration counts from Started", got.Duration >= time.Hour, true)
+	checktest.Same(t, "whether the Call keeps its objects", r.run.kernel != nil || r.run.function != nil || r.run.calls.lastID != 0, false)
 
 	r.run.ending.forced = true
 	r.run.refusals.strict = true
 	r.Journal = new(stepsJournal)
 	got = Result{End: abi.End{Cause: abi.Returned, Text: "marker-secret", Outcome: abi.Outcome{Kind: abi.Retry, Text: "marker-secret"}}}
 	completeResult(r.Call, &got)
-	want(t, "the texts of a failure", got.End.Text+got.End.Outcome.Text+got.Log, "[secret.S][secret.S]INFO a line")
-	want(t, "KeepState with a journal, or KeepSends after a forced end", got.KeepState || got.KeepSends, false)
+	checktest.Same(t, "the texts of a failure", got.End.Text+got.End.Outcome.Text+got.Log, "[secret.S][secret.S]INFO a line")
+	checktest.Same(t, "KeepState with a journal, or KeepSends after a forced end", got.KeepState || got.KeepSends, false)
 }
 
 func TestRunFinishesItsCall(t *testing.T) {
 	m := beginRun(t, Config{}, Input{}).run.m
 	c := new(Call)
 	got := m.Run(c)
-	want(t, "the end", got.End, abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(0)})
-	want(t, "Memory", got.Memory, 2*pageSize)
-	want(t, "the deadline", c.stop.Deadline().Sub(got.Started), got.Starting+30*time.Second)
+	checktest.Same(t, "the end", got.End, abi.End{Cause: abi.Returned, Outcome: abi.DecodeExit(0)})
+	checktest.Same(t, "Memory", got.Memory, 2*pageSize)
+	checktest.Same(t, "the deadline", c.stop.Deadline().Sub(got.Started), got.Starting+30*time.Second)
 
 	code := m.program.code
 	m.program.code = nil // makes the start of an instance panic
@@ -145,15 +146,15 @@ func TestRunFinishesItsCall(t *testing.T) {
 	got = m.Run(c)
 	m.program.code = code
 	c.Stop(abi.Cancelled)
-	want(t, "the end after a panic, and a later Stop", fmt.Sprintf("%s %q", got.End.Cause, c.stop.Cause()), `trap ""`)
+	checktest.Same(t, "the end after a panic, and a later Stop", fmt.Sprintf("%s %q", got.End.Cause, c.stop.Cause()), `trap ""`)
 
 	m.pool.enter() // keeps the code for the test's own instance
 	t.Cleanup(func() { m.pool.leave(nil, false) })
 	m.Close()
 	c = new(Call)
-	want(t, "the end after Close", m.Run(c).End, abi.End{Cause: abi.Load, Text: "the handler was unloaded"})
+	checktest.Same(t, "the end after Close", m.Run(c).End, abi.End{Cause: abi.Load, Text: "the handler was unloaded"})
 	c.Stop(abi.Cancelled)
-	want(t, "the cause of a later Stop", c.stop.Cause(), "")
+	checktest.Same(t, "the cause of a later Stop", c.stop.Cause(), "")
 }
 
 func TestResetForgetsThePreviousRun(t *testing.T) {
@@ -163,7 +164,7 @@ func TestResetForgetsThePreviousRun(t *testing.T) {
 	c.run.output.stateSet = true
 	c.Stop(abi.Cancelled)
 	c.Reset(Input{ID: "new"})
-	want(t, "id, cause and stateSet", fmt.Sprintf("%s %q %t", c.ID, c.stop.Cause(), c.run.output.stateSet), `new "" false`)
+	checktest.Same(t, "id, cause and stateSet", fmt.Sprintf("%s %q %t", c.ID, c.stop.Cause(), c.run.output.stateSet), `new "" false`)
 
 	c.Logger = slog.New(slog.DiscardHandler)
 	line := []byte("a line")
@@ -172,7 +173,7 @@ func TestResetForgetsThePreviousRun(t *testing.T) {
 		c.prepare(r.run.m)
 		c.run.log.Stdout(line)
 	})
-	want(t, "the allocations for output after Reset", allocations, 0)
+	checktest.Same(t, "the allocations for output after Reset", allocations, 0)
 }
 
 func TestVerdictOnRefusals(t *testing.T) {
@@ -202,21 +203,21 @@ func TestVerdictOnRefusals(t *testing.T) {
 		r.run.refusals.refusalState = refusalState{strict: tc.strict, worst: capability.Refusal{Class: tc.class, Why: "why"}}
 		end := abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: tc.outcome}, Text: tc.text}
 		r.run.refusals.judge(&end)
-		want(t, fmt.Sprintf("the verdict on %+v", tc), end.Word()+": "+end.Text, tc.want)
+		checktest.Same(t, fmt.Sprintf("the verdict on %+v", tc), end.Word()+": "+end.Text, tc.want)
 	}
 	end := abi.End{Cause: abi.Trap}
 	r.run.refusals.judge(&end)
-	want(t, "the verdict on a trap", end, abi.End{Cause: abi.Trap})
+	checktest.Same(t, "the verdict on a trap", end, abi.End{Cause: abi.Trap})
 
 	rs := &r.run.refusals
 	warnings := func() int { return strings.Count(r.log.String(), "a part of its work was refused") }
-	want(t, "the warnings", warnings(), 1)
+	checktest.Same(t, "the warnings", warnings(), 1)
 	rs.worstLogged = true
 	r.Replay = &Record{}
 	rs.reportCaught()
-	want(t, "the warnings after a refusal that the log already has", warnings(), 1)
+	checktest.Same(t, "the warnings after a refusal that the log already has", warnings(), 1)
 	all := r.run.m.report.troubles.List()
-	want(t, "the troubles", fmt.Sprint(len(all), all[0].Count, all[0].What), "1 1runs succeed although an address was refused")
+	checktest.Same(t, "the troubles", fmt.Sprint(len(all), all[0].Count, all[0].What), "1 1runs succeed although an address was refused")
 }
 
 func TestWhoseRefusalItIs(t *testing.T) {
@@ -226,11 +227,11 @@ func TestWhoseRefusalItIs(t *testing.T) {
 	r.run.starting = true
 	rs.note(noGrant)
 	r.run.starting = false
-	want(t, "the refusal of a start", rs.worst, capability.Refusal{})
+	checktest.Same(t, "the refusal of a start", rs.worst, capability.Refusal{})
 	rs.worstLogged = true
 	rs.note(noGrant)
 	rs.note(capability.Refusal{Class: capability.NoGrant, Why: "second"})
-	want(t, "the state after two refusals", rs.refusalState, refusalState{worst: noGrant})
+	checktest.Same(t, "the state after two refusals", rs.refusalState, refusalState{worst: noGrant})
 
 	earlier := rs.takeAuthor()
 	rs.beginPhase()
@@ -238,25 +239,25 @@ func TestWhoseRefusalItIs(t *testing.T) {
 	rs.noteFor(earlier, noGrant)
 	rs.next.background = true
 	r.host(callStart, "run_refused", "fatal", "background", 0)
-	want(t, "the next author", rs.next, author{phase: 1})
+	checktest.Same(t, "the next author", rs.next, author{phase: 1})
 	rs.next.background = true
 	r.host(callStart, "run_progress", "", "background", 0)
-	want(t, "Progress() after a report of background work", r.Progress(), nil)
+	checktest.Same(t, "Progress() after a report of background work", r.Progress(), nil)
 	r.run.scope = betweenMessages{r.run.scope}
 	rs.note(noGrant)
-	want(t, "payload_size between messages", r.host(payloadSize, 0), abi.ErrNotGranted)
-	want(t, "remaining() between messages is at most the timeout", r.run.watchdog.remaining() <= 30*time.Second, true)
+	checktest.Same(t, "payload_size between messages", r.host(payloadSize, 0), abi.ErrNotGranted)
+	checktest.Same(t, "remaining() between messages is at most the timeout", r.run.watchdog.remaining() <= 30*time.Second, true)
 	r.run.scope = (*messageScope)(r.Call)
-	want(t, "the message's state", rs.refusalState, refusalState{})
-	want(t, "the warnings", strings.Count(r.log.String(), "background work was refused"), 1)
-	want(t, "the refusals of background work", r.run.m.report.troubles.List()[0].Count, 3)
+	checktest.Same(t, "the message's state", rs.refusalState, refusalState{})
+	checktest.Same(t, "the warnings", strings.Count(r.log.String(), "background work was refused"), 1)
+	checktest.Same(t, "the refusals of background work", r.run.m.report.troubles.List()[0].Count, 3)
 
 	x := &exchange{author: earlier}
 	x.Kind = newTimedSession().k
 	x.Op = &capability.Op{Piecewise: true}
 	x.Err = errTimedSession
 	rs.noteFailedCall(x, true)
-	want(t, "the refusal of an earlier read of a connection", rs.worst.Class, capability.OverLimit)
+	checktest.Same(t, "the refusal of an earlier read of a connection", rs.worst.Class, capability.OverLimit)
 }
 
 // betweenMessages is the scope of a guest that has no message.
@@ -280,27 +281,27 @@ func TestWatchdogKeepsTime(t *testing.T) {
 		w := &r.run.watchdog
 		ages := func() string { return fmt.Sprint(time.Since(w.memoryChecked), counter.calls) }
 		const what = "the age of the memory check, and the throttles, "
-		want(t, what+"at first", ages(), "0s 0")
+		checktest.Same(t, what+"at first", ages(), "0s 0")
 		time.Sleep(timeSlice / 2)
 		w.yield()
-		want(t, what+"after an early yield", ages(), "500µs 1")
+		checktest.Same(t, what+"after an early yield", ages(), "500µs 1")
 		time.Sleep(timeSlice / 2)
 		w.yield()
-		want(t, what+"after a late yield", ages(), "0s 2")
+		checktest.Same(t, what+"after a late yield", ages(), "0s 2")
 		time.Sleep(timeSlice)
 		w.charge(costlyBytes)
 		w.check()
-		want(t, what+"after a check", ages(), "0s 3")
+		checktest.Same(t, what+"after a check", ages(), "0s 3")
 		(*capabilityRun)(r.Call).Resume()
-		want(t, what+"after a wait", ages(), "0s 4")
+		checktest.Same(t, what+"after a wait", ages(), "0s 4")
 
 		r.SetDrainEnd(time.Now().Add(time.Hour))
-		want(t, "remaining() before a late stop", fmt.Sprint(w.remaining(), r.run.output.toldToStop), "59.998s false")
+		checktest.Same(t, "remaining() before a late stop", fmt.Sprint(w.remaining(), r.run.output.toldToStop), "59.998s false")
 		r.SetDrainEnd(time.Now().Add(time.Second))
 		r.Journal = new(stepsJournal)
-		want(t, "remaining() of a durable run", fmt.Sprint(w.remaining(), r.run.output.toldToStop), "59.998s false")
+		checktest.Same(t, "remaining() of a durable run", fmt.Sprint(w.remaining(), r.run.output.toldToStop), "59.998s false")
 		r.Journal = nil
-		want(t, "remaining() before an early stop", fmt.Sprint(w.remaining(), r.run.output.toldToStop), "1s true")
+		checktest.Same(t, "remaining() before an early stop", fmt.Sprint(w.remaining(), r.run.output.toldToStop), "1s true")
 		time.Sleep(w.timeLeft())
 		r.wantAbort(abi.Timeout, "deadline of 30s exceeded", w.check)
 	})
@@ -339,11 +340,11 @@ func TestQuickClockRenewsItsBase(t *testing.T) {
 		var q quickClock
 		began := q.now()
 		time.Sleep(time.Second - 1)
-		want(t, "the time since the first reading", q.now().Sub(began), time.Second-1)
-		want(t, "the base within a second", q.base.Load().Sub(began), 0)
+		checktest.Same(t, "the time since the first reading", q.now().Sub(began), time.Second-1)
+		checktest.Same(t, "the base within a second", q.base.Load().Sub(began), 0)
 		time.Sleep(time.Nanosecond)
 		q.now()
-		want(t, "the base after a second", q.base.Load().Sub(began), time.Second)
+		checktest.Same(t, "the base after a second", q.base.Load().Sub(began), time.Second)
 	})
 }
 
@@ -352,10 +353,10 @@ func TestWhatTheHostAddsToAnEnd(t *testing.T) {
 	e := &r.run.ending
 	r.inst.memory.overLimit = true
 	e.ofMessage(r.inst, nil, "", new(abi.End))
-	want(t, "the refusal of a success without memory", r.run.refusals.worst.Class, capability.OverLimit)
+	checktest.Same(t, "the refusal of a success without memory", r.run.refusals.worst.Class, capability.OverLimit)
 	r.run.refusals.explain(tooLarge, "why")
 	r.run.attributes.unset = []string{"KEY"}
-	want(t, "explain()", e.explain("KEY too large"), "KEY too large (why) (KEY is in neither config nor secrets of this handler)")
-	want(t, "the cause of an ExitError in metered code", e.observed(errEnded, abi.Cancelled).Cause, abi.Trap)
-	want(t, "the trap that the run keeps", e.trap.Text != "", true)
+	checktest.Same(t, "explain()", e.explain("KEY too large"), "KEY too large (why) (KEY is in neither config nor secrets of this handler)")
+	checktest.Same(t, "the cause of an ExitError in metered code", e.observed(errEnded, abi.Cancelled).Cause, abi.Trap)
+	checktest.Same(t, "the trap that the run keeps", e.trap.Text != "", true)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/inner"
@@ -118,30 +119,23 @@ func (r *openRun) fillHost() {
 	r.t.Cleanup(func() { b.GiveBack(1 << 60) })
 }
 
-func want[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s = %v, want %v", what, got, want)
-	}
-}
-
 func TestCompute(t *testing.T) {
 	r := beginRun(t, Config{}, Input{})
-	want(t, "call_start(compute)", r.host(callStart, "compute", "digest md5 ", "abc", 0), computeID)
-	want(t, "call_wait with a short buffer", r.host(callWait, computeID, answerAt, 15), 16)
-	want(t, "the digest", fmt.Sprintf("%x", r.answer(r.host(callWait, computeID, answerAt, 16))), "900150983cd24fb0d6963f7d28e17f72")
-	want(t, "call_wait once more", r.host(callWait, computeID, answerAt, 16), 0)
-	want(t, "call_start of an unknown function", r.host(callStart, "compute", "pi", "", 0), abi.ErrMalformed)
-	want(t, "its answer", r.answer(r.host(callWait, computeID, answerAt, 100)), `this host cannot compute "pi"; a newer one may`)
+	checktest.Same(t, "call_start(compute)", r.host(callStart, "compute", "digest md5 ", "abc", 0), computeID)
+	checktest.Same(t, "call_wait with a short buffer", r.host(callWait, computeID, answerAt, 15), 16)
+	checktest.Same(t, "the digest", fmt.Sprintf("%x", r.answer(r.host(callWait, computeID, answerAt, 16))), "900150983cd24fb0d6963f7d28e17f72")
+	checktest.Same(t, "call_wait once more", r.host(callWait, computeID, answerAt, 16), 0)
+	checktest.Same(t, "call_start of an unknown function", r.host(callStart, "compute", "pi", "", 0), abi.ErrMalformed)
+	checktest.Same(t, "its answer", r.answer(r.host(callWait, computeID, answerAt, 100)), `this host cannot compute "pi"; a newer one may`)
 
 	p := r.run.calls.computing
 	for _, total := range []int{3000, 5000, 1000} {
 		p.Hold(total)
-		want(t, "the bytes held", r.inst.memory.bodies, uint64(total))
+		checktest.Same(t, "the bytes held", r.inst.memory.bodies, uint64(total))
 	}
 	r.fillHost()
 	r.wantAbort(abi.Interrupted, "the host has reached its memory limit", func() { p.Hold(1 << 30) })
-	want(t, "hostFull", r.inst.memory.hostFull, true)
+	checktest.Same(t, "hostFull", r.inst.memory.hostFull, true)
 	r.Stop(abi.LeaseLost)
 	r.wantAbort(abi.LeaseLost, "lease lost", p.Yield)
 }
@@ -149,42 +143,42 @@ func TestCompute(t *testing.T) {
 func TestProgressReports(t *testing.T) {
 	r := beginRun(t, Config{Secrets: map[string]string{"S": "marker-secret"}}, Input{})
 	for _, fraction := range []string{"-0.1", "1.01", "NaN", "half", "0." + strings.Repeat("0", 31)} {
-		want(t, "run_progress of "+fraction, r.host(callStart, "run_progress", fraction, "", 0), abi.ErrMalformed)
+		checktest.Same(t, "run_progress of "+fraction, r.host(callStart, "run_progress", fraction, "", 0), abi.ErrMalformed)
 	}
 	for fraction, number := range map[string]float64{"0": 0, "0.25": 0.25, "1": 1} {
-		want(t, "run_progress of "+fraction, r.host(callStart, "run_progress", fraction, "at marker-secret", 0), noticeID)
-		want(t, "Fraction", *r.Progress().Fraction, number)
-		want(t, "Text", r.Progress().Text, "at [secret.S]")
+		checktest.Same(t, "run_progress of "+fraction, r.host(callStart, "run_progress", fraction, "at marker-secret", 0), noticeID)
+		checktest.Same(t, "Fraction", *r.Progress().Fraction, number)
+		checktest.Same(t, "Text", r.Progress().Text, "at [secret.S]")
 	}
 	r.host(callStart, "run_progress", "", strings.Repeat("é", 200), 0)
-	want(t, "a long report", *r.Progress(), Progress{Text: strings.Repeat("é", 128)})
+	checktest.Same(t, "a long report", *r.Progress(), Progress{Text: strings.Repeat("é", 128)})
 	var c Call
 	c.reported.Store(r.Progress())
 	c.Reset(Input{})
-	want(t, "Progress() after Reset", c.Progress(), nil)
+	checktest.Same(t, "Progress() after Reset", c.Progress(), nil)
 }
 
 func TestNotices(t *testing.T) {
 	r := beginRun(t, Config{}, Input{})
-	want(t, "run_side outside a worker", r.host(callStart, "run_side", "message", "", 0), abi.ErrMalformed)
-	want(t, "run_refused without a text", r.host(callStart, "run_refused", "grant", "", 0), abi.ErrMalformed)
-	want(t, "run_refused of an unknown class", r.host(callStart, "run_refused", "other", "why", 0), abi.ErrMalformed)
-	want(t, "inner without a frame", r.host(callStart, "inner", "", "", 0), inner.Returned)
-	want(t, "inner with a short frame", r.host(callStart, "inner", "", "short", 0), abi.ErrMalformed)
-	want(t, "run_keep_sends", r.host(callStart, "run_keep_sends", "", "", 0), noticeID)
-	want(t, "run_strict", r.host(callStart, "run_strict", "", "", 0), noticeID)
+	checktest.Same(t, "run_side outside a worker", r.host(callStart, "run_side", "message", "", 0), abi.ErrMalformed)
+	checktest.Same(t, "run_refused without a text", r.host(callStart, "run_refused", "grant", "", 0), abi.ErrMalformed)
+	checktest.Same(t, "run_refused of an unknown class", r.host(callStart, "run_refused", "other", "why", 0), abi.ErrMalformed)
+	checktest.Same(t, "inner without a frame", r.host(callStart, "inner", "", "", 0), inner.Returned)
+	checktest.Same(t, "inner with a short frame", r.host(callStart, "inner", "", "short", 0), abi.ErrMalformed)
+	checktest.Same(t, "run_keep_sends", r.host(callStart, "run_keep_sends", "", "", 0), noticeID)
+	checktest.Same(t, "run_strict", r.host(callStart, "run_strict", "", "", 0), noticeID)
 	r.host(stateWrite, "new")
-	want(t, "state_read after state_write", r.answer(r.host(stateRead, answerAt, 10)), "new")
+	checktest.Same(t, "state_read after state_write", r.answer(r.host(stateRead, answerAt, 10)), "new")
 
 	complete := func(end abi.End) string {
 		result := Result{End: end}
 		completeResult(r.Call, &result)
 		return fmt.Sprintf("state %t, sends %t", result.KeepState, result.KeepSends)
 	}
-	want(t, "what a failure keeps", complete(abi.End{Cause: abi.Returned}), "state true, sends true")
-	want(t, "what a trap keeps", complete(abi.End{Cause: abi.Trap}), "state true, sends false")
+	checktest.Same(t, "what a failure keeps", complete(abi.End{Cause: abi.Returned}), "state true, sends true")
+	checktest.Same(t, "what a trap keeps", complete(abi.End{Cause: abi.Trap}), "state true, sends false")
 	r.host(callStart, "run_refused", "grant", "why", 0)
-	want(t, "what a refused run keeps", complete(abi.End{Cause: abi.Returned}), "state true, sends false")
+	checktest.Same(t, "what a refused run keeps", complete(abi.End{Cause: abi.Returned}), "state true, sends false")
 }
 
 func TestEnvironmentOfAScript(t *testing.T) {
@@ -193,27 +187,27 @@ func TestEnvironmentOfAScript(t *testing.T) {
 	cfg := Config{Job: "j", Values: map[string]string{"A": "1"}, Secrets: map[string]string{"A": "shadowed", "S": "marker-secret"}}
 	r := beginRun(t, cfg, Input{Queue: "q", ID: "id", Payload: []byte("p"), Headers: headers})
 	read := func(name string) string { return r.answer(r.host(attributeRead, name, answerAt, 100)) }
-	want(t, "env", read("env"), "A\x00S\x00")
-	want(t, "env.A", read("env.A"), "1")
-	want(t, "env.S", read("env.S"), "marker-secret")
+	checktest.Same(t, "env", read("env"), "A\x00S\x00")
+	checktest.Same(t, "env.A", read("env.A"), "1")
+	checktest.Same(t, "env.S", read("env.S"), "marker-secret")
 	for i := range maxUnset + 1 {
 		read(fmt.Sprint("env.V", i))
 	}
 	read("env." + strings.Repeat("X", maxUnsetName+1))
 	a := &r.run.attributes
-	want(t, "the variables that were not found", fmt.Sprint(len(a.unset), a.unset[0]), "64V1")
-	want(t, "the hint for V5", a.environmentHint("KeyError: V5"), " (V5 is in neither config nor secrets of this handler)")
-	want(t, "the hint for another error", a.environmentHint("boom"), "")
+	checktest.Same(t, "the variables that were not found", fmt.Sprint(len(a.unset), a.unset[0]), "64V1")
+	checktest.Same(t, "the hint for V5", a.environmentHint("KeyError: V5"), " (V5 is in neither config nor secrets of this handler)")
+	checktest.Same(t, "the hint for another error", a.environmentHint("boom"), "")
 	r.run.starting = true
-	want(t, "the hint during a start", a.environmentHint("boom"), " (if it needs its secrets to start, set secrets_at_start = true)")
-	want(t, "start.withheld", read("start.withheld"), "S\x00")
-	want(t, "start.instances", read("start.instances"), "fresh")
-	want(t, "start.memory", read("start.memory"), "67108864")
+	checktest.Same(t, "the hint during a start", a.environmentHint("boom"), " (if it needs its secrets to start, set secrets_at_start = true)")
+	checktest.Same(t, "start.withheld", read("start.withheld"), "S\x00")
+	checktest.Same(t, "start.instances", read("start.instances"), "fresh")
+	checktest.Same(t, "start.memory", read("start.memory"), "67108864")
 
 	run := (*capabilityRun)(r.Call)
-	want(t, "Identity()", strings.Join(run.Identity(abi.HeaderCohortMember), " "), "q j id 7 p")
+	checktest.Same(t, "Identity()", strings.Join(run.Identity(abi.HeaderCohortMember), " "), "q j id 7 p")
 	r.Mark = "mark"
-	want(t, "Identity() with a mark", strings.Join(run.Identity(abi.HeaderCohortMember), " "), "q j id 7 p mark")
+	checktest.Same(t, "Identity() with a mark", strings.Join(run.Identity(abi.HeaderCohortMember), " "), "q j id 7 p mark")
 }
 
 func TestFolders(t *testing.T) {
@@ -226,20 +220,20 @@ func TestFolders(t *testing.T) {
 	for instances, staysOpen := range map[Instances]bool{Fresh: false, Reuse: true} {
 		cfg.Instances = instances
 		r := beginRun(t, cfg, Input{})
-		want(t, "path_open in a folder for writing", open(r, "out/"+string(instances)), errnoSuccess)
+		checktest.Same(t, "path_open in a folder for writing", open(r, "out/"+string(instances)), errnoSuccess)
 		if _, err := os.Stat(filepath.Join(dir, string(instances))); err != nil {
 			t.Errorf("the guest's file is not on the disk: %v", err)
 		}
 		fd, _ := r.inst.guest.ReadUint32Le(answerAt)
-		want(t, "run_sync", r.host(callStart, "run_sync", "", "", int(fd)), noticeID)
-		want(t, "the worst refusal so far", r.run.refusals.worst.Class, 0)
+		checktest.Same(t, "run_sync", r.host(callStart, "run_sync", "", "", int(fd)), noticeID)
+		checktest.Same(t, "the worst refusal so far", r.run.refusals.worst.Class, 0)
 		open(r, "in/other")
-		want(t, "the refusal of a write in a folder for reading", r.run.refusals.worst.Class, capability.NoGrant)
+		checktest.Same(t, "the refusal of a write in a folder for reading", r.run.refusals.worst.Class, capability.NoGrant)
 
 		end := abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}
 		r.inst.leaveDisk(&end)
-		want(t, "the end", end.Word(), "success")
-		want(t, "whether the files of "+string(instances)+" stay open", r.inst.files.disk != nil, staysOpen)
+		checktest.Same(t, "the end", end.Word(), "success")
+		checktest.Same(t, "whether the files of "+string(instances)+" stay open", r.inst.files.disk != nil, staysOpen)
 	}
 	r := beginRun(t, cfg, Input{Replay: &Record{}})
 	r.wantAbort(abi.Limit, "a run that is repeated cannot use", func() { open(r, "out/replayed") })
@@ -251,21 +245,21 @@ func TestMemoryBesideTheGuest(t *testing.T) {
 	l := r.inst.memory
 	owner := (*filesOwner)(r.Call)
 	(*innerRun)(r.Call).Hold(pageSize)
-	want(t, "Hold of files up to the limit", owner.Hold(pageSize) && l.Claim(pageSize), true)
-	want(t, "the instance's size", r.inst.size(), 5*pageSize)
-	want(t, "Hold of one more byte", owner.Hold(pageSize+1), false)
-	want(t, "overLimit", l.overLimit, true)
+	checktest.Same(t, "Hold of files up to the limit", owner.Hold(pageSize) && l.Claim(pageSize), true)
+	checktest.Same(t, "the instance's size", r.inst.size(), 5*pageSize)
+	checktest.Same(t, "Hold of one more byte", owner.Hold(pageSize+1), false)
+	checktest.Same(t, "overLimit", l.overLimit, true)
 	r.wantAbort(abi.Trap, "trap: no memory for an inner module", func() { (*innerRun)(r.Call).Hold(pageSize + 1) })
 	(*innerRun)(r.Call).Hold(0)
-	want(t, "the size without inner modules", r.inst.size(), 4*pageSize)
+	checktest.Same(t, "the size without inner modules", r.inst.size(), 4*pageSize)
 	owner.Refused(tmpfs.NoSpace, "/tmp is full")
-	want(t, "the refusal", r.run.refusals.worst, capability.Refusal{Class: capability.OverLimit, Why: "/tmp is full"})
+	checktest.Same(t, "the refusal", r.run.refusals.worst, capability.Refusal{Class: capability.OverLimit, Why: "/tmp is full"})
 
 	l.reserved = 0
 	r.run.m.engine.budget.GiveBack(r.run.m.engine.budget.Reserved())
 	r.fillHost()
-	want(t, "Hold on a full host", owner.Hold(2*pageSize), false)
-	want(t, "hostFull", l.hostFull, true)
+	checktest.Same(t, "Hold on a full host", owner.Hold(2*pageSize), false)
+	checktest.Same(t, "hostFull", l.hostFull, true)
 	r.wantAbort(abi.Trap, "trap: unreachable", func() { (*innerRun)(r.Call).Fail(errors.New("wasm error: unreachable")) })
 }
 
@@ -297,7 +291,7 @@ func TestCallThatPanics(t *testing.T) {
 	k := (&fakeSession{do: func(context.Context, *capability.Exchange) (Answer, error) { panic("a bug") }}).kind()
 	run := (*capabilityRun)(r.Call)
 	id, err := run.Start(k, slowWrite, OutsideCall{})
-	want(t, "the error of Start", err, nil)
+	checktest.Same(t, "the error of Start", err, nil)
 	if x := run.Wait(k, id, nil); !errors.Is(x.Err, capability.ErrUnavailable) || !strings.Contains(r.log.String(), "request panicked") {
 		t.Errorf("Wait() = %v with the log %q, want ErrUnavailable and a logged panic", x.Err, &r.log)
 	}
@@ -313,7 +307,7 @@ func TestOpenWritesAreAwaited(t *testing.T) {
 	k := s.kind()
 	start := func(target string) {
 		_, err := (*capabilityRun)(r.Call).Start(k, slowWrite, OutsideCall{Target: target})
-		want(t, "the error of Start", err, nil)
+		checktest.Same(t, "the error of Start", err, nil)
 	}
 	start("")
 	r.run.ending.force(abi.End{Cause: abi.Returned}) // as after the proc_exit of a command
@@ -348,17 +342,17 @@ func TestStandInAnswersARepeatedReadOnce(t *testing.T) {
 		x.Cut = step.cut // the answer did not fit into the guest's buffer
 		got = append(got, x.Answer.Status)
 	}
-	want(t, "the answers", fmt.Sprint(got), "[1 1 2 3]")
+	checktest.Same(t, "the answers", fmt.Sprint(got), "[1 1 2 3]")
 }
 
 func TestOptionalCallsAreSkipped(t *testing.T) {
 	optional := &capability.Op{Effect: capability.Reads, Optional: true}
 	k := new(fakeSession).kind()
 	r := beginRun(t, Config{}, Input{Replay: &Record{}})
-	want(t, "in a replay that lacks the call", (*capabilityRun)(r.Call).Do(k, optional, OutsideCall{}).Err, capability.ErrSkipped)
+	checktest.Same(t, "in a replay that lacks the call", (*capabilityRun)(r.Call).Do(k, optional, OutsideCall{}).Err, capability.ErrSkipped)
 	r = beginRun(t, Config{}, Input{})
 	r.run.starting = true
-	want(t, "during a start", (*capabilityRun)(r.Call).Do(k, optional, OutsideCall{}).Err, capability.ErrSkipped)
+	checktest.Same(t, "during a start", (*capabilityRun)(r.Call).Do(k, optional, OutsideCall{}).Err, capability.ErrSkipped)
 }
 
 type number int
@@ -372,15 +366,15 @@ func TestWhatSessionsLeave(t *testing.T) {
 		run := (*capabilityRun)(r.Call)
 		run.Session(k)
 		kept := run.Kept(k)
-		want(t, "whether "+string(instances)+" keeps a capability's state", kept != nil, instances == Reuse)
-		want(t, "the second Kept()", run.Kept(k), kept)
+		checktest.Same(t, "whether "+string(instances)+" keeps a capability's state", kept != nil, instances == Reuse)
+		checktest.Same(t, "the second Kept()", run.Kept(k), kept)
 		r.run.calls.endSessions(r.inst, new(abi.End))
-		want(t, "the leftover", r.inst.leftover, leftover)
+		checktest.Same(t, "the leftover", r.inst.leftover, leftover)
 	}
 	r := beginRun(t, Config{}, Input{})
 	k := new(fakeSession).kind()
 	r.inst.snapshot = &snapshot{kept: map[*capability.Kind]capability.Cloner{k: number(1)}}
-	want(t, "the state from a warm image", *(*capabilityRun)(r.Call).Kept(k), any(number(2)))
+	checktest.Same(t, "the state from a warm image", *(*capabilityRun)(r.Call).Kept(k), any(number(2)))
 }
 
 func TestRecordsThatCannotBeRepeated(t *testing.T) {
@@ -391,7 +385,7 @@ func TestRecordsThatCannotBeRepeated(t *testing.T) {
 	} {
 		var record Record
 		beginRun(t, cfg, Input{Record: &record})
-		want(t, "Incomplete", record.Incomplete, reason)
+		checktest.Same(t, "Incomplete", record.Incomplete, reason)
 	}
 }
 
@@ -405,16 +399,16 @@ func TestBackgroundWorkIsThrottled(t *testing.T) {
 			w.throttle()
 			return time.Since(began)
 		}
-		want(t, "the pause during a message", pauseAfter(time.Hour), 0)
+		checktest.Same(t, "the pause during a message", pauseAfter(time.Hour), 0)
 		w.idle.recalled = make(chan struct{})
-		want(t, "the pause within the burst", pauseAfter(time.Second), 0)
-		want(t, "the pause beyond the burst", pauseAfter(time.Second), 10*time.Second)
-		want(t, "the warnings", strings.Count(r.log.String(), "background work is slowed down"), 1)
+		checktest.Same(t, "the pause within the burst", pauseAfter(time.Second), 0)
+		checktest.Same(t, "the pause beyond the burst", pauseAfter(time.Second), 10*time.Second)
+		checktest.Same(t, "the warnings", strings.Count(r.log.String(), "background work is slowed down"), 1)
 		time.AfterFunc(time.Second, func() { close(w.idle.recalled) })
-		want(t, "a pause that a message ends", pauseAfter(time.Second), time.Second)
-		want(t, "the pause while a message waits", pauseAfter(time.Second), 0)
+		checktest.Same(t, "a pause that a message ends", pauseAfter(time.Second), time.Second)
+		checktest.Same(t, "the pause while a message waits", pauseAfter(time.Second), 0)
 		w.idle.recalled = make(chan struct{})
-		want(t, "the pause after that message", pauseAfter(0), 0)
+		checktest.Same(t, "the pause after that message", pauseAfter(0), 0)
 	})
 }
 
@@ -470,7 +464,7 @@ func TestWASIErrors(t *testing.T) {
 		{"fd_close", []any{fdStdout}, errnoBadf},
 		{"fd_write", []any{fdStdout, 0, 0, at}, errnoBadf},
 	} {
-		want(t, fmt.Sprint(tc.name, tc.args), r.wasi(tc.name, tc.args...), tc.want)
+		checktest.Same(t, fmt.Sprint(tc.name, tc.args), r.wasi(tc.name, tc.args...), tc.want)
 	}
 }
 
@@ -499,7 +493,7 @@ func TestPollSubscriptions(t *testing.T) {
 		events, _ := mem.Read(count, 1)
 		event, _ := mem.Read(out, 11)
 		got := fmt.Sprint(events[0], event[0], event[8], event[10])
-		want(t, fmt.Sprintf("count, user data, error and tag for %+v", tc), got, fmt.Sprint(1, 77, tc.want, tc.tag))
+		checktest.Same(t, fmt.Sprintf("count, user data, error and tag for %+v", tc), got, fmt.Sprint(1, 77, tc.want, tc.tag))
 	}
 }
 
@@ -535,13 +529,13 @@ func TestLargeArgumentsAreCharged(t *testing.T) {
 		"a new block":    func() { k.give(r.Call, []byte(large)) },
 	} {
 		catchAbort(call)
-		want(t, "the end after "+name, r.run.ending.forcedEnd.Cause, abi.Cancelled)
+		checktest.Same(t, "the end after "+name, r.run.ending.forcedEnd.Cause, abi.Cancelled)
 		r.run.ending.endState = endState{}
 	}
 }
 
 func TestGrantsOfSettings(t *testing.T) {
 	grants := grantsOf(&Config{Grants: map[string]drivers.Settings{"tcp": {}, "sql": nil}})
-	want(t, "whether tcp is granted", grants["tcp"] != nil, true)
-	want(t, "whether sql is granted", grants["sql"] != nil, false)
+	checktest.Same(t, "whether tcp is granted", grants["tcp"] != nil, true)
+	checktest.Same(t, "whether sql is granted", grants["sql"] != nil, false)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/extismmem"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/image"
@@ -44,7 +45,7 @@ func (r *moduleRig) makeFolder(inst *instance, name string) {
 			fileFunc(fn).call(c, inst.mod, stack)
 		}
 	}
-	rigWant(r.t, "path_create_directory()", stack[0], 0)
+	checktest.Equal(r.t, "path_create_directory()", stack[0], 0)
 }
 
 func TestInstanceKeepsTheFilesOfItsStart(t *testing.T) {
@@ -60,20 +61,20 @@ func TestInstanceKeepsTheFilesOfItsStart(t *testing.T) {
 	inst.files.disk = folders.NewDisk(nil, nil)
 	c := r.call(Input{})
 	inst.Start(c)
-	rigWant(t, "started, current, disk", []bool{inst.files.started == left, inst.files.current == nil, inst.files.disk == nil}, []bool{true, true, true})
-	rigWant(t, "whether the Call knows the files and the instance", c.run.files == &inst.files && c.run.unstarted == inst, true)
-	rigWant(t, "whether the watchdog knows no initializer", c.run.function, nil)
-	rigWant(t, "the size after the start", inst.startSize, 2*pageSize+size)
+	checktest.Equal(t, "started, current, disk", []bool{inst.files.started == left, inst.files.current == nil, inst.files.disk == nil}, []bool{true, true, true})
+	checktest.Equal(t, "whether the Call knows the files and the instance", c.run.files == &inst.files && c.run.unstarted == inst, true)
+	checktest.Equal(t, "whether the watchdog knows no initializer", c.run.function, nil)
+	checktest.Equal(t, "the size after the start", inst.startSize, 2*pageSize+size)
 
 	c.run.start.draws = newDrawTracker(t.Context(), r.Module)
 	r.images.takeFirst(c, inst)
-	rigWant(t, "inImage", inst.files.inImage, true)
+	checktest.Equal(t, "inImage", inst.files.inImage, true)
 	next := r.fromImage()
-	rigWant(t, "whether an instance from the image has the files", next.files.started == left, true)
-	rigWant(t, "its size", next.startSize, 2*pageSize+size)
+	checktest.Equal(t, "whether an instance from the image has the files", next.files.started == left, true)
+	checktest.Equal(t, "its size", next.startSize, 2*pageSize+size)
 	r.makeFolder(next, "message")
-	rigWant(t, "Recycle()", next.Recycle(true), true)
-	rigWant(t, "its size after a message", next.size(), 2*pageSize+size)
+	checktest.Equal(t, "Recycle()", next.Recycle(true), true)
+	checktest.Equal(t, "its size after a message", next.size(), 2*pageSize+size)
 }
 
 func TestInstanceCleansUpAFailedStart(t *testing.T) {
@@ -83,19 +84,19 @@ func TestInstanceCleansUpAFailedStart(t *testing.T) {
 	c.run.log.Stdout([]byte("half a line"))
 	inst.Start(c)
 	r.wantLog("half a line")
-	rigWant(t, "closed, finished, function", []bool{inst.mod == nil, rigFinished(c), c.run.function != nil}, []bool{true, true, true})
+	checktest.Equal(t, "closed, finished, function", []bool{inst.mod == nil, rigFinished(c), c.run.function != nil}, []bool{true, true, true})
 
 	r = newModuleRig(t, "noop", Config{})
 	r.program.entry = "none"
 	end, _ := newInstance(r.Module).Start(r.call(Input{}))
-	rigWant(t, "whether "+end.Text+" names the export", strings.Contains(end.Text, "the export none is missing"), true)
+	checktest.Equal(t, "whether "+end.Text+" names the export", strings.Contains(end.Text, "the export none is missing"), true)
 
 	r = newModuleRig(t, "extism_one", Config{})
 	inst = r.instance()
 	text, _ := inst.kernel.Put([]byte("no key"))
 	inst.kernel.failure = text
 	end = inst.startFailure(r.call(Input{}), errors.New("wasm error: unreachable"), "")
-	rigWant(t, "the end of a plug-in's start", end, abi.End{Cause: abi.Load, Text: "an instance cannot start: no key"})
+	checktest.Equal(t, "the end of a plug-in's start", end, abi.End{Cause: abi.Load, Text: "an instance cannot start: no key"})
 }
 
 func TestInstanceAttachesAndDetaches(t *testing.T) {
@@ -110,29 +111,29 @@ func TestInstanceAttachesAndDetaches(t *testing.T) {
 	inst.stack[0] = 1
 	inst.memory.overLimit = true
 	inst.memory.hostFull = true
-	rigWant(t, "attach()", inst.attach(c), true)
-	rigWant(t, "what is left of the start and of the previous run",
+	checktest.Equal(t, "attach()", inst.attach(c), true)
+	checktest.Equal(t, "what is left of the start and of the previous run",
 		[]bool{run.starting, run.output.errorText != "", run.attributes.environ != nil, run.unstarted != nil,
 			inst.stack[0] != 0, inst.memory.overLimit, inst.memory.hostFull}, make([]bool, 7))
-	rigWant(t, "whether the Call and the memory are connected", run.instance == inst && run.files == &inst.files && inst.memory.gate == r.engine.gate, true)
+	checktest.Equal(t, "whether the Call and the memory are connected", run.instance == inst && run.files == &inst.files && inst.memory.gate == r.engine.gate, true)
 
 	run.calls.lastID = 5
 	rigMust(t, inst.callEntry(c))
-	rigWant(t, "the latest id", inst.lastID, 5)
-	rigWant(t, "whether the watchdog knows the entry", run.function == inst.entry, true)
+	checktest.Equal(t, "the latest id", inst.lastID, 5)
+	checktest.Equal(t, "whether the watchdog knows the entry", run.function == inst.entry, true)
 	run.log.Stdout([]byte("half a line"))
 	inst.detach(c, nil, "", new(abi.End))
 	r.wantLog("half a line")
-	rigWant(t, "the Call's instance", run.instance, nil)
+	checktest.Equal(t, "the Call's instance", run.instance, nil)
 
 	c, _ = r.serve(inst, Input{})
-	rigWant(t, "the latest id in the next message", c.run.calls.lastID, 5)
+	checktest.Equal(t, "the latest id in the next message", c.run.calls.lastID, 5)
 
 	c = r.call(Input{})
 	c.run.ending.force(abi.End{Cause: abi.Limit})
 	c.Stop(abi.LeaseLost)
-	rigWant(t, "attach() of a stopped run", inst.attach(c), false)
-	rigWant(t, "its cause", c.run.ending.forcedEnd.Cause, abi.LeaseLost)
+	checktest.Equal(t, "attach() of a stopped run", inst.attach(c), false)
+	checktest.Equal(t, "its cause", c.run.ending.forcedEnd.Cause, abi.LeaseLost)
 }
 
 func TestInstanceClockGoesOnFromTheImage(t *testing.T) {
@@ -143,7 +144,7 @@ func TestInstanceClockGoesOnFromTheImage(t *testing.T) {
 			for _, want := range []time.Duration{0, want} {
 				time.Sleep(time.Second)
 				c, _ := r.serve(inst, Input{})
-				rigWant(t, string(instances)+": the guest's time since the image", time.Duration(c.run.recording.monotonic()-inst.snapshot.taken.Clock), want)
+				checktest.Equal(t, string(instances)+": the guest's time since the image", time.Duration(c.run.recording.monotonic()-inst.snapshot.taken.Clock), want)
 			}
 		})
 	}
@@ -154,20 +155,20 @@ func TestInstanceMayServeAgain(t *testing.T) {
 	for _, instances := range []Instances{Fresh, Reuse} {
 		r := newModuleRig(t, "warming", Config{Instances: instances, Recycle: 3})
 		inst := r.instance()
-		rigWant(t, string(instances)+": whether the guest is asked for leftovers", inst.unfinished != nil, instances == Reuse)
+		checktest.Equal(t, string(instances)+": whether the guest is asked for leftovers", inst.unfinished != nil, instances == Reuse)
 		inst.runs = 2
 		inst.lastID = tmpfs.FirstFD / 2
-		rigWant(t, "mayServeAgain() within the limits", inst.mayServeAgain(returned), true)
-		rigWant(t, "mayServeAgain() after a trap", inst.mayServeAgain(&abi.End{Cause: abi.Trap}), false)
+		checktest.Equal(t, "mayServeAgain() within the limits", inst.mayServeAgain(returned), true)
+		checktest.Equal(t, "mayServeAgain() after a trap", inst.mayServeAgain(&abi.End{Cause: abi.Trap}), false)
 		inst.lastID++
-		rigWant(t, "mayServeAgain() without ids", inst.mayServeAgain(returned), false)
+		checktest.Equal(t, "mayServeAgain() without ids", inst.mayServeAgain(returned), false)
 		inst.lastID = 0
 		inst.runs = 3
-		rigWant(t, "mayServeAgain() after three runs", inst.mayServeAgain(returned), false)
+		checktest.Equal(t, "mayServeAgain() after three runs", inst.mayServeAgain(returned), false)
 		inst.noteLeftover("first")
 		inst.noteLeftover("second")
 		ok, _ := inst.Reusable(returned)
-		rigWant(t, "Reusable() and the leftover", []any{ok, inst.State().Leftover}, []any{false, "first"})
+		checktest.Equal(t, "Reusable() and the leftover", []any{ok, inst.State().Leftover}, []any{false, "first"})
 	}
 }
 
@@ -195,11 +196,11 @@ func TestInstanceAccountsForItsRun(t *testing.T) {
 		inst.memory.bodies = 100
 		inst.memory.peak = tc.peak
 		entry := inst.entry
-		rigWant(t, "Recycle()", inst.Recycle(tc.keep), tc.keep)
+		checktest.Equal(t, "Recycle()", inst.Recycle(tc.keep), tc.keep)
 		l := inst.memory
-		rigWant(t, "copied, estimate, bodies, peak", []uint64{l.copied, Need(r.Module), l.bodies, l.peak}, []uint64{tc.copied, tc.estimate, 0, 0})
-		rigWant(t, "whether the reservation is settled", l.reserved == l.cost(l.size), tc.keep)
-		rigWant(t, "whether a small stack is kept", inst.entry == entry, true)
+		checktest.Equal(t, "copied, estimate, bodies, peak", []uint64{l.copied, Need(r.Module), l.bodies, l.peak}, []uint64{tc.copied, tc.estimate, 0, 0})
+		checktest.Equal(t, "whether the reservation is settled", l.reserved == l.cost(l.size), tc.keep)
+		checktest.Equal(t, "whether a small stack is kept", inst.entry == entry, true)
 	}
 }
 
@@ -216,7 +217,7 @@ func TestInstanceMeasuresOnlyNowAndThen(t *testing.T) {
 			inst.runs++
 			overlay.written += copiedStep
 			inst.countWritten()
-			rigWant(t, "the copied steps", inst.memory.copied/copiedStep, tc.steps)
+			checktest.Equal(t, "the copied steps", inst.memory.copied/copiedStep, tc.steps)
 		}
 	})
 }
@@ -233,16 +234,16 @@ func TestInstanceCloseDropsEverything(t *testing.T) {
 	r.memory.settle(inst.memory)
 	inst.Close()
 	inst.Close()
-	rigWant(t, "IsClosed()", mod.IsClosed(), true)
-	rigWant(t, "what the instance still has", []bool{inst.mod != nil, inst.guest != nil, inst.siblings != nil, inst.entry != nil, inst.unfinished != nil,
+	checktest.Equal(t, "IsClosed()", mod.IsClosed(), true)
+	checktest.Equal(t, "what the instance still has", []bool{inst.mod != nil, inst.guest != nil, inst.siblings != nil, inst.entry != nil, inst.unfinished != nil,
 		inst.globals != nil, inst.alteredGlobal != nil, inst.files != files{}, inst.memory.space != nil, len(inst.kernel.Bytes()) > 0}, make([]bool, 10))
-	rigWant(t, "the reserved memory", r.engine.budget.Reserved(), 0)
+	checktest.Equal(t, "the reserved memory", r.engine.budget.Reserved(), 0)
 	r.wantLog()
 
 	unstarted := newInstance(r.Module)
 	unstarted.memory.Allocate(0, pageSize)
 	unstarted.Close()
-	rigWant(t, "the memory of an instance without a module", unstarted.memory.space, nil)
+	checktest.Equal(t, "the memory of an instance without a module", unstarted.memory.space, nil)
 }
 
 func TestSnapshotIsRefused(t *testing.T) {
@@ -263,7 +264,7 @@ func TestSnapshotIsRefused(t *testing.T) {
 		start := startReads{draws: newDrawTracker(t.Context(), r.Module)}
 		spoil(inst, &start)
 		_, err := takeSnapshot(inst, start, r.call(Input{}).run.recording.image())
-		rigWant(t, "the error of takeSnapshot()", rigErrorText(err), want)
+		checktest.Equal(t, "the error of takeSnapshot()", rigErrorText(err), want)
 	}
 }
 
@@ -272,24 +273,24 @@ func TestSnapshotVerifiesAndRestores(t *testing.T) {
 	s := r.images.current()
 	s.lastID = 7
 	inst := r.fromImage()
-	rigWant(t, "the latest id", inst.lastID, 7)
-	rigWant(t, "the shared memory", inst.memory.shared, pageSize)
-	rigWant(t, "verify()", s.verify(r.call(Input{}), inst), nil)
+	checktest.Equal(t, "the latest id", inst.lastID, 7)
+	checktest.Equal(t, "the shared memory", inst.memory.shared, pageSize)
+	checktest.Equal(t, "verify()", s.verify(r.call(Input{}), inst), nil)
 
 	r.serve(inst, Input{})
-	rigWant(t, "verify() with another global", rigErrorText(s.verify(r.call(Input{}), inst)), "an instance made from it differs")
+	checktest.Equal(t, "verify() with another global", rigErrorText(s.verify(r.call(Input{}), inst)), "an instance made from it differs")
 	inst.guest.Grow(2)
 	inst.lastID = 9
 	inst.kept = map[*capability.Kind]*any{}
 	inst.kernel = &kernel{Memory: extismmem.New(inst.memory, pageSize), vars: map[string][]byte{"a": nil}}
-	rigWant(t, "restore()", inst.restore(), true)
-	rigWant(t, "verify() after restore()", s.verify(r.call(Input{}), inst), nil)
-	rigWant(t, "id, kept, variables, size, forced size", []any{inst.lastID, inst.kept == nil, len(inst.kernel.vars), inst.memory.size, inst.memory.forcedSize},
+	checktest.Equal(t, "restore()", inst.restore(), true)
+	checktest.Equal(t, "verify() after restore()", s.verify(r.call(Input{}), inst), nil)
+	checktest.Equal(t, "id, kept, variables, size, forced size", []any{inst.lastID, inst.kept == nil, len(inst.kernel.vars), inst.memory.size, inst.memory.forcedSize},
 		[]any{uint32(7), true, 0, uint64(pageSize), uint64(0)})
 
 	inst.overlay = &measuredOverlay{err: errors.New("no memory")}
-	rigWant(t, "restore() after an error", inst.restore(), false)
-	rigWant(t, "restore() without a snapshot", r.instance().restore(), false)
+	checktest.Equal(t, "restore() after an error", inst.restore(), false)
+	checktest.Equal(t, "restore() without a snapshot", r.instance().restore(), false)
 }
 
 func TestLinearMemoryAccounts(t *testing.T) {
@@ -299,22 +300,22 @@ func TestLinearMemoryAccounts(t *testing.T) {
 	l.Allocate(0, 10*pageSize)
 	want := func(what string, ok, wantOK bool, reserved, peak uint64) {
 		t.Helper()
-		rigWant(t, what+": ok, reserved, budget, peak", []any{ok, l.reserved, e.budget.Reserved(), l.peak}, []any{wantOK, reserved, reserved, peak})
+		checktest.Equal(t, what+": ok, reserved, budget, peak", []any{ok, l.reserved, e.budget.Reserved(), l.peak}, []any{wantOK, reserved, reserved, peak})
 	}
 	const one = baseCost + pageSize
 	want("growth during the start", l.Reallocate(pageSize) != nil, true, 0, one)
 	l.beginRun(e.gate)
 	want("a body", l.holdBody(100), true, one+100, one+100)
 	l.dropBody(60)
-	rigWant(t, "the cost after dropBody", l.cost(l.size), one+40)
+	checktest.Equal(t, "the cost after dropBody", l.cost(l.size), one+40)
 	want("a claim", l.Claim(70), true, one+110, one+110)
 	want("written pages", l.reserveImplicit(1000), true, one+1110, one+1110)
 	want("fewer written pages", l.reserveImplicit(1), true, one+1110, one+1110)
-	rigWant(t, "copied", l.copied, 1000)
+	checktest.Equal(t, "copied", l.copied, 1000)
 	want("files and inner modules", l.holdFiles(5) && l.holdInner(6) && l.holdFiles(1) && l.holdInner(2) && l.Claim(10), true, one+1121, one+1121)
-	rigWant(t, "external", l.external, 13)
+	checktest.Equal(t, "external", l.external, 13)
 	want("growth beyond the limit", l.Reallocate(3*pageSize) != nil, false, one+1121, one+1121)
-	rigWant(t, "overLimit, hostFull", []bool{l.overLimit, l.hostFull}, []bool{true, false})
+	checktest.Equal(t, "overLimit, hostFull", []bool{l.overLimit, l.hostFull}, []bool{true, false})
 
 	e.budget.Change(0, 200*share)
 	e.gate.closeIdle = func() {}
@@ -323,15 +324,15 @@ func TestLinearMemoryAccounts(t *testing.T) {
 		"holdInner":  func() bool { return l.holdInner(pageSize) },
 	} {
 		l.beginRun(e.gate)
-		rigWant(t, what+" on a full host: ok, overLimit, hostFull", []bool{grow(), l.overLimit, l.hostFull}, []bool{false, false, true})
+		checktest.Equal(t, what+" on a full host: ok, overLimit, hostFull", []bool{grow(), l.overLimit, l.hostFull}, []bool{false, false, true})
 	}
-	rigWant(t, "holdBody() on a full host", l.holdBody(pageSize), false)
-	rigWant(t, "reserveImplicit() on a full host", l.reserveImplicit(pageSize), false)
-	rigWant(t, "reserveImplicit() of the same pages", l.reserveImplicit(pageSize), true)
-	rigWant(t, "a smaller claim on a full host", []bool{l.Claim(9), l.Claim(9)}, []bool{true, true})
-	rigWant(t, "bodies, inner, size", []uint64{l.bodies, l.inner, l.size}, []uint64{40, 2, pageSize})
+	checktest.Equal(t, "holdBody() on a full host", l.holdBody(pageSize), false)
+	checktest.Equal(t, "reserveImplicit() on a full host", l.reserveImplicit(pageSize), false)
+	checktest.Equal(t, "reserveImplicit() of the same pages", l.reserveImplicit(pageSize), true)
+	checktest.Equal(t, "a smaller claim on a full host", []bool{l.Claim(9), l.Claim(9)}, []bool{true, true})
+	checktest.Equal(t, "bodies, inner, size", []uint64{l.bodies, l.inner, l.size}, []uint64{40, 2, pageSize})
 	l.Refuse()
-	rigWant(t, "overLimit after Refuse", l.overLimit, true)
+	checktest.Equal(t, "overLimit after Refuse", l.overLimit, true)
 }
 
 func TestInstanceClosesItsFolders(t *testing.T) {
@@ -350,8 +351,8 @@ func TestInstanceClosesItsFolders(t *testing.T) {
 		r := beginRun(t, cfg, Input{})
 		r.wasi("path_open", int(tmpfs.Preopened), 0, "out/file", create, write, 0, 0, answerAt)
 		open := reflect.ValueOf(r.inst.files.disk).Elem().FieldByName("roots")
-		rigWant(t, "the open folders before "+step, open.Len(), 1)
+		checktest.Equal(t, "the open folders before "+step, open.Len(), 1)
 		take(r.inst)
-		rigWant(t, "the open folders after "+step, open.Len(), 0)
+		checktest.Equal(t, "the open folders after "+step, open.Len(), 0)
 	}
 }

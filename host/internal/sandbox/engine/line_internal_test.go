@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 func TestLineFollowsTheLoad(t *testing.T) {
@@ -38,15 +40,15 @@ func TestLineFollowsTheLoad(t *testing.T) {
 				})
 			}
 			slots.Wait()
-			rigWant(t, tc.name+": the width", l.width, tc.width)
+			checktest.Equal(t, tc.name+": the width", l.width, tc.width)
 
 			l.idle = func() int { return 1 }
 			l.await(t.Context())
-			rigWant(t, tc.name+": the width with one instance left", l.width, 1)
+			checktest.Equal(t, tc.name+": the width with one instance left", l.width, 1)
 			stopped, stop := context.WithCancel(t.Context())
 			stop()
 			l.await(stopped)
-			rigWant(t, tc.name+": running and waiting after a stop", []int{l.running, len(l.waiting)}, []int{2, 0})
+			checktest.Equal(t, tc.name+": running and waiting after a stop", []int{l.running, len(l.waiting)}, []int{2, 0})
 		})
 	}
 }

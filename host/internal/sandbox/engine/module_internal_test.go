@@ -13,6 +13,7 @@ import (
 
 	"github.com/tetratelabs/wazero/api"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/check"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/compile"
@@ -29,23 +30,23 @@ func TestImagesDescribeTheFirstSnapshot(t *testing.T) {
 		if err := img.Unshared(); err != nil {
 			why += "; each instance has a copy of the image (" + err.Error() + ")"
 		}
-		rigWant(t, "InstancesWhy", r.Info().InstancesWhy, why)
-		rigWant(t, "Image", r.Info().Image, &ImageInfo{Size: pageSize, Kept: img.Cost()})
-		rigWant(t, "the memory of images", r.imageBytes(), img.Cost())
-		rigWant(t, "Reseeds()", r.Reseeds(), img.Unshared() != nil)
+		checktest.Equal(t, "InstancesWhy", r.Info().InstancesWhy, why)
+		checktest.Equal(t, "Image", r.Info().Image, &ImageInfo{Size: pageSize, Kept: img.Cost()})
+		checktest.Equal(t, "the memory of images", r.imageBytes(), img.Cost())
+		checktest.Equal(t, "Reseeds()", r.Reseeds(), img.Unshared() != nil)
 		r.pool.closeAllIdle()
 		start := r.Info().Start
-		rigWant(t, "whether a second Start keeps the first", r.started().Info().Start == start, true)
-		rigWant(t, "the users", Running(r.Module), 0)
+		checktest.Equal(t, "whether a second Start keeps the first", r.started().Info().Start == start, true)
+		checktest.Equal(t, "the users", Running(r.Module), 0)
 	}
 	r := newModuleRig(t, "init_random", Config{RandomAtStart: []string{draws.Unnamed}}).started()
-	rigWant(t, "Reseeds() and DrewRandom", []bool{r.Reseeds(), r.Info().Start.DrewRandom}, []bool{true, true})
+	checktest.Equal(t, "Reseeds() and DrewRandom", []bool{r.Reseeds(), r.Info().Start.DrewRandom}, []bool{true, true})
 	r = newModuleRig(t, "init_random", Config{Durable: true})
 	c := r.call(Input{})
 	c.run.start.draws = newDrawTracker(t.Context(), r.Module)
 	c.run.start.draws.Draws = []draws.Draw{{}}
 	r.images.takeFirst(c, r.instance())
-	rigWant(t, "whether NoImage names the random numbers", strings.HasPrefix(r.Info().NoImage, "it draws random numbers"), true)
+	checktest.Equal(t, "whether NoImage names the random numbers", strings.HasPrefix(r.Info().NoImage, "it draws random numbers"), true)
 }
 
 func TestImagesReportThatThereIsNone(t *testing.T) {
@@ -54,13 +55,13 @@ func TestImagesReportThatThereIsNone(t *testing.T) {
 	r.wantLog()
 	r.images.reportNoImage(errors.New("a reason"), slowStart)
 	r.wantLog("every message must start an instance, see docs/handlers/instances.md job=rig")
-	rigWant(t, "InstancesWhy", r.Info().InstancesWhy, "every message starts an instance, which takes 1ms: a reason")
+	checktest.Equal(t, "InstancesWhy", r.Info().InstancesWhy, "every message starts an instance, which takes 1ms: a reason")
 
 	r = newModuleRig(t, "noop", Config{Instances: Reuse})
 	r.images.reportNoImage(errors.New("a reason"), slowStart)
 	r.wantLog("each reused instance starts for itself, see docs/handlers/random-numbers.md job=rig reason=a reason")
-	rigWant(t, "InstancesWhy", r.Info().InstancesWhy, kindNamed(Reuse).Why+"; each instance starts for itself: a reason")
-	rigWant(t, "NoImage", r.Info().NoImage, "")
+	checktest.Equal(t, "InstancesWhy", r.Info().InstancesWhy, kindNamed(Reuse).Why+"; each instance starts for itself: a reason")
+	checktest.Equal(t, "NoImage", r.Info().NoImage, "")
 }
 
 func TestImagesCheckPreconditionsWhenDue(t *testing.T) {
@@ -80,7 +81,7 @@ func TestImagesCheckPreconditionsWhenDue(t *testing.T) {
 			t.Helper()
 			time.Sleep(after)
 			r.images.confirmPreconditions(struct{ Seat }{})
-			rigWant(t, "the right snapshot, the checks, the idle instances", []any{r.images.current() == want, checks, Idle(r.Module)}, []any{true, wantChecks, 0})
+			checktest.Equal(t, "the right snapshot, the checks, the idle instances", []any{r.images.current() == want, checks, Idle(r.Module)}, []any{true, wantChecks, 0})
 		}
 		idle, _ := rigInstance()
 		rigPut(r.Module, idle)
@@ -88,8 +89,8 @@ func TestImagesCheckPreconditionsWhenDue(t *testing.T) {
 		answer = errors.New("the schema has changed")
 		confirm(confirmEvery-1, warm, 1)
 		confirm(1, cold, 1)
-		rigWant(t, "the description that an earlier caller has got", before.Refused, "")
-		rigWant(t, "the memory of images", r.imageBytes(), cold.image.Cost()+warm.image.Cost())
+		checktest.Equal(t, "the description that an earlier caller has got", before.Refused, "")
+		checktest.Equal(t, "the memory of images", r.imageBytes(), cold.image.Cost()+warm.image.Cost())
 	})
 }
 
@@ -126,21 +127,21 @@ func TestModuleGivesUpItsCode(t *testing.T) {
 	r := newModuleRig(t, "noop", Config{})
 	r.Close()
 	AwaitRelease(r.Module)
-	rigWant(t, "the loaded modules", len(r.engine.loaded()), 0)
+	checktest.Equal(t, "the loaded modules", len(r.engine.loaded()), 0)
 	codes := reflect.ValueOf(r.engine.codes).Elem().FieldByName("codes")
-	rigWant(t, "the compiled modules", codes.Len(), 0)
+	checktest.Equal(t, "the compiled modules", codes.Len(), 0)
 
 	r.engine.closed = true // as if Close had begun during the compilation
 	_, err := r.engine.Load(t.Context(), rigWasm(t, "noop"), Config{})
-	rigWant(t, "Load() during Close", err, ErrClosed)
-	rigWant(t, "the loaded and the compiled modules", len(r.engine.loaded())+codes.Len(), 0)
+	checktest.Equal(t, "Load() during Close", err, ErrClosed)
+	checktest.Equal(t, "the loaded and the compiled modules", len(r.engine.loaded())+codes.Len(), 0)
 
 	r.engine.closed = false
 	rigMust(t, r.engine.Close(t.Context()))
-	rigWant(t, "closed", r.engine.closed, true)
-	rigWant(t, "whether the compilers are closed", reflect.ValueOf(r.engine.compilers).Elem().FieldByName("closed").Bool(), true)
+	checktest.Equal(t, "closed", r.engine.closed, true)
+	checktest.Equal(t, "whether the compilers are closed", reflect.ValueOf(r.engine.compilers).Elem().FieldByName("closed").Bool(), true)
 	_, err = loadCode(t.Context(), r.engine, &check.Module{Core: rigWasm(t, "noop")}, compile.Settings{CallDepth: 100})
-	rigWant(t, "loading code after Close", err, ErrClosed)
+	checktest.Equal(t, "loading code after Close", err, ErrClosed)
 }
 
 func TestEngineDescribesAModule(t *testing.T) {
@@ -148,40 +149,40 @@ func TestEngineDescribesAModule(t *testing.T) {
 	r.wantLog("plugin may not do what its author intends job=rig warning=messages run the main function only")
 	e := r.engine
 	_, inner := e.codes.Metered.Imports[rewrite.InnerImports]
-	rigWant(t, "whether guests may import the functions of inner modules", inner, false)
+	checktest.Equal(t, "whether guests may import the functions of inner modules", inner, false)
 
 	// This module has only a memory of 1025 to 1026 pages, and a function handle.
 	const large = "\x00asm\x01\x00\x00\x00\x01\x05\x01\x60\x00\x01\x7e\x03\x02\x01\x00\x05\x06\x01\x01\x81\x08\x82\x08" +
 		"\x07\x13\x02\x06memory\x02\x00\x06handle\x00\x00\x0a\x06\x01\x04\x00\x42\x00\x0b"
 	info, err := e.Inspect([]byte(large))
 	rigMust(t, err)
-	rigWant(t, "the limits of the memory", []uint64{info.MinMemory, info.MaxMemory}, []uint64{1025 * pageSize, 1026 * pageSize})
-	rigWant(t, "whether "+info.Warning+" names the default", strings.Contains(info.Warning, "the limit is 64 MiB by default"), true)
+	checktest.Equal(t, "the limits of the memory", []uint64{info.MinMemory, info.MaxMemory}, []uint64{1025 * pageSize, 1026 * pageSize})
+	checktest.Equal(t, "whether "+info.Warning+" names the default", strings.Contains(info.Warning, "the limit is 64 MiB by default"), true)
 	info, err = e.Inspect([]byte(strings.Replace(large, "\x81\x08", "\x80\x08", 1)))
-	rigWant(t, "Warning and Metered at the default limit", []any{info.Warning, info.Metered, err}, []any{"", true, nil})
+	checktest.Equal(t, "Warning and Metered at the default limit", []any{info.Warning, info.Metered, err}, []any{"", true, nil})
 
 	p := newModuleRigOf(t, []byte(large), Config{Memory: 1 << 30}).program
-	rigWant(t, "maxMemory()", []uint64{p.maxMemory(pageSize), p.maxMemory(1 << 30)}, []uint64{pageSize, 1026 * pageSize})
+	checktest.Equal(t, "maxMemory()", []uint64{p.maxMemory(pageSize), p.maxMemory(1 << 30)}, []uint64{pageSize, 1026 * pageSize})
 
 	e.codes.Read = func([]byte) (*rewrite.Module, error) { return nil, errors.New("damaged") }
 	_, err = e.Inspect([]byte(large))
 	_, isRefusal := errors.AsType[*RefusedError](err)
-	rigWant(t, "whether Inspect() refuses a damaged module", isRefusal, true)
+	checktest.Equal(t, "whether Inspect() refuses a damaged module", isRefusal, true)
 	NotUnderstood(e)
 	info, _ = e.Inspect([]byte(large))
 	m, err := e.Load(t.Context(), []byte(large), Config{Memory: 1 << 30})
 	rigMust(t, err)
-	rigWant(t, "both notes", []string{info.Note, m.Info().Note}, []string{rewrite.ErrUnknown.Error(), rewrite.ErrUnknown.Error()})
+	checktest.Equal(t, "both notes", []string{info.Note, m.Info().Note}, []string{rewrite.ErrUnknown.Error(), rewrite.ErrUnknown.Error()})
 }
 
 func TestEngineOptions(t *testing.T) {
 	for _, profile := range []bool{false, true} {
 		e, err := New(Options{Profile: profile, OtherCacheDir: "other"})
 		rigMust(t, err)
-		rigWant(t, "whether the logger is the default", e.logger == slog.Default(), true)
-		rigWant(t, "the other cache", e.codes.Cache.Other, "other")
+		checktest.Equal(t, "whether the logger is the default", e.logger == slog.Default(), true)
+		checktest.Equal(t, "the other cache", e.codes.Cache.Other, "other")
 		listener := reflect.ValueOf(e.codes).Elem().FieldByName("host").FieldByName("Listener")
-		rigWant(t, "whether host functions have a listener", !listener.IsZero(), profile)
+		checktest.Equal(t, "whether host functions have a listener", !listener.IsZero(), profile)
 		rigMust(t, e.Close(t.Context()))
 	}
 }
@@ -189,15 +190,15 @@ func TestEngineOptions(t *testing.T) {
 func TestLimitsAreAddedToARefusal(t *testing.T) {
 	wasm := rigWasm(t, "effects")
 	low := Config{Memory: pageSize}
-	rigWant(t, "a refusal", withLimits(&RefusedError{Reason: "no"}, wasm, low).Error(), `no (it needs memory = "64MiB")`)
-	rigWant(t, "a refusal within the limits", withLimits(&RefusedError{Reason: "no"}, wasm, Config{}).Error(), "no")
-	rigWant(t, "another error", withLimits(context.Canceled, wasm, low), context.Canceled)
-	rigWant(t, "LimitsFor() of no module", LimitsFor([]byte("text"), low, nil), nil)
-	rigWant(t, "LimitsFor() of a module without a memory", LimitsFor([]byte("\x00asm\x01\x00\x00\x00"), low, nil), nil)
-	rigWant(t, "roundUp()", []uint64{roundUp[uint64](10, 10), roundUp[uint64](11, 10)}, []uint64{10, 20})
+	checktest.Equal(t, "a refusal", withLimits(&RefusedError{Reason: "no"}, wasm, low).Error(), `no (it needs memory = "64MiB")`)
+	checktest.Equal(t, "a refusal within the limits", withLimits(&RefusedError{Reason: "no"}, wasm, Config{}).Error(), "no")
+	checktest.Equal(t, "another error", withLimits(context.Canceled, wasm, low), context.Canceled)
+	checktest.Equal(t, "LimitsFor() of no module", LimitsFor([]byte("text"), low, nil), nil)
+	checktest.Equal(t, "LimitsFor() of a module without a memory", LimitsFor([]byte("\x00asm\x01\x00\x00\x00"), low, nil), nil)
+	checktest.Equal(t, "roundUp()", []uint64{roundUp[uint64](10, 10), roundUp[uint64](11, 10)}, []uint64{10, 20})
 	large := make([]byte, 64<<20+1)
-	rigWant(t, "LimitsFor() of a large file", LimitsFor(large, Config{CompileMemory: 512 << 20}, new(StartInfo)), []string{`compile_memory = "1GiB"`})
-	rigWant(t, "LimitsFor() of a file that fits", LimitsFor(large[1:], Config{CompileMemory: 512 << 20}, new(StartInfo)), nil)
+	checktest.Equal(t, "LimitsFor() of a large file", LimitsFor(large, Config{CompileMemory: 512 << 20}, new(StartInfo)), []string{`compile_memory = "1GiB"`})
+	checktest.Equal(t, "LimitsFor() of a file that fits", LimitsFor(large[1:], Config{CompileMemory: 512 << 20}, new(StartInfo)), nil)
 }
 
 func TestKindsThatAModuleExpects(t *testing.T) {
@@ -237,7 +238,7 @@ func TestRandomnessPlan(t *testing.T) {
 	} {
 		r := newModuleRig(t, "noop", tc.cfg)
 		reseeds, warning := tc.random.plan(r.Module)
-		rigWant(t, "plan()", []any{reseeds, warning}, []any{tc.reseeds, tc.warning})
+		checktest.Equal(t, "plan()", []any{reseeds, warning}, []any{tc.reseeds, tc.warning})
 		if tc.warning != "" {
 			r.wantLog(tc.warning)
 		}
@@ -279,9 +280,9 @@ func TestRandomnessOfOtherGuestsThanGo(t *testing.T) {
 			t.Errorf("case %d: findRandomness() = %v, want %q", i, err, tc.want)
 		}
 		if err == nil {
-			rigWant(t, "startedPerMessage", found.startedPerMessage, len(tc.log.Draws) > 0)
+			checktest.Equal(t, "startedPerMessage", found.startedPerMessage, len(tc.log.Draws) > 0)
 		}
-		rigWant(t, "the times that the log keeps", tc.log.Times, nil)
+		checktest.Equal(t, "the times that the log keeps", tc.log.Times, nil)
 	}
 }
 
@@ -303,10 +304,10 @@ func TestRandomnessControlStart(t *testing.T) {
 			d := newDrawTracker(t.Context(), r.Module)
 			seen := false
 			err := d.controlStart(new(draws.Log), func(memory []byte) { seen = len(memory) == pageSize })
-			rigWant(t, "controlStart()", rigErrorText(err), want)
-			rigWant(t, "seen, closed", []bool{seen, started.mod == nil}, []bool{want == "", true})
-			rigWant(t, "missesImage()", d.missesImage(&Config{Durable: true, RandomAtStart: []string{}}), guest == "init_sleep")
-			rigWant(t, "missesImage() of other handlers", d.missesImage(&Config{Durable: true}) || d.missesImage(&Config{RandomAtStart: []string{}}), false)
+			checktest.Equal(t, "controlStart()", rigErrorText(err), want)
+			checktest.Equal(t, "seen, closed", []bool{seen, started.mod == nil}, []bool{want == "", true})
+			checktest.Equal(t, "missesImage()", d.missesImage(&Config{Durable: true, RandomAtStart: []string{}}), guest == "init_sleep")
+			checktest.Equal(t, "missesImage() of other handlers", d.missesImage(&Config{Durable: true}) || d.missesImage(&Config{RandomAtStart: []string{}}), false)
 		}
 	})
 }
@@ -318,7 +319,7 @@ func TestProgramCopiesTheTopOfTheStack(t *testing.T) {
 	pointer := inst.mod.ExportedGlobal(r.program.code.Globals[0]).(api.MutableGlobal)
 	for at, size := range map[uint64]int{8: 4 << 10, pageSize - 1: 1, pageSize + 1: 0} {
 		pointer.Set(at)
-		rigWant(t, "the size of the copy", len(stack()), size)
+		checktest.Equal(t, "the size of the copy", len(stack()), size)
 	}
-	rigWant(t, "the stack without globals", (&program{code: new(compile.Code)}).goStack(inst.mod)(), nil)
+	checktest.Equal(t, "the stack without globals", (&program{code: new(compile.Code)}).goStack(inst.mod)(), nil)
 }

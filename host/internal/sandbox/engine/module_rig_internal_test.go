@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/instance/kind"
 )
 
@@ -58,13 +59,6 @@ func rigMust(t *testing.T, err error) {
 	}
 }
 
-func rigWant[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s = %+v, want %+v", what, got, want)
-	}
-}
-
 func rigErrorText(err error) string {
 	if err == nil {
 		return ""
@@ -99,8 +93,8 @@ func newModuleRigOf(t *testing.T, wasm []byte, cfg Config) *moduleRig {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		rigMust(t, e.Close(ctx))
-		rigWant(t, "the reserved memory after Close", e.budget.Reserved(), 0)
-		rigWant(t, "the memory of images after Close", r.imageBytes(), 0)
+		checktest.Equal(t, "the reserved memory after Close", e.budget.Reserved(), 0)
+		checktest.Equal(t, "the memory of images after Close", r.imageBytes(), 0)
 		if got := rigMappings(t); got > mappings {
 			t.Errorf("after Close, the process has %d mappings of images, want at most %d", got, mappings)
 		}

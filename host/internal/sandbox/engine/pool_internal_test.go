@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/budget"
 )
 
@@ -34,22 +35,22 @@ func TestPoolKeepsOrClosesAnInstance(t *testing.T) {
 			inst, l := rigInstance()
 			inst.snapshot = tc.snapshot
 			l.spoiled = tc.spoiled
-			l.onClose = func() { rigWant(t, tc.name+": the users while an instance is closed", Running(m), 1) }
+			l.onClose = func() { checktest.Equal(t, tc.name+": the users while an instance is closed", Running(m), 1) }
 			p.enter()
 			if tc.closed {
 				p.close()
 			}
-			rigWant(t, tc.name+": woken without an instance", woken(), false)
+			checktest.Equal(t, tc.name+": woken without an instance", woken(), false)
 			p.leave(inst, tc.keep)
 			synctest.Wait()
-			rigWant(t, tc.name+": idle, closed, users", []int{Idle(m), l.closed, Running(m)}, []int{tc.idle, 1 - tc.idle, 0})
-			rigWant(t, tc.name+": woken, released", []bool{woken(), released}, []bool{true, tc.closed})
+			checktest.Equal(t, tc.name+": idle, closed, users", []int{Idle(m), l.closed, Running(m)}, []int{tc.idle, 1 - tc.idle, 0})
+			checktest.Equal(t, tc.name+": woken, released", []bool{woken(), released}, []bool{true, tc.closed})
 			trimmer := p.trimmer
 			p.close()
 			p.closeAllIdle()
 			<-p.released
-			rigWant(t, tc.name+": idle, closed and users after close", []int{Idle(m), l.closed, Running(m)}, []int{0, 1, 0})
-			rigWant(t, tc.name+": whether the trimmer runs after close", trimmer != nil && trimmer.Stop(), false)
+			checktest.Equal(t, tc.name+": idle, closed and users after close", []int{Idle(m), l.closed, Running(m)}, []int{0, 1, 0})
+			checktest.Equal(t, tc.name+": whether the trimmer runs after close", trimmer != nil && trimmer.Stop(), false)
 		})
 	}
 }
@@ -58,17 +59,17 @@ func TestPoolGivesTheLatestInstanceToWaitersFirst(t *testing.T) {
 	p := &needing(1)[0].pool
 	first, _ := rigInstance()
 	second, _ := rigInstance()
-	rigWant(t, "hasOnlyCaller() without users", p.hasOnlyCaller(), false)
+	checktest.Equal(t, "hasOnlyCaller() without users", p.hasOnlyCaller(), false)
 	all := []*instance{first, second}
 	p.idle = all
 	p.gate.waiting.Store(1)
 	inst, open := p.enter()
-	rigWant(t, "whether enter() leaves the instances to a waiting run", inst == nil && open, true)
-	rigWant(t, "hasOnlyCaller() with idle instances", p.hasOnlyCaller(), false)
-	rigWant(t, "whether take() returns the latest instance", p.take() == second, true)
-	rigWant(t, "the slot of that instance", all[1], nil)
+	checktest.Equal(t, "whether enter() leaves the instances to a waiting run", inst == nil && open, true)
+	checktest.Equal(t, "hasOnlyCaller() with idle instances", p.hasOnlyCaller(), false)
+	checktest.Equal(t, "whether take() returns the latest instance", p.take() == second, true)
+	checktest.Equal(t, "the slot of that instance", all[1], nil)
 	p.take()
-	rigWant(t, "hasOnlyCaller()", p.hasOnlyCaller(), true)
+	checktest.Equal(t, "hasOnlyCaller()", p.hasOnlyCaller(), true)
 }
 
 func TestPoolTrimsAgain(t *testing.T) {
@@ -86,7 +87,7 @@ func TestPoolTrimsAgain(t *testing.T) {
 			synctest.Wait()
 			m.pool.mu.Lock()
 			defer m.pool.mu.Unlock()
-			rigWant(t, "the idle instances, and whether a trim is due", []any{len(m.pool.idle), m.pool.trimmer != nil}, []any{idle, due})
+			checktest.Equal(t, "the idle instances, and whether a trim is due", []any{len(m.pool.idle), m.pool.trimmer != nil}, []any{idle, due})
 		}
 		put(1)
 		time.Sleep(idleTime / 2)
@@ -104,14 +105,14 @@ func TestReserverAccounts(t *testing.T) {
 	r := &m.memory
 	b := m.engine.budget
 	r.recordUsage(share)
-	rigWant(t, "the estimate after a small run", Need(m), 15*share)
+	checktest.Equal(t, "the estimate after a small run", Need(m), 15*share)
 	r.recordUsage(20 * share)
-	rigWant(t, "the estimate after a large run", Need(m), 20*share)
+	checktest.Equal(t, "the estimate after a large run", Need(m), 20*share)
 
 	inst, l := rigInstance()
 	wantReserved := func(what string, want uint64) {
 		t.Helper()
-		rigWant(t, what+": the instance's and the budget's reservation", []uint64{inst.memory.reserved, b.Reserved()}, []uint64{want, want})
+		checktest.Equal(t, what+": the instance's and the budget's reservation", []uint64{inst.memory.reserved, b.Reserved()}, []uint64{want, want})
 	}
 	reserved, _ := r.reserve(&new(Call).stop)
 	r.handOver(reserved, inst)
@@ -133,8 +134,8 @@ func TestReserverAccounts(t *testing.T) {
 
 	r.kind = kindNamed(Fresh)
 	b.Change(0, 90*share)
-	rigWant(t, "topUp() on a full host", r.topUp(inst), nil)
-	rigWant(t, "the calls of Close", l.closed, 1)
+	checktest.Equal(t, "topUp() on a full host", r.topUp(inst), nil)
+	checktest.Equal(t, "the calls of Close", l.closed, 1)
 }
 
 func TestGateClosesIdleInstancesOnlyIfItMust(t *testing.T) {
@@ -145,13 +146,13 @@ func TestGateClosesIdleInstancesOnlyIfItMust(t *testing.T) {
 		e.budget.GiveBack(60 * share)
 	}
 	for want := range 2 {
-		rigWant(t, "grow()", e.gate.grow(60*share, 0), true)
-		rigWant(t, "the calls of closeIdle", closes, want)
-		rigWant(t, "the reserved memory", e.budget.Reserved(), 60*share)
+		checktest.Equal(t, "grow()", e.gate.grow(60*share, 0), true)
+		checktest.Equal(t, "the calls of closeIdle", closes, want)
+		checktest.Equal(t, "the reserved memory", e.budget.Reserved(), 60*share)
 	}
 	e.gate.freed = make(chan struct{}, 1)
 	e.gate.wakeOne()
-	rigWant(t, "the wake-ups without a waiting run", len(e.gate.freed), 0)
+	checktest.Equal(t, "the wake-ups without a waiting run", len(e.gate.freed), 0)
 }
 
 func TestReserverWaits(t *testing.T) {
@@ -165,7 +166,7 @@ func TestReserverWaits(t *testing.T) {
 			t.Helper()
 			began := time.Now()
 			reserved, idle := r.memory.reserve(&c.stop)
-			rigWant(t, what+": reserved, idle, took", []any{reserved, idle == inst, time.Since(began)}, []any{wantReserved, wantIdle, wantTook})
+			checktest.Equal(t, what+": reserved, idle, took", []any{reserved, idle == inst, time.Since(began)}, []any{wantReserved, wantIdle, wantTook})
 			g.budget.GiveBack(reserved)
 		}
 		reserve("a first run", new(Call), baseCost, false, 0)
@@ -185,8 +186,8 @@ func TestReserverWaits(t *testing.T) {
 		time.AfterFunc(2*overdueAfter+time.Millisecond, func() { g.budget.Change(99*share, 98*share) })
 		time.AfterFunc(patience, func() { c.Stop(abi.Cancelled) })
 		reserve("a stop", &c, 0, false, patience)
-		rigWant(t, "the estimate after two seconds in which no memory became free", Need(r.Module), 30*share-30*share/16)
-		rigWant(t, "waiting, overdue, first in line", []int64{g.waiting.Load(), g.overdue.Load(), int64(len(r.memory.firstInLine))}, make([]int64, 3))
+		checktest.Equal(t, "the estimate after two seconds in which no memory became free", Need(r.Module), 30*share-30*share/16)
+		checktest.Equal(t, "waiting, overdue, first in line", []int64{g.waiting.Load(), g.overdue.Load(), int64(len(r.memory.firstInLine))}, make([]int64, 3))
 		g.budget.GiveBack(98 * share)
 	})
 }

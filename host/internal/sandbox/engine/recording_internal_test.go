@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
 )
@@ -47,10 +48,10 @@ func resultAfter(r *openRun, step func()) Result {
 func TestDurableRunSeesTheFirstRunsMessage(t *testing.T) {
 	j := new(stepsJournal)
 	r := j.resume(t, RunStart{State: []byte("first"), Mark: "mark", EnqueuedAt: time.UnixMilli(5), Tally: drivers.Tally{Failures: 2}, MaxAttempts: 7})
-	want(t, "the message", fmt.Sprintf("%s %s %d %d %d", r.State, r.Mark, r.EnqueuedAt.UnixMilli(), r.Tally.Failures, r.MaxAttempts), "first mark 5 2 7")
-	want(t, "the attribute durable", r.answer(r.host(attributeRead, "durable", answerAt, 10)), "1")
-	want(t, "Taped()", (*capabilityRun)(r.Call).Taped(), true)
-	want(t, "startsFromScratch()", startsFromScratch(&Call{Input: Input{Journal: j}, run: r.run}), false)
+	checktest.Same(t, "the message", fmt.Sprintf("%s %s %d %d %d", r.State, r.Mark, r.EnqueuedAt.UnixMilli(), r.Tally.Failures, r.MaxAttempts), "first mark 5 2 7")
+	checktest.Same(t, "the attribute durable", r.answer(r.host(attributeRead, "durable", answerAt, 10)), "1")
+	checktest.Same(t, "Taped()", (*capabilityRun)(r.Call).Taped(), true)
+	checktest.Same(t, "startsFromScratch()", startsFromScratch(&Call{Input: Input{Journal: j}, run: r.run}), false)
 }
 
 func TestEndsThatTheTapeChooses(t *testing.T) {
@@ -60,40 +61,40 @@ func TestEndsThatTheTapeChooses(t *testing.T) {
 		r := j.resume(t, RunStart{})
 		s.call(r, &capability.Op{Name: "step", Effect: capability.Writes, Tentative: true}, OutsideCall{})
 		(*tapeRun)(r.Call).CommitStep("name")
-		want(t, "the committed step", s.committed, "name")
+		checktest.Same(t, "the committed step", s.committed, "name")
 		r.run.calls.abandon(s.begin(r, opSlowRead, OutsideCall{TTL: time.Hour}))
-		want(t, "the journal's answer to an abandoned call", j.steps[len(j.steps)-1].Answer.Error, capability.ErrLeft.Error())
+		checktest.Same(t, "the journal's answer to an abandoned call", j.steps[len(j.steps)-1].Answer.Error, capability.ErrLeft.Error())
 		steps := len(j.steps)
 		r.run.calls.abandon(s.begin(r, opQuickRead, OutsideCall{}))
 		r.run.calls.abandon(s.begin(r, &capability.Op{Effect: capability.Relays, Concurrent: true}, OutsideCall{}))
 		s.call(r, opRelay, OutsideCall{})
-		want(t, "the steps of one answered call and two relays", len(j.steps)-steps, 2)
+		checktest.Same(t, "the steps of one answered call and two relays", len(j.steps)-steps, 2)
 		got := resultAfter(r, func() {
 			_, err := (*capabilityRun)(r.Call).Await(&capability.Exchange{Call: OutsideCall{Target: "paid", TTL: time.Hour}}, "waits")
 			t.Errorf("Await() = %v, want the end of the run", err)
 		})
-		want(t, "Asleep, Awaits and Starved", fmt.Sprintf("%t %s %t", got.Asleep, got.Awaits, got.Starved), "true paid false")
-		want(t, "isGuestsOutcome() of a sleep", r.run.recording.isGuestsOutcome(&got.End), false)
-		want(t, "the stepper after the run", r.run.recording.stepper, nil)
+		checktest.Same(t, "Asleep, Awaits and Starved", fmt.Sprintf("%t %s %t", got.Asleep, got.Awaits, got.Starved), "true paid false")
+		checktest.Same(t, "isGuestsOutcome() of a sleep", r.run.recording.isGuestsOutcome(&got.End), false)
+		checktest.Same(t, "the stepper after the run", r.run.recording.stepper, nil)
 
 		r = j.resume(t, RunStart{})
 		r.run.log.Write(slog.LevelInfo, []byte("repeated"))
-		want(t, "the log of repeated work", r.log.String(), "")
+		checktest.Same(t, "the log of repeated work", r.log.String(), "")
 		got = resultAfter(r, func() { s.call(r, opQuickRead, OutsideCall{}) })
-		want(t, "whether another call is a Difference", got.Difference != nil, true)
-		want(t, "isGuestsOutcome() of a difference", r.run.recording.isGuestsOutcome(&got.End), false)
+		checktest.Same(t, "whether another call is a Difference", got.Difference != nil, true)
+		checktest.Same(t, "isGuestsOutcome() of a difference", r.run.recording.isGuestsOutcome(&got.End), false)
 
 		r = (&stepsJournal{syncErr: errors.New("down")}).resume(t, RunStart{})
 		got = resultAfter(r, func() { s.call(r, slowWrite, OutsideCall{}) })
-		want(t, "Starved without a journal", got.Starved, true)
+		checktest.Same(t, "Starved without a journal", got.Starved, true)
 
 		r = new(stepsJournal).resume(t, RunStart{})
 		r.run.m.program.entry = "_start"
 		began := time.Now()
 		r.run.recording.poll(&tape.Poll{After: time.Second})
-		want(t, "the guest's time left after a skipped sleep", r.run.recording.timeLeft(), 59*time.Second)
+		checktest.Same(t, "the guest's time left after a skipped sleep", r.run.recording.timeLeft(), 59*time.Second)
 		r.wantAbort(abi.Returned, "", func() { r.host(procExit, 0) })
-		want(t, "the time until the exit", time.Since(began), time.Second)
+		checktest.Same(t, "the time until the exit", time.Since(began), time.Second)
 	})
 }
 
@@ -101,41 +102,41 @@ func TestWhatARecordGets(t *testing.T) {
 	var record Record
 	origin := NewOrigin()
 	r := beginRun(t, Config{Origin: origin}, Input{Record: &record, Bucket: struct{ drivers.Bucket }{}})
-	want(t, "the record's start and KV", fmt.Sprint(record.Start.Time, record.KV), fmt.Sprint(origin.Time, true))
-	want(t, "the record's deadline", record.Deadline, r.stop.Deadline().UnixNano())
-	want(t, "the attribute deadline", r.run.recording.deadline(), r.stop.Deadline().UnixMilli())
-	want(t, "get_log_level", r.host(extismLogLevel, 0), 1)
-	want(t, "the clock for an image", r.run.recording.image().Clock, 1)
+	checktest.Same(t, "the record's start and KV", fmt.Sprint(record.Start.Time, record.KV), fmt.Sprint(origin.Time, true))
+	checktest.Same(t, "the record's deadline", record.Deadline, r.stop.Deadline().UnixNano())
+	checktest.Same(t, "the attribute deadline", r.run.recording.deadline(), r.stop.Deadline().UnixMilli())
+	checktest.Same(t, "get_log_level", r.host(extismLogLevel, 0), 1)
+	checktest.Same(t, "the clock for an image", r.run.recording.image().Clock, 1)
 	(*capabilityRun)(r.Call).GiveUpRecord("why")
-	want(t, "Incomplete", record.Incomplete, "why")
+	checktest.Same(t, "Incomplete", record.Incomplete, "why")
 
 	r.run.m.images.reseeds.Store(true)
 	r.run.recording.begin()
-	want(t, "Reseeded", record.Reseeded, true)
+	checktest.Same(t, "Reseeded", record.Reseeded, true)
 	inst := &instance{snapshot: &snapshot{}}
 	inst.snapshot.random.startedPerMessage = true
-	want(t, "needsOwnStart() of a reseeded run", r.run.recording.needsOwnStart(inst), false)
+	checktest.Same(t, "needsOwnStart() of a reseeded run", r.run.recording.needsOwnStart(inst), false)
 
 	r.Record = nil
 	for _, kv := range []bool{false, true} {
 		r.Replay = &Record{KV: kv, Began: 5000}
 		r.run.recording.begin()
-		want(t, "whether a replay has a bucket", r.Bucket != nil, kv)
+		checktest.Same(t, "whether a replay has a bucket", r.Bucket != nil, kv)
 	}
 	rec := &r.run.recording
-	want(t, "the clocks of a replay", fmt.Sprint(rec.walltime(), rec.monotonic()), "5000 1")
-	want(t, "needsOwnStart() of a run that is not reseeded", rec.needsOwnStart(inst), true)
+	checktest.Same(t, "the clocks of a replay", fmt.Sprint(rec.walltime(), rec.monotonic()), "5000 1")
+	checktest.Same(t, "needsOwnStart() of a run that is not reseeded", rec.needsOwnStart(inst), true)
 	inst.snapshot.random.startedPerMessage = false
-	want(t, "needsOwnStart() with another image", rec.needsOwnStart(inst), false)
+	checktest.Same(t, "needsOwnStart() with another image", rec.needsOwnStart(inst), false)
 	var sample tape.Record
 	rec.beginSample(&sample, new(tape.Rehearsal))
-	want(t, "KV of a sample", sample.KV, true)
+	checktest.Same(t, "KV of a sample", sample.KV, true)
 
 	rec.beginStart()
-	want(t, "the time of a start", rec.walltime(), origin.Time)
+	checktest.Same(t, "the time of a start", rec.walltime(), origin.Time)
 	rec.setting([]byte("A"))
 	rec.setting(make([]byte, capability.MaxHead+1))
-	want(t, "the settings that a start has read", len(rec.image().Settings), 1)
+	checktest.Same(t, "the settings that a start has read", len(rec.image().Settings), 1)
 }
 
 func TestReplayGetsTheRecordedARN(t *testing.T) {
@@ -144,7 +145,7 @@ func TestReplayGetsTheRecordedARN(t *testing.T) {
 	in.QueueARN = "arn:q"
 	beginRun(t, Config{Origin: NewOrigin()}, in)
 	r := beginRun(t, Config{Origin: &record.Start}, record.Input())
-	want(t, "the attribute queue.arn of the replay", r.answer(r.host(attributeRead, "queue.arn", answerAt, 10)), "arn:q")
+	checktest.Same(t, "the attribute queue.arn of the replay", r.answer(r.host(attributeRead, "queue.arn", answerAt, 10)), "arn:q")
 }
 
 func TestReplayGetsTheRecordedSubject(t *testing.T) {
@@ -154,19 +155,19 @@ func TestReplayGetsTheRecordedSubject(t *testing.T) {
 		in.Subject = subject
 		beginRun(t, Config{Origin: NewOrigin()}, in)
 		r := beginRun(t, Config{Origin: &record.Start}, record.Input())
-		want(t, "the attribute subject of the replay", r.answer(r.host(attributeRead, "subject", answerAt, 10)), attribute)
+		checktest.Same(t, "the attribute subject of the replay", r.answer(r.host(attributeRead, "subject", answerAt, 10)), attribute)
 	}
 }
 
 func TestRunAsItsTapeSeesIt(t *testing.T) {
 	withTimedSession(t, Input{}, func(t *testing.T, r *openRun, s *timedSession) {
 		run := (*tapeRun)(r.Call)
-		want(t, "Busy() and Stopped() at first", fmt.Sprint(run.Busy(), run.Stopped()), "false false")
+		checktest.Same(t, "Busy() and Stopped() at first", fmt.Sprint(run.Busy(), run.Stopped()), "false false")
 		x := s.begin(r, opSlowRead, OutsideCall{TTL: time.Second})
 		run.Finish(&x.Exchange)
-		want(t, "Done and Left() after Finish", fmt.Sprint(x.Done, run.Left()), "true 59s")
+		checktest.Same(t, "Done and Left() after Finish", fmt.Sprint(x.Done, run.Left()), "true 59s")
 		r.Stop(abi.Cancelled)
-		want(t, "Busy() and Stopped() at last", fmt.Sprint(run.Busy(), run.Stopped()), "true true")
+		checktest.Same(t, "Busy() and Stopped() at last", fmt.Sprint(run.Busy(), run.Stopped()), "true true")
 		r.wantAbort(abi.Timeout, "deadline of 30s exceeded", run.TimeOut)
 		r.wantAbort(abi.Limit, "text", func() { (*capabilityRun)(r.Call).End(abi.End{Cause: abi.Limit, Text: "text"}) })
 	})
@@ -178,5 +179,5 @@ func TestDurableRunKeepsAVariableUnset(t *testing.T) {
 	r.run.recording.setting([]byte("S"))
 	r.run.m.cfg.Values = map[string]string{"A": "1", "B": "2"}
 	r.run.m.cfg.Secrets = map[string]string{"S": "marker-secret"}
-	want(t, "the names of the variables", r.run.attributes.variableNames(), "B\x00S\x00")
+	checktest.Same(t, "the names of the variables", r.run.attributes.variableNames(), "B\x00S\x00")
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
@@ -21,7 +22,7 @@ func TestOneCallThatSendsMayExceedTheOpenOnes(t *testing.T) {
 		x.Op = op
 		return errors.Is(r.run.calls.permit(x, true), errTooManyOpen)
 	}
-	want(t, "whether another read is refused", refused(opQuickRead), true)
-	want(t, "whether a flush is refused", refused(&capability.Op{Effect: capability.Writes, Carries: true}), false)
-	want(t, "whether a deferred call is refused", refused(&capability.Op{Effect: capability.Deferred}), false)
+	checktest.Same(t, "whether another read is refused", refused(opQuickRead), true)
+	checktest.Same(t, "whether a flush is refused", refused(&capability.Op{Effect: capability.Writes, Carries: true}), false)
+	checktest.Same(t, "whether a deferred call is refused", refused(&capability.Op{Effect: capability.Deferred}), false)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 func TestSupplierSkipsAnInstanceThatIsNotReady(t *testing.T) {
@@ -20,24 +21,24 @@ func TestSupplierSkipsAnInstanceThatIsNotReady(t *testing.T) {
 		before := time.Now().Add(-time.Minute)
 
 		res := Result{Started: before}
-		rigWant(t, "whether acquire() returns the idle instance", r.supply.acquire(r.call(Input{}), ready, &res) == ready, true)
-		rigWant(t, "the age of Started without a wait", time.Since(res.Started), time.Minute)
+		checktest.Equal(t, "whether acquire() returns the idle instance", r.supply.acquire(r.call(Input{}), ready, &res) == ready, true)
+		checktest.Equal(t, "the age of Started without a wait", time.Since(res.Started), time.Minute)
 
 		rigPut(r.Module, ready)
-		rigWant(t, "whether acquire() returns the next instance", r.supply.acquire(r.call(Input{}), unready, &res) == ready, true)
-		rigWant(t, "the calls of Close", l.closed, 1)
-		rigWant(t, "the age of Started, and Starting", []time.Duration{time.Since(res.Started), res.Starting}, []time.Duration{0, 0})
+		checktest.Equal(t, "whether acquire() returns the next instance", r.supply.acquire(r.call(Input{}), unready, &res) == ready, true)
+		checktest.Equal(t, "the calls of Close", l.closed, 1)
+		checktest.Equal(t, "the age of Started, and Starting", []time.Duration{time.Since(res.Started), res.Starting}, []time.Duration{0, 0})
 
 		r.kind = kindNamed(Worker)
 		ready.runs = 0
 		res = Result{Started: before}
 		r.supply.acquire(r.call(Input{}), ready, &res)
-		rigWant(t, "the same for a new worker", []time.Duration{time.Since(res.Started), res.Starting}, []time.Duration{time.Second, time.Second})
+		checktest.Equal(t, "the same for a new worker", []time.Duration{time.Since(res.Started), res.Starting}, []time.Duration{time.Second, time.Second})
 
 		c := r.call(Input{})
 		c.Stop(abi.LeaseLost)
-		rigWant(t, "acquire() of a stopped run", r.supply.acquire(c, unready, &res), nil)
-		rigWant(t, "the cause", res.End.Cause, abi.LeaseLost)
+		checktest.Equal(t, "acquire() of a stopped run", r.supply.acquire(c, unready, &res), nil)
+		checktest.Equal(t, "the cause", res.End.Cause, abi.LeaseLost)
 	})
 }
 
@@ -49,22 +50,22 @@ func TestSupplierReplacesAnInstance(t *testing.T) {
 		old.memory.reserved = baseCost
 		r.engine.budget.Change(0, baseCost)
 		res := Result{Starting: time.Second}
-		time.AfterFunc(start/2, func() { rigWant(t, "the start slots during the start", len(r.supply.starts), 1) })
+		time.AfterFunc(start/2, func() { checktest.Equal(t, "the start slots during the start", len(r.supply.starts), 1) })
 		inst := r.supply.replaceWithStarted(r.call(Input{}), old, &res)
 		defer inst.Close()
-		rigWant(t, "the new and the old reservation", []uint64{inst.memory.reserved, old.memory.reserved}, []uint64{baseCost, 0})
-		rigWant(t, "the calls of Close, and the start slots", []int{l.closed, len(r.supply.starts)}, []int{1, 0})
-		rigWant(t, "Starting", res.Starting, time.Second+start)
-		rigWant(t, "the age of Started", time.Since(res.Started), res.Starting)
+		checktest.Equal(t, "the new and the old reservation", []uint64{inst.memory.reserved, old.memory.reserved}, []uint64{baseCost, 0})
+		checktest.Equal(t, "the calls of Close, and the start slots", []int{l.closed, len(r.supply.starts)}, []int{1, 0})
+		checktest.Equal(t, "Starting", res.Starting, time.Second+start)
+		checktest.Equal(t, "the age of Started", time.Since(res.Started), res.Starting)
 
 		for range maxStarts() {
 			r.supply.starts <- struct{}{}
 		}
 		c := r.call(Input{})
 		c.Stop(abi.LeaseLost)
-		rigWant(t, "replaceWithStarted() of a stopped run", r.supply.replaceWithStarted(c, old, &res), nil)
-		rigWant(t, "the cause", res.End.Cause, abi.LeaseLost)
-		rigWant(t, "the calls of Close, and the start slots", []int{l.closed, len(r.supply.starts)}, []int{2, maxStarts()})
+		checktest.Equal(t, "replaceWithStarted() of a stopped run", r.supply.replaceWithStarted(c, old, &res), nil)
+		checktest.Equal(t, "the cause", res.End.Cause, abi.LeaseLost)
+		checktest.Equal(t, "the calls of Close, and the start slots", []int{l.closed, len(r.supply.starts)}, []int{2, maxStarts()})
 	})
 }
 
@@ -73,8 +74,8 @@ func TestSupplierPrefersAnIdleInstanceToAStart(t *testing.T) {
 	idle, _ := rigInstance()
 	rigPut(r.Module, idle)
 	inst, _ := r.supply.create(r.call(Input{}))
-	rigWant(t, "whether create() returns the idle instance", inst == idle, true)
-	rigWant(t, "the start slots", len(r.supply.starts), 0)
+	checktest.Equal(t, "whether create() returns the idle instance", inst == idle, true)
+	checktest.Equal(t, "the start slots", len(r.supply.starts), 0)
 }
 
 func TestSupplierStartsIfTheImageFails(t *testing.T) {
@@ -83,7 +84,7 @@ func TestSupplierStartsIfTheImageFails(t *testing.T) {
 	r.program.code.Globals = append(r.program.code.Globals, "none")
 	for range 2 {
 		_, end := r.supply.create(r.call(Input{}))
-		rigWant(t, "the end", end, abi.End{Cause: abi.Load, Text: end.Text})
+		checktest.Equal(t, "the end", end, abi.End{Cause: abi.Load, Text: end.Text})
 	}
 	r.wantLog("could not make an instance from the memory image, starting instances instead job=rig error=the global none is missing")
 }
@@ -94,5 +95,5 @@ func TestSupplierStartsWithoutAMessage(t *testing.T) {
 	draws := newDrawTracker(context.Background(), r.Module)
 	inst, _ := r.supply.startWithoutMessage(t.Context(), &c, draws)
 	defer inst.Close()
-	rigWant(t, "tracked, finished", []bool{c.run.start.draws == draws, rigFinished(&c)}, []bool{true, true})
+	checktest.Equal(t, "tracked, finished", []bool{c.run.start.draws == draws, rigFinished(&c)}, []bool{true, true})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/compile"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/samples"
@@ -71,8 +72,8 @@ func TestWarmUpRefusals(t *testing.T) {
 	sleepers[0].Record.Began = time.Now().UnixNano()
 	info, err := r.TrySamples(t.Context(), sleepers, false)
 	rigMust(t, err)
-	rigWant(t, "the refusal of a long sleep", info.Refused, "the samples sleep much longer than when they were recorded")
-	rigWant(t, "the users of the pool", Running(r.Module), 0)
+	checktest.Equal(t, "the refusal of a long sleep", info.Refused, "the samples sleep much longer than when they were recorded")
+	checktest.Equal(t, "the users of the pool", Running(r.Module), 0)
 }
 
 func TestWarmImageOfASmallGuest(t *testing.T) {
@@ -80,11 +81,11 @@ func TestWarmImageOfASmallGuest(t *testing.T) {
 		t.Run(payloads, func(t *testing.T) {
 			r := warmingRig(t, warmingPatience, strings.Fields(payloads)...).started()
 			for range 2 {
-				rigWant(t, "the runs and the garbage collections", r.Run(&Call{Input: Input{Payload: []byte("n")}}).Output, []byte{runs + 1, 1})
+				checktest.Equal(t, "the runs and the garbage collections", r.Run(&Call{Input: Input{Payload: []byte("n")}}).Output, []byte{runs + 1, 1})
 			}
-			rigWant(t, "Refused", r.Info().Warm.Refused, "")
-			rigWant(t, "the standby snapshot", r.images.standby.Load(), nil)
-			rigWant(t, "the memory of images", r.imageBytes(), r.images.current().image.Cost())
+			checktest.Equal(t, "Refused", r.Info().Warm.Refused, "")
+			checktest.Equal(t, "the standby snapshot", r.images.standby.Load(), nil)
+			checktest.Equal(t, "the memory of images", r.imageBytes(), r.images.current().image.Cost())
 			r.wantLog()
 		})
 	}
@@ -98,23 +99,23 @@ func TestWarmUpLeavesTheColdImage(t *testing.T) {
 	for want, cfg := range map[string]Config{"the samples would bring": secret, "the runs of a handler with durable": durable} {
 		r := warmingRig(t, cfg, "a", "b").started()
 		r.wantLog("messages get no warm image, see docs/handlers/instances.md#warm-images job=rig reason=" + want)
-		rigWant(t, "whether Refused begins with "+want, strings.HasPrefix(r.Info().Warm.Refused, want), true)
-		rigWant(t, "the runs and the garbage collections", r.Run(&Call{Input: Input{Payload: []byte("n")}}).Output, []byte{1, 0})
+		checktest.Equal(t, "whether Refused begins with "+want, strings.HasPrefix(r.Info().Warm.Refused, want), true)
+		checktest.Equal(t, "the runs and the garbage collections", r.Run(&Call{Input: Input{Payload: []byte("n")}}).Output, []byte{1, 0})
 	}
 	secret.SecretsAtStart = true
 	r := warmingRig(t, secret, "a", "b").started()
 	r.wantLog()
-	rigWant(t, "coldReason()", strings.Contains(coldReason(r.Module, errors.New("is sesame-4711")), "sesame"), false)
-	rigWant(t, "Warm without samples", warmingRig(t, warmingPatience).started().Info().Warm, nil)
+	checktest.Equal(t, "coldReason()", strings.Contains(coldReason(r.Module, errors.New("is sesame-4711")), "sesame"), false)
+	checktest.Equal(t, "Warm without samples", warmingRig(t, warmingPatience).started().Info().Warm, nil)
 }
 
 func TestWarmUpIsCancelledOrLate(t *testing.T) {
 	r := warmingRig(t, warmingPatience, "a", "b").started()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	rigWant(t, "useSamples() after a cancel", useSamples(ctx, r.Module), context.Canceled)
+	checktest.Equal(t, "useSamples() after a cancel", useSamples(ctx, r.Module), context.Canceled)
 	r.cfg.StartTimeout = -time.Second
-	rigWant(t, "useSamples() without time", useSamples(t.Context(), r.Module), error(lateStart(errSlowSamples)))
+	checktest.Equal(t, "useSamples() without time", useSamples(t.Context(), r.Module), error(lateStart(errSlowSamples)))
 }
 
 func TestWarmUpAdvancesAndCloses(t *testing.T) {
@@ -129,22 +130,22 @@ func TestWarmUpAdvancesAndCloses(t *testing.T) {
 	if got := w.clock.Sub(warmingBegan); got < passed || got > passed+time.Second {
 		t.Errorf("the samples have moved the wall clock by %s, want about %s", got, passed)
 	}
-	rigWant(t, "how far the monotonic clock has moved", time.Duration(w.warm.snap.taken.Clock-cold.taken.Clock), w.clock.Sub(warmingBegan))
-	rigWant(t, "the latest id", w.warm.snap.lastID, 7)
-	rigWant(t, "what capabilities keep", w.warm.snap.kept, map[*capability.Kind]capability.Cloner{})
+	checktest.Equal(t, "how far the monotonic clock has moved", time.Duration(w.warm.snap.taken.Clock-cold.taken.Clock), w.clock.Sub(warmingBegan))
+	checktest.Equal(t, "the latest id", w.warm.snap.lastID, 7)
+	checktest.Equal(t, "what capabilities keep", w.warm.snap.kept, map[*capability.Kind]capability.Cloner{})
 
 	inst := r.fromImage()
 	inst.lastID = 9
 	inst.files.lastFD = 11
 	inst.memory.bodies = 1
 	rigMust(t, w.advance(t.Context(), inst, &w.samples[1]))
-	rigWant(t, "the snapshot's id and descriptor", []uint32{cold.lastID, cold.lastFD}, []uint32{9, 11})
-	rigWant(t, "the bodies after a replay", inst.memory.bodies, 0)
+	checktest.Equal(t, "the snapshot's id and descriptor", []uint32{cold.lastID, cold.lastFD}, []uint32{9, 11})
+	checktest.Equal(t, "the bodies after a replay", inst.memory.bodies, 0)
 
 	opened := []*instance{w.cold.inst, w.warm.inst}
 	w.close()
-	rigWant(t, "the replayers' instances", []*instance{w.cold.inst, w.warm.inst}, []*instance{nil, nil})
-	rigWant(t, "whether both instances are closed", opened[0].mod == nil && opened[1].mod == nil, true)
+	checktest.Equal(t, "the replayers' instances", []*instance{w.cold.inst, w.warm.inst}, []*instance{nil, nil})
+	checktest.Equal(t, "whether both instances are closed", opened[0].mod == nil && opened[1].mod == nil, true)
 }
 
 func TestWarmUpReplaysFromFreshMemory(t *testing.T) {
@@ -154,8 +155,8 @@ func TestWarmUpReplaysFromFreshMemory(t *testing.T) {
 	for payload, kept := range map[string]bool{"a": true, "r": true, "t": false} {
 		run, err := p.replay(t.Context(), (&samples.Sample{Payload: []byte(payload)}).Record(warmingBegan, time.Hour))
 		rigMust(t, err)
-		rigWant(t, "whether the instance is kept after "+payload, p.inst != nil, kept)
-		rigWant(t, "whether the time of a replay is negative", run.took < 0, false)
+		checktest.Equal(t, "whether the instance is kept after "+payload, p.inst != nil, kept)
+		checktest.Equal(t, "whether the time of a replay is negative", run.took < 0, false)
 	}
 }
 
@@ -164,7 +165,7 @@ func TestWarmUpClockEndsInThePast(t *testing.T) {
 		for age, want := range map[time.Duration]time.Duration{0: 19 * time.Second, time.Hour: time.Hour} {
 			w := warmUp{samples: []samples.Sample{{Began: time.Now().Add(-age), Took: time.Second}, {Took: 2 * time.Second}}}
 			w.setClock(3)
-			rigWant(t, "the age of the clock", time.Since(w.clock), want)
+			checktest.Equal(t, "the age of the clock", time.Since(w.clock), want)
 		}
 	})
 }
@@ -183,8 +184,8 @@ func (s warmingSession) Ends(*abi.End) bool                            { return 
 func TestSampleRunNotesCalls(t *testing.T) {
 	r := newModuleRig(t, "noop", Config{})
 	c := newSampleCall(r.Module, new(tape.Record), new(tape.Rehearsal))
-	rigWant(t, "whether a replay logs", c.logger().Enabled(t.Context(), 100), false)
-	rigWant(t, "whether a replay has every grant", c.StandIn != nil && c.StandIn.Has("sql"), true)
+	checktest.Equal(t, "whether a replay logs", c.logger().Enabled(t.Context(), 100), false)
+	checktest.Equal(t, "whether a replay has every grant", c.StandIn != nil && c.StandIn.Has("sql"), true)
 	x := &capability.Exchange{Kind: new(capability.Kind), Call: capability.Call{Name: "ask"}}
 	run := sampleRun{end: abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}}
 	for _, tc := range []struct {
@@ -201,12 +202,12 @@ func TestSampleRunNotesCalls(t *testing.T) {
 	} {
 		c.run.calls.sessions = []session{{x.Kind, warmingSession{role: tc.role}}}
 		run.noteCall(c, x, tc.recorded)
-		rigWant(t, "the fault and unrecordedAside after "+tc.role.Target, []any{run.fault(), run.unrecordedAside}, []any{tc.fault, tc.aside})
+		checktest.Equal(t, "the fault and unrecordedAside after "+tc.role.Target, []any{run.fault(), run.unrecordedAside}, []any{tc.fault, tc.aside})
 	}
-	rigWant(t, "the library's own questions", len(run.Asides), 1)
+	checktest.Equal(t, "the library's own questions", len(run.Asides), 1)
 	run.Add("a large effect", strings.Repeat("x", 8<<20), nil)
 	catchAbort(func() { run.noteCall(c, x, true) })
-	rigWant(t, "the end of a full trace", c.run.ending.forcedEnd.Cause, abi.Limit)
+	checktest.Equal(t, "the end of a full trace", c.run.ending.forcedEnd.Cause, abi.Limit)
 }
 
 func TestSampleRunNotesItsEnd(t *testing.T) {
@@ -292,7 +293,7 @@ func TestWarmUpRefusesWhatCapabilitiesLeave(t *testing.T) {
 		"host error: a bug":                 func(*instance, *Call) { panic("a bug") },
 	} {
 		_, err := r.warmUpWith(before)
-		rigWant(t, "the error of runWarmUp()", rigErrorText(err), want)
+		checktest.Equal(t, "the error of runWarmUp()", rigErrorText(err), want)
 	}
 }
 
@@ -326,12 +327,12 @@ func TestWarmUpKeepsWhatCapabilitiesKnow(t *testing.T) {
 		}
 	})
 	rigMust(t, err)
-	rigWant(t, "the replays: three times eight, and two of each sample from each image", replays, 3*warmRuns+8)
-	rigWant(t, "the different seeds", len(seeds), warmRuns)
-	rigWant(t, "the preconditions", slices.Collect(maps.Keys(w.preconditions)), []samples.Question{{Target: "once"}})
-	rigWant(t, "Premises", w.info.Premises, 1)
-	rigWant(t, "what the image keeps", w.warm.snap.kept, map[*capability.Kind]capability.Cloner{k: warmingState("a schema")})
-	rigWant(t, "the latest descriptor", w.warm.snap.lastFD, 11)
+	checktest.Equal(t, "the replays: three times eight, and two of each sample from each image", replays, 3*warmRuns+8)
+	checktest.Equal(t, "the different seeds", len(seeds), warmRuns)
+	checktest.Equal(t, "the preconditions", slices.Collect(maps.Keys(w.preconditions)), []samples.Question{{Target: "once"}})
+	checktest.Equal(t, "Premises", w.info.Premises, 1)
+	checktest.Equal(t, "what the image keeps", w.warm.snap.kept, map[*capability.Kind]capability.Cloner{k: warmingState("a schema")})
+	checktest.Equal(t, "the latest descriptor", w.warm.snap.lastFD, 11)
 	if min(w.info.Cold, w.info.Warm) < time.Millisecond {
 		t.Errorf("a sample takes %s cold and %s warm, want at least 1ms each", w.info.Cold, w.info.Warm)
 	}

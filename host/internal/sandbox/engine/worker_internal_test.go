@@ -11,6 +11,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/background"
 	"github.com/guesthand/guesthand/host/internal/sandbox/tape"
@@ -69,20 +70,20 @@ func TestWorkerAfterItsStart(t *testing.T) {
 	withWorkerRig(t, Config{Home: home}, func(t *testing.T, r workerRig) {
 		w := r.w
 		run := w.capabilityRun().(capability.Worker)
-		rigWant(t, "OwnSeat()", run.OwnSeat() == Seat(seat), true)
-		rigWant(t, "Kept()", run.Kept(new(capability.Kind)), nil)
-		rigWant(t, "the Input", w.own.Input, Input{Bucket: home.Bucket, Observer: home.Observer})
-		rigWant(t, "the latest id", w.own.run.calls.lastID, wakeFD)
-		rigWant(t, "whether calls know the memory", w.own.run.calls.memory == w.inst.memory, true)
-		rigWant(t, "whether the watchdog knows the function", w.own.run.function == w.entry, true)
-		rigWant(t, "starting", w.own.run.starting, true)
-		rigWant(t, "the reserved memory", r.engine.budget.Reserved(), baseCost+pageSize)
-		rigWant(t, "the estimate", Need(r.Module), baseCost+pageSize)
-		rigWant(t, "descriptor(4)", w.descriptor(wakeFD+1), nil)
+		checktest.Equal(t, "OwnSeat()", run.OwnSeat() == Seat(seat), true)
+		checktest.Equal(t, "Kept()", run.Kept(new(capability.Kind)), nil)
+		checktest.Equal(t, "the Input", w.own.Input, Input{Bucket: home.Bucket, Observer: home.Observer})
+		checktest.Equal(t, "the latest id", w.own.run.calls.lastID, wakeFD)
+		checktest.Equal(t, "whether calls know the memory", w.own.run.calls.memory == w.inst.memory, true)
+		checktest.Equal(t, "whether the watchdog knows the function", w.own.run.function == w.entry, true)
+		checktest.Equal(t, "starting", w.own.run.starting, true)
+		checktest.Equal(t, "the reserved memory", r.engine.budget.Reserved(), baseCost+pageSize)
+		checktest.Equal(t, "the estimate", Need(r.Module), baseCost+pageSize)
+		checktest.Equal(t, "descriptor(4)", w.descriptor(wakeFD+1), nil)
 		_, known := w.attribute([]byte("id"))
-		rigWant(t, "whether the worker answers the attribute id", known, false)
+		checktest.Equal(t, "whether the worker answers the attribute id", known, false)
 		time.Sleep(time.Hour)
-		rigWant(t, "the context after the start's deadline", w.ctx.Err(), nil)
+		checktest.Equal(t, "the context after the start's deadline", w.ctx.Err(), nil)
 	})
 }
 
@@ -119,13 +120,13 @@ func TestWorkerCleansUpAFailedStart(t *testing.T) {
 			w := newInstance(r.Module).lifecycle.(*worker)
 			w.own.run.attributes.unset = []string{"KEY"}
 			end, ok := w.Start(c)
-			rigWant(t, tc.name+": ok", ok, false)
-			rigWant(t, tc.name+": the cause", end.Cause, tc.cause)
-			rigWant(t, tc.name+": the interruption", c.run.ending.interruption, tc.why)
-			rigWant(t, tc.name+": finished", rigFinished(c), true)
-			rigWant(t, tc.name+": the seats left", seat.left, tc.seats)
-			rigWant(t, tc.name+": the unset variables", len(c.run.attributes.unset), tc.seats)
-			rigWant(t, tc.name+": the module", w.inst.mod, nil)
+			checktest.Equal(t, tc.name+": ok", ok, false)
+			checktest.Equal(t, tc.name+": the cause", end.Cause, tc.cause)
+			checktest.Equal(t, tc.name+": the interruption", c.run.ending.interruption, tc.why)
+			checktest.Equal(t, tc.name+": finished", rigFinished(c), true)
+			checktest.Equal(t, tc.name+": the seats left", seat.left, tc.seats)
+			checktest.Equal(t, tc.name+": the unset variables", len(c.run.attributes.unset), tc.seats)
+			checktest.Equal(t, tc.name+": the module", w.inst.mod, nil)
 		})
 	}
 }
@@ -133,15 +134,15 @@ func TestWorkerCleansUpAFailedStart(t *testing.T) {
 func TestWorkerSideOfACall(t *testing.T) {
 	withWorkerRig(t, Config{}, func(t *testing.T, r workerRig) {
 		run := r.w.capabilityRun().(capability.Worker)
-		rigWant(t, "Side() without a message", run.Side(), capability.InBackground)
+		checktest.Equal(t, "Side() without a message", run.Side(), capability.InBackground)
 		r.w.setMessage(new(Call), Input{})
 		for _, side := range []capability.Side{capability.InBackground, capability.ForMessage} {
-			rigWant(t, "setSide()", r.w.setSide(side), true)
-			rigWant(t, "Side()", run.Side(), side)
-			rigWant(t, "whether the next call is background work", r.w.own.run.refusals.next.background, side == capability.InBackground)
+			checktest.Equal(t, "setSide()", r.w.setSide(side), true)
+			checktest.Equal(t, "Side()", run.Side(), side)
+			checktest.Equal(t, "whether the next call is background work", r.w.own.run.refusals.next.background, side == capability.InBackground)
 		}
 		r.w.enter(phaseMessage)
-		rigWant(t, "Side() in a new phase", run.Side(), capability.UnknownSide)
+		checktest.Equal(t, "Side() in a new phase", run.Side(), capability.UnknownSide)
 	})
 }
 
@@ -155,12 +156,12 @@ func TestWorkerPhaseRenewsTheLimits(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.w.enter(phaseIdle)
 		r.wantLog("half a line")
-		rigWant(t, "the log's tail", own.log.Tail(""), "")
-		rigWant(t, "the log's budget", own.log.Left(), 1000)
-		rigWant(t, "starting, warned, strict, stateSet",
+		checktest.Equal(t, "the log's tail", own.log.Tail(""), "")
+		checktest.Equal(t, "the log's budget", own.log.Left(), 1000)
+		checktest.Equal(t, "starting, warned, strict, stateSet",
 			[]bool{own.starting, own.refusals.warnedBackground, own.refusals.strict, own.output.stateSet}, make([]bool, 4))
-		rigWant(t, "the age of the limits", time.Since(r.w.renewedAt), 0)
-		rigWant(t, "the calls of Renew", r.session.renewed, 1)
+		checktest.Equal(t, "the age of the limits", time.Since(r.w.renewedAt), 0)
+		checktest.Equal(t, "the calls of Renew", r.session.renewed, 1)
 	})
 }
 
@@ -169,32 +170,32 @@ func TestWorkerHandsAMessageBack(t *testing.T) {
 		w := r.w
 		logger := slog.New(r.log)
 		c, _ := r.serve(w.inst, Input{ID: "1", Payload: []byte("  "), Logger: logger, StandIn: everyGrant{}})
-		rigWant(t, "finished", rigFinished(c), true)
-		rigWant(t, "the Input after the message", w.own.Input, Input{Logger: logger, StandIn: everyGrant{}})
-		rigWant(t, "message()", w.message(), nil)
+		checktest.Equal(t, "finished", rigFinished(c), true)
+		checktest.Equal(t, "the Input after the message", w.own.Input, Input{Logger: logger, StandIn: everyGrant{}})
+		checktest.Equal(t, "message()", w.message(), nil)
 		time.Sleep(time.Hour)
-		rigWant(t, "the context after the message's deadline", w.ctx.Err(), nil)
+		checktest.Equal(t, "the context after the message's deadline", w.ctx.Err(), nil)
 
 		w.own.run.log.Write(slog.LevelInfo, []byte("a line"))
 		w.own.run.ending.interruption = byShortage
 		c = r.call(Input{})
 		w.handBack(c)
-		rigWant(t, "whether the message has the line", strings.Contains(c.run.log.Tail(""), "a line"), true)
-		rigWant(t, "the worker's log", w.own.run.log.Tail(""), "")
-		rigWant(t, "the budgets of both logs", []int{c.run.log.Left(), w.own.run.log.Left()}, []int{1000, 1000})
-		rigWant(t, "the interruption", c.run.ending.interruption, byShortage)
+		checktest.Equal(t, "whether the message has the line", strings.Contains(c.run.log.Tail(""), "a line"), true)
+		checktest.Equal(t, "the worker's log", w.own.run.log.Tail(""), "")
+		checktest.Equal(t, "the budgets of both logs", []int{c.run.log.Left(), w.own.run.log.Left()}, []int{1000, 1000})
+		checktest.Equal(t, "the interruption", c.run.ending.interruption, byShortage)
 
 		c = r.call(Input{})
 		c.Stop(abi.LeaseLost)
 		var end abi.End
 		w.Serve(c, &end)
-		rigWant(t, "the cause of a stopped message", end.Cause, abi.LeaseLost)
-		rigWant(t, "the runs", w.inst.runs, 1)
+		checktest.Equal(t, "the cause of a stopped message", end.Cause, abi.LeaseLost)
+		checktest.Equal(t, "the runs", w.inst.runs, 1)
 
 		r.session.spoiled = "a lock is held"
 		r.serve(w.inst, Input{})
 		ok, why := w.Reusable(nil)
-		rigWant(t, "Reusable() of a spoiled worker", []any{ok, why}, []any{false, "a lock is held"})
+		checktest.Equal(t, "Reusable() of a spoiled worker", []any{ok, why}, []any{false, "a lock is held"})
 	})
 }
 
@@ -202,23 +203,23 @@ func TestWorkerIsDeadAfterAPanicOrACancel(t *testing.T) {
 	withWorkerRig(t, Config{}, func(t *testing.T, r workerRig) {
 		r.w.cancel()
 		r.serve(r.w.inst, Input{})
-		rigWant(t, "dead after the end of the context", r.w.dead, true)
+		checktest.Equal(t, "dead after the end of the context", r.w.dead, true)
 		r.wantLog("a worker instance was lost")
-		rigWant(t, "the troubles", len(r.Troubles()), 1)
-		rigWant(t, "Acquire()", r.w.Acquire(t.Context()), false)
+		checktest.Equal(t, "the troubles", len(r.Troubles()), 1)
+		checktest.Equal(t, "Acquire()", r.w.Acquire(t.Context()), false)
 
 		r.w.dead = false
 		r.w.inst.entry = nil
 		func() {
-			defer func() { rigWant(t, "whether Serve has panicked", recover() != nil, true) }()
+			defer func() { checktest.Equal(t, "whether Serve has panicked", recover() != nil, true) }()
 			r.serve(r.w.inst, Input{})
 		}()
-		rigWant(t, "dead after a panic in a message", r.w.dead, true)
+		checktest.Equal(t, "dead after a panic in a message", r.w.dead, true)
 
 		r.w.dead = false
 		r.w.entry = nil
 		r.w.runWithoutMessage(phaseStop, time.Now().Add(time.Second))
-		rigWant(t, "dead after a panic in the background", r.w.dead, true)
+		checktest.Equal(t, "dead after a panic in the background", r.w.dead, true)
 		r.wantLog("background work panicked job=rig panic=")
 	})
 }
@@ -228,7 +229,7 @@ func TestWorkerMayGrowToSevenEighths(t *testing.T) {
 		for external, want := range map[uint64]bool{7 * pageSize: true, 7*pageSize + 1: false} {
 			r.w.inst.memory.external = external
 			ok, _ := r.w.Reusable(nil)
-			rigWant(t, "Reusable()", ok, want)
+			checktest.Equal(t, "Reusable()", ok, want)
 		}
 	})
 }
@@ -236,28 +237,28 @@ func TestWorkerMayGrowToSevenEighths(t *testing.T) {
 func TestWorkerBetweenMessages(t *testing.T) {
 	withWorkerRig(t, Config{Timeout: time.Second}, func(t *testing.T, r workerRig) {
 		w := r.w
-		rigWant(t, "Acquire() before any background work", w.Acquire(t.Context()), true)
-		rigWant(t, "Recycle(false)", w.Recycle(false), false)
+		checktest.Equal(t, "Acquire() before any background work", w.Acquire(t.Context()), true)
+		checktest.Equal(t, "Recycle(false)", w.Recycle(false), false)
 		w.inst.memory.overLimit = true
 		w.inst.memory.external = 100
 		w.own.run.log.Stdout([]byte("half a line"))
-		rigWant(t, "Recycle(true), twice", []bool{w.Recycle(true), w.Recycle(true)}, []bool{true, true})
+		checktest.Equal(t, "Recycle(true), twice", []bool{w.Recycle(true), w.Recycle(true)}, []bool{true, true})
 		synctest.Wait()
 		r.wantLog("half a line", "idle 0")
-		rigWant(t, "Acquire()", w.Acquire(t.Context()), true)
-		rigWant(t, "the reserved memory", r.engine.budget.Reserved(), baseCost+pageSize+100)
-		rigWant(t, "overLimit", w.inst.memory.overLimit, false)
-		rigWant(t, "whether the watchdog knows the instance", w.own.run.instance == w.inst, true)
-		rigWant(t, "whether both channels are nil", w.idle.recalled == nil && w.idle.returned == nil, true)
-		rigWant(t, "the operation of wakeFD", w.descriptor(wakeFD).Op, wakeOp)
+		checktest.Equal(t, "Acquire()", w.Acquire(t.Context()), true)
+		checktest.Equal(t, "the reserved memory", r.engine.budget.Reserved(), baseCost+pageSize+100)
+		checktest.Equal(t, "overLimit", w.inst.memory.overLimit, false)
+		checktest.Equal(t, "whether the watchdog knows the instance", w.own.run.instance == w.inst, true)
+		checktest.Equal(t, "whether both channels are nil", w.idle.recalled == nil && w.idle.returned == nil, true)
+		checktest.Equal(t, "the operation of wakeFD", w.descriptor(wakeFD).Op, wakeOp)
 
 		r.serve(w.inst, Input{Payload: []byte("d")})
 		w.Recycle(true)
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
-		rigWant(t, "Acquire() of a stopped run", w.Acquire(gone), false)
-		rigWant(t, "Acquire() of a guest that never returns", w.Acquire(t.Context()), false)
-		rigWant(t, "the module of a dead guest", w.inst.mod, nil)
+		checktest.Equal(t, "Acquire() of a stopped run", w.Acquire(gone), false)
+		checktest.Equal(t, "Acquire() of a guest that never returns", w.Acquire(t.Context()), false)
+		checktest.Equal(t, "the module of a dead guest", w.inst.mod, nil)
 	})
 }
 
@@ -275,27 +276,27 @@ func TestWorkerPoll(t *testing.T) {
 			w.own.stop.MoveDeadline(time.Now().Add(time.Hour))
 			began := time.Now()
 			due := w.poll(&tape.Poll{Calls: []*tape.Exchange{&w.idle.wake.Exchange, &x.Exchange}, After: after})
-			rigWant(t, what+": poll() and its duration", []any{due, time.Since(began)}, []any{wantDue, wantTook})
+			checktest.Equal(t, what+": poll() and its duration", []any{due, time.Since(began)}, []any{wantDue, wantTook})
 		}
 		w.idle.recalled = make(chan struct{})
 		w.enter(phaseIdle)
 		poll("a timer that is due", 0, true, 0)
-		rigWant(t, "the announced waits", r.session.waits, 0)
+		checktest.Equal(t, "the announced waits", r.session.waits, 0)
 		poll("a timer", time.Second, true, time.Second)
-		rigWant(t, "the announced waits", r.session.waits, 1)
+		checktest.Equal(t, "the announced waits", r.session.waits, 1)
 		calls.answered <- x
 		poll("an answer that has come", 0, false, 0)
 		time.AfterFunc(time.Second, func() { calls.answered <- x })
 		poll("an answer that comes", time.Minute, false, time.Second)
 
-		rigWant(t, "the renewals within a minute", r.session.renewed, 1)
+		checktest.Equal(t, "the renewals within a minute", r.session.renewed, 1)
 		rigMust(t, w.sends.Spend(new(drivers.Message)))
 		poll("a long timer", time.Minute, true, time.Minute)
-		rigWant(t, "the renewals after a timer", r.session.renewed, 2)
-		rigWant(t, "Spend() after a renewal", w.sends.Spend(new(drivers.Message)), nil)
+		checktest.Equal(t, "the renewals after a timer", r.session.renewed, 2)
+		checktest.Equal(t, "Spend() after a renewal", w.sends.Spend(new(drivers.Message)), nil)
 		time.Sleep(renewEvery + 1)
 		poll("a busy guest", 0, true, 0)
-		rigWant(t, "the renewals of a guest that never waits", r.session.renewed, 3)
+		checktest.Equal(t, "the renewals of a guest that never waits", r.session.renewed, 3)
 
 		r.session.midwayAtStop = true
 		recalled := w.idle.recalled
@@ -304,7 +305,7 @@ func TestWorkerPoll(t *testing.T) {
 		r.session.midway = true
 		r.session.waits = 0
 		poll("a recall in a transaction", time.Minute, false, transactionTime+shortWait)
-		rigWant(t, "the announced waits in a transaction", r.session.waits, int(transactionTime/shortWait)+1)
+		checktest.Equal(t, "the announced waits in a transaction", r.session.waits, int(transactionTime/shortWait)+1)
 		r.session.midway = false
 		w.idle.stopping = true
 		poll("a stop in a conversation", time.Minute, false, 2*time.Second+shortWait)
@@ -331,13 +332,13 @@ func TestWorkerIsChargedOnce(t *testing.T) {
 func TestWorkerSendNow(t *testing.T) {
 	withWorkerRig(t, Config{Timeout: time.Second, Home: Home{SendTotal: 1}}, func(t *testing.T, r workerRig) {
 		run := r.w.capabilityRun().(capability.Worker)
-		rigWant(t, "whether SendNow() without a broker is unavailable", errors.Is(run.SendNow(t.Context(), Send{}), capability.ErrUnavailable), true)
+		checktest.Equal(t, "whether SendNow() without a broker is unavailable", errors.Is(run.SendNow(t.Context(), Send{}), capability.ErrUnavailable), true)
 		r.cfg.Home.Send = func(ctx context.Context, _ Send) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		rigWant(t, "SendNow() to a silent broker", run.SendNow(t.Context(), Send{}), context.DeadlineExceeded)
-		rigWant(t, "whether SendNow() beyond the budget is too large", errors.Is(run.SendNow(t.Context(), Send{}), capability.ErrTooLarge), true)
+		checktest.Equal(t, "SendNow() to a silent broker", run.SendNow(t.Context(), Send{}), context.DeadlineExceeded)
+		checktest.Equal(t, "whether SendNow() beyond the budget is too large", errors.Is(run.SendNow(t.Context(), Send{}), capability.ErrTooLarge), true)
 	})
 }
 
@@ -351,7 +352,7 @@ func TestWorkerDescribesARound(t *testing.T) {
 			x.Done = tc.done
 			x.Op = &capability.Op{Piecewise: tc.piecewise, Effect: capability.Relays}
 			calls.open = []*exchange{x}
-			rigWant(t, "describeRound()", r.w.describeRound(&tape.Poll{Stream: true, After: time.Hour}),
+			checktest.Equal(t, "describeRound()", r.w.describeRound(&tape.Poll{Stream: true, After: time.Hour}),
 				background.Round{Took: time.Second, SinceAnswer: time.Minute, NextTimer: time.Hour, Runnable: true, Reading: tc.reading})
 		}
 		calls.open = nil
@@ -374,14 +375,14 @@ func TestWorkerCloseFreesEverything(t *testing.T) {
 		AwaitRelease(r.Module)
 		w.seat = nil
 		r.wantLog("idle 0", "idle 3600000", "idle 3610000", "stop 3610000", "idle 3610000", "background work panicked")
-		rigWant(t, "how far the guest's clock is ahead", -time.Duration(w.own.run.recording.clockBehind), longJump+shortJump)
-		rigWant(t, "the ends of the session", r.session.ends, []abi.End{{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}})
-		rigWant(t, "the open calls and sessions", len(w.own.run.calls.open)+len(w.own.run.calls.sessions), 0)
-		rigWant(t, "the context", w.ctx.Err(), context.Canceled)
-		rigWant(t, "the module", w.inst.mod, nil)
-		rigWant(t, "whether a waiting run was woken", woken(), true)
+		checktest.Equal(t, "how far the guest's clock is ahead", -time.Duration(w.own.run.recording.clockBehind), longJump+shortJump)
+		checktest.Equal(t, "the ends of the session", r.session.ends, []abi.End{{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}}})
+		checktest.Equal(t, "the open calls and sessions", len(w.own.run.calls.open)+len(w.own.run.calls.sessions), 0)
+		checktest.Equal(t, "the context", w.ctx.Err(), context.Canceled)
+		checktest.Equal(t, "the module", w.inst.mod, nil)
+		checktest.Equal(t, "whether a waiting run was woken", woken(), true)
 		w.dead = false
 		w.free()
-		rigWant(t, "dead after free()", w.dead, true)
+		checktest.Equal(t, "dead after free()", w.dead, true)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
@@ -47,27 +48,27 @@ func TestDurableRunGoesOn(t *testing.T) {
 			g.call(post, "new")
 		}
 		second := m.run(func(g *guest) {
-			equal(t, "Silent() while it repeats", g.Silent(), true)
-			equal(t, "Omits() of the next call", g.Omits(&capability.Call{Name: "get"}), false)
-			equal(t, "Omits() of another call", g.Omits(&capability.Call{Name: "post"}), true)
+			checktest.Equal(t, "Silent() while it repeats", g.Silent(), true)
+			checktest.Equal(t, "Omits() of the next call", g.Omits(&capability.Call{Name: "get"}), false)
+			checktest.Equal(t, "Omits() of another call", g.Omits(&capability.Call{Name: "post"}), true)
 			finish(g)
-			equal(t, "Silent() when it is live", g.Silent(), false)
-			equal(t, "Omits() when it is live", g.Omits(&capability.Call{Name: "post"}), false)
+			checktest.Equal(t, "Silent() when it is live", g.Silent(), false)
+			checktest.Equal(t, "Omits() when it is live", g.Omits(&capability.Call{Name: "post"}), false)
 		})
 		m.wrote("tick call sync answer!") // the guest's computing has taken real time again
 		n := len(first.seen)
-		equal(t, "what the second run has seen before it became live", second.seen[:n-1], first.seen[:n-1])
-		equal(t, "the second run's clocks", second.seen[n],
+		checktest.Equal(t, "what the second run has seen before it became live", second.seen[:n-1], first.seen[:n-1])
+		checktest.Equal(t, "the second run's clocks", second.seen[n],
 			fmt.Sprintf("clocks %d 5900000001, deadline %d", second.began.UnixNano()+200e6, second.began.Add(timeout).UnixNano()))
-		equal(t, "the second run's calls", second.made, []string{"new"})
-		equal(t, "the runs that it has become", second.attempts, []int{1, 2})
-		equal(t, "its input", fmt.Sprintf("%s, %s, %t", second.given.State, second.given.Mark, second.Reseeded()), "first state, first mark, true")
-		equal(t, "its end", second.end, success)
+		checktest.Equal(t, "the second run's calls", second.made, []string{"new"})
+		checktest.Equal(t, "the runs that it has become", second.attempts, []int{1, 2})
+		checktest.Equal(t, "its input", fmt.Sprintf("%s, %s, %t", second.given.State, second.given.Mark, second.Reseeded()), "first state, first mark, true")
+		checktest.Equal(t, "its end", second.end, success)
 
 		replay := play(Options{Replay: &record}, finish)
-		equal(t, "what a replay of both runs has seen", replay.seen, second.seen)
-		equal(t, "the runs that the replay has become", replay.attempts, []int{1, 2})
-		equal(t, "the replay's Durable()", replay.Durable(), true)
+		checktest.Equal(t, "what a replay of both runs has seen", replay.seen, second.seen)
+		checktest.Equal(t, "the runs that the replay has become", replay.attempts, []int{1, 2})
+		checktest.Equal(t, "the replay's Durable()", replay.Durable(), true)
 	})
 
 	scenario(t, "an unanswered write is made again with its key", func(t *testing.T) {
@@ -97,14 +98,14 @@ func TestDurableRunGoesOn(t *testing.T) {
 			g.Left(x)
 			g.ending.End = crash
 		})
-		equal(t, "TimedOut() of the stored answer", m.steps[2].Answer.TimedOut(), true)
+		checktest.Equal(t, "TimedOut() of the stored answer", m.steps[2].Answer.TimedOut(), true)
 		second := m.run(func(g *guest) {
 			x := g.start(get, "slow", "")
-			equal(t, "Poll() with a timer before the cancellation", g.Poll(&Poll{Calls: []*Exchange{x}, After: 5 * time.Second}), true)
-			equal(t, "Monotonic() after it", g.Monotonic(), 5e9+1)
-			equal(t, "the next Poll()", g.Poll(&Poll{Calls: []*Exchange{x}}), false)
+			checktest.Equal(t, "Poll() with a timer before the cancellation", g.Poll(&Poll{Calls: []*Exchange{x}, After: 5 * time.Second}), true)
+			checktest.Equal(t, "Monotonic() after it", g.Monotonic(), 5e9+1)
+			checktest.Equal(t, "the next Poll()", g.Poll(&Poll{Calls: []*Exchange{x}}), false)
 		})
-		equal(t, "the second run's calls", second.made, nil)
+		checktest.Equal(t, "the second run's calls", second.made, nil)
 	})
 
 	scenario(t, "what a run learned after its last step is forgotten", func(t *testing.T) {
@@ -121,7 +122,7 @@ func TestDurableRunGoesOn(t *testing.T) {
 			g.see("%v", g.Check(kind, func() error { return io.EOF }))
 		})
 		m.run(script(nil))
-		equal(t, "the check in the third run", m.run(script(io.EOF)).seen[1], "<nil>")
+		checktest.Equal(t, "the check in the third run", m.run(script(io.EOF)).seen[1], "<nil>")
 	})
 
 	scenario(t, "a version that polls more", func(t *testing.T) {
@@ -140,7 +141,7 @@ func TestDurableRunGoesOn(t *testing.T) {
 		}
 		m.run(script(1))
 		seen := m.run(script(3)).seen
-		equal(t, "which polls the timer has ended", []string{seen[0], seen[1], seen[2], seen[4]}, []string{"true", "true", "false", "false"})
+		checktest.Equal(t, "which polls the timer has ended", []string{seen[0], seen[1], seen[2], seen[4]}, []string{"true", "true", "false", "false"})
 	})
 
 	scenario(t, "a version that polls less", func(t *testing.T) {
@@ -155,11 +156,11 @@ func TestDurableRunGoesOn(t *testing.T) {
 		second := m.run(func(g *guest) {
 			g.call(get, "a")
 			g.call(get, "b")
-			equal(t, "Silent() after the last answer", g.Silent(), false)
+			checktest.Equal(t, "Silent() after the last answer", g.Silent(), false)
 			g.call(get, "c")
 		})
-		equal(t, "the second run's calls", second.made, []string{"c"})
-		equal(t, "its end", second.end, success)
+		checktest.Equal(t, "the second run's calls", second.made, []string{"c"})
+		checktest.Equal(t, "its end", second.end, success)
 	})
 }
 
@@ -173,8 +174,8 @@ func TestLeavingThePath(t *testing.T) {
 	scenario(t, "another call", func(t *testing.T) {
 		g := after(t, "v2").run(calls(success, "a", "c"))
 		failsWith(t, g, "call 2 was post b [", "] in version v1, and is post c [", "] in version v2")
-		equal(t, "Difference.Digest", g.Difference.Digest, "v1")
-		equal(t, "the calls", g.made, nil)
+		checktest.Equal(t, "Difference.Digest", g.Difference.Digest, "v1")
+		checktest.Equal(t, "the calls", g.made, nil)
 	})
 	scenario(t, "a long sleep", func(t *testing.T) {
 		failsWith(t, after(t, "v2").run(func(g *guest) { g.nap(time.Minute) }), "call 1 was post a", "is a sleep of 1m0s")
@@ -186,8 +187,8 @@ func TestLeavingThePath(t *testing.T) {
 		failsWith(t, after(t, "v2").run(calls(retry, "a")), "is the end of the run")
 	})
 	scenario(t, "an early failure of the same version, or an interruption, stands", func(t *testing.T) {
-		equal(t, "the end of the same version", after(t, "v1").run(calls(retry, "a")).end, retry)
-		equal(t, "the end of an interrupted version", after(t, "v2").run(calls(crash, "a")).end, crash)
+		checktest.Equal(t, "the end of the same version", after(t, "v1").run(calls(retry, "a")).end, retry)
+		checktest.Equal(t, "the end of an interrupted version", after(t, "v2").run(calls(crash, "a")).end, crash)
 	})
 }
 
@@ -207,25 +208,25 @@ func TestDurableSleep(t *testing.T) {
 	scenario(t, "a long one ends the run", func(t *testing.T) {
 		m := newMessage(t)
 		first := m.run(sleeper(time.Hour))
-		equal(t, "the outcome", first.end.Outcome, delay(time.Hour, "the handler sleeps"))
-		equal(t, "Asleep", first.Asleep, true)
+		checktest.Equal(t, "the outcome", first.end.Outcome, delay(time.Hour, "the handler sleeps"))
+		checktest.Equal(t, "Asleep", first.Asleep, true)
 		m.wrote("call sync answer! sleep sync")
 		time.Sleep(time.Hour)
 		asleep := slices.Clone(m.steps)
 
 		m.options.Record = new(Record)
-		equal(t, "the next run's calls", m.run(sleeper(time.Hour)).made, []string{"after"})
-		equal(t, "the recorded Sleeps", m.options.Record.Sleeps, []time.Duration{time.Hour})
-		equal(t, "the end of a later version without the sleep", m.run(sleeper()).end, success)
+		checktest.Equal(t, "the next run's calls", m.run(sleeper(time.Hour)).made, []string{"after"})
+		checktest.Equal(t, "the recorded Sleeps", m.options.Record.Sleeps, []time.Duration{time.Hour})
+		checktest.Equal(t, "the end of a later version without the sleep", m.run(sleeper()).end, success)
 
 		for _, naps := range [][]time.Duration{{30 * time.Minute, 30 * time.Minute}, {time.Second}} {
 			m.steps = slices.Clone(asleep)
-			equal(t, fmt.Sprint("the calls of a version that sleeps for ", naps), m.run(sleeper(naps...)).made, []string{"after"})
+			checktest.Equal(t, fmt.Sprint("the calls of a version that sleeps for ", naps), m.run(sleeper(naps...)).made, []string{"after"})
 		}
 		m.steps = slices.Clone(asleep)
 		failsWith(t, m.run(sleeper()), "call 2 was a sleep in version")
 		m.steps = slices.Clone(asleep)
-		equal(t, "the end of a version that returns after a shorter sleep", m.run(func(g *guest) {
+		checktest.Equal(t, "the end of a version that returns after a shorter sleep", m.run(func(g *guest) {
 			g.call(post, "before")
 			g.nap(time.Second)
 		}).end, success)
@@ -233,36 +234,36 @@ func TestDurableSleep(t *testing.T) {
 	scenario(t, "a short one is waited for before the next call", func(t *testing.T) {
 		g := newMessage(t).run(func(g *guest) {
 			g.nap(5 * time.Second)
-			equal(t, "the real time after the sleep", time.Since(g.began), 0)
-			equal(t, "Monotonic()", g.Monotonic(), 5e9+1)
-			equal(t, "Silent()", g.Silent(), false)
-			equal(t, "the answer to the next call", g.call(get, "a"), "a@00:00:05")
+			checktest.Equal(t, "the real time after the sleep", time.Since(g.began), 0)
+			checktest.Equal(t, "Monotonic()", g.Monotonic(), 5e9+1)
+			checktest.Equal(t, "Silent()", g.Silent(), false)
+			checktest.Equal(t, "the answer to the next call", g.call(get, "a"), "a@00:00:05")
 		})
-		equal(t, "the end", g.end, success)
+		checktest.Equal(t, "the end", g.end, success)
 	})
 	scenario(t, "one beside an open call really waits", func(t *testing.T) {
 		newMessage(t).run(func(g *guest) {
 			g.start(get, "a", "")
 			g.nap(5 * time.Second)
-			equal(t, "the real time after the sleep", time.Since(g.began), 5*time.Second)
+			checktest.Equal(t, "the real time after the sleep", time.Since(g.began), 5*time.Second)
 		})
 	})
 	scenario(t, "short ones that leave too little time end the run", func(t *testing.T) {
-		equal(t, "the outcome with 8 s left", newMessage(t).run(sleeper(21*time.Second)).end, success)
-		equal(t, "the outcome with 7 s left", newMessage(t).run(sleeper(11*time.Second, 11*time.Second)).end.Outcome,
+		checktest.Equal(t, "the outcome with 8 s left", newMessage(t).run(sleeper(21*time.Second)).end, success)
+		checktest.Equal(t, "the outcome with 7 s left", newMessage(t).run(sleeper(11*time.Second, 11*time.Second)).end.Outcome,
 			delay(22*time.Second, "the handler sleeps"))
 	})
 	scenario(t, "a timeout far ahead gets a hint", func(t *testing.T) {
 		g := newMessage(t).run(func(g *guest) {
 			g.nap(15 * time.Second)
 			g.nap(15 * time.Second)
-			equal(t, "Silent()", g.Silent(), true)
+			checktest.Equal(t, "Silent()", g.Silent(), true)
 			panic(timedOut)
 		})
-		equal(t, "the text", g.end.Text, "(the handler's timers go off too often during a long sleep; stop them before it)")
+		checktest.Equal(t, "the text", g.end.Text, "(the handler's timers go off too often during a long sleep; stop them before it)")
 	})
 	scenario(t, "a year is the limit", func(t *testing.T) {
-		equal(t, "Asleep after a year's sleep", newMessage(t).run(sleeper(abi.MaxDelay)).Asleep, true)
+		checktest.Equal(t, "Asleep after a year's sleep", newMessage(t).run(sleeper(abi.MaxDelay)).Asleep, true)
 		failsWith(t, newMessage(t).run(sleeper(time.Second, abi.MaxDelay)), "sleeps for 8760h0m1s, which is over the limit")
 	})
 	scenario(t, "a wait for a signal", func(t *testing.T) {
@@ -275,15 +276,15 @@ func TestDurableSleep(t *testing.T) {
 		}
 		m.signal = func() ([]byte, error) { return nil, drivers.ErrNotFound }
 		first := m.run(script)
-		equal(t, "the outcome", first.end.Outcome, delay(time.Hour, "it waits"))
-		equal(t, "Awaits", first.Awaits, "ok")
-		equal(t, "the stored time of the call", m.steps[1].Call.At, first.began.UnixNano())
+		checktest.Equal(t, "the outcome", first.end.Outcome, delay(time.Hour, "it waits"))
+		checktest.Equal(t, "Awaits", first.Awaits, "ok")
+		checktest.Equal(t, "the stored time of the call", m.steps[1].Call.At, first.began.UnixNano())
 		time.Sleep(40 * time.Minute)
-		equal(t, "the outcome of an early run", m.run(script).end.Outcome, delay(20*time.Minute, "it waits"))
+		checktest.Equal(t, "the outcome of an early run", m.run(script).end.Outcome, delay(20*time.Minute, "it waits"))
 		time.Sleep(20 * time.Minute)
-		equal(t, "the result after the time", m.run(script).seen, []string{" the signal did not come in time"})
+		checktest.Equal(t, "the result after the time", m.run(script).seen, []string{" the signal did not come in time"})
 		m.signal = func() ([]byte, error) { return []byte("yes"), nil }
-		equal(t, "the result with a signal", m.run(script).seen, []string{"yes <nil>"})
+		checktest.Equal(t, "the result with a signal", m.run(script).seen, []string{"yes <nil>"})
 		m.signal = func() ([]byte, error) { return nil, ErrBadSignal }
 		failsWith(t, m.run(script), ErrBadSignal.Error())
 	})
@@ -314,10 +315,10 @@ func TestJournalFails(t *testing.T) {
 				g.stopped = c.stopped
 				g.call(post, "pay")
 			})
-			equal(t, "the end", g.end, c.want)
-			equal(t, "the calls", g.made, nil)
-			equal(t, "the calls of Resume", g.resumes, c.resumes)
-			equal(t, "NoJournal", g.NoJournal, errors.Is(c.err, io.EOF))
+			checktest.Equal(t, "the end", g.end, c.want)
+			checktest.Equal(t, "the calls", g.made, nil)
+			checktest.Equal(t, "the calls of Resume", g.resumes, c.resumes)
+			checktest.Equal(t, "NoJournal", g.NoJournal, errors.Is(c.err, io.EOF))
 		})
 	}
 }
@@ -333,9 +334,9 @@ func TestTentativeCalls(t *testing.T) {
 		})
 		m.wrote("call answer sync verdict call answer")
 		name := m.steps[1].Commit
-		equal(t, "the commits", g.commits, []string{name})
-		equal(t, "the commit of the answer, and of the next call", []string{m.steps[2].Commit, m.steps[4].Commit}, []string{name, ""})
-		equal(t, "the verdict", *m.steps[3].Verdict, Verdict{name, true})
+		checktest.Equal(t, "the commits", g.commits, []string{name})
+		checktest.Equal(t, "the commit of the answer, and of the next call", []string{m.steps[2].Commit, m.steps[4].Commit}, []string{name, ""})
+		checktest.Equal(t, "the verdict", *m.steps[3].Verdict, Verdict{name, true})
 	})
 	scenario(t, "are committed before a sleep", func(t *testing.T) {
 		m := newMessage(t)
@@ -366,7 +367,7 @@ func TestTentativeCalls(t *testing.T) {
 			g.call(get, "a")
 		})
 		failsWith(t, g, "journal is full: the answers between two requests may have 64")
-		equal(t, "the commits", g.commits, nil)
+		checktest.Equal(t, "the commits", g.commits, nil)
 	})
 }
 
@@ -385,28 +386,28 @@ func TestSettingsStay(t *testing.T) {
 	scenario(t, "between runs, until a replay of the dead letter", func(t *testing.T) {
 		m := newMessage(t)
 		m.run(reads(map[string]string{"a": "1"}))
-		equal(t, "the second run's settings", m.run(reads(changed)).seen[:3], []string{"1 true false", " false true", "[a=2 b=2]"})
+		checktest.Equal(t, "the second run's settings", m.run(reads(changed)).seen[:3], []string{"1 true false", " false true", "[a=2 b=2]"})
 		m.next.Tally.Prior = 2
-		equal(t, "a replayed dead letter's settings", m.run(reads(changed)).seen[:2], []string{"2 true false", "2 true false"})
+		checktest.Equal(t, "a replayed dead letter's settings", m.run(reads(changed)).seen[:2], []string{"2 true false", "2 true false"})
 
 		strict := SettingsOf(m.steps, true).Over(changed)
-		equal(t, "the values for a strict run", strict, map[string]string{"a": "1", EnvironmentName: "a=1\x00"})
-		equal(t, "its Environment()", (*Tape)(nil).Environment(strict), []string{"a=1"})
-		equal(t, "the handler's own values", changed["a"], "2")
+		checktest.Equal(t, "the values for a strict run", strict, map[string]string{"a": "1", EnvironmentName: "a=1\x00"})
+		checktest.Equal(t, "its Environment()", (*Tape)(nil).Environment(strict), []string{"a=1"})
+		checktest.Equal(t, "the handler's own values", changed["a"], "2")
 	})
 	scenario(t, "an image with other values cannot be used", func(t *testing.T) {
 		m := newMessage(t)
 		m.image = &Image{Clock: 1, Settings: Settings{"a": new("1"), EnvironmentName: new("old")}}
 		m.run(calls(crash, "x"))
 		m.image.Settings[EnvironmentName] = new("new")
-		equal(t, "the end with another environment", m.run(calls(success, "x")).end, success)
+		checktest.Equal(t, "the end with another environment", m.run(calls(success, "x")).end, success)
 		for _, value := range []*string{new("2"), nil} {
 			m.image.Settings["a"] = value
 			failsWith(t, m.run(calls(success, "x")), "config.a was one value")
 		}
 	})
-	equal(t, "the strict settings of a released host's journal", SettingsOf([]Step{{Run: &RunStart{}}}, true), Settings{EnvironmentName: new("")})
-	equal(t, "Over(nil)", Settings{"a": new("1")}.Over(nil), map[string]string{"a": "1"})
+	checktest.Equal(t, "the strict settings of a released host's journal", SettingsOf([]Step{{Run: &RunStart{}}}, true), Settings{EnvironmentName: new("")})
+	checktest.Equal(t, "Over(nil)", Settings{"a": new("1")}.Over(nil), map[string]string{"a": "1"})
 }
 
 func TestSecretsMayChange(t *testing.T) {
@@ -439,7 +440,7 @@ func TestSecretsMayChange(t *testing.T) {
 			m.run(calls(crash, "api/oldtoken?sig=1"))
 			m.next = c.now
 			m.options.Secrets = secrets.NewScrubber(map[string]string{"token": "newtoken"})
-			equal(t, "whether the call counts as the same", m.run(calls(success, c.target)).Difference == nil, c.same)
+			checktest.Equal(t, "whether the call counts as the same", m.run(calls(success, c.target)).Difference == nil, c.same)
 		})
 	}
 }
@@ -459,12 +460,12 @@ func TestExpiredCredentials(t *testing.T) {
 	for status, want := range map[int]string{http.StatusOK: "login?x@00:00:02", http.StatusBadRequest: "login?x@00:00:00"} {
 		scenario(t, fmt.Sprint("a read is made again, with the status ", status), func(t *testing.T) {
 			m, g := refused(t, get)
-			equal(t, "the text", g.end.Text, "failed")
+			checktest.Equal(t, "the text", g.end.Text, "failed")
 			m.next.Expired = m.steps[len(m.steps)-1].Answer.Expired
-			equal(t, "the stored Expired", m.next.Expired, []int{0})
+			checktest.Equal(t, "the stored Expired", m.next.Expired, []int{0})
 			m.run(func(g *guest) {
 				g.respond = func(x *Exchange) { x.Answer.Status = status }
-				equal(t, "the token", g.call(get, "login?x"), want)
+				checktest.Equal(t, "the token", g.call(get, "login?x"), want)
 			})
 			m.wrote("")
 		})
@@ -475,7 +476,7 @@ func TestExpiredCredentials(t *testing.T) {
 			t.Errorf("the text is %q, want %q at its beginning", g.end.Text, want)
 		}
 		m.next.Expired = []int{0}
-		equal(t, "the next run's calls", m.run(calls(crash, "login?x")).made, nil)
+		checktest.Equal(t, "the next run's calls", m.run(calls(crash, "login?x")).made, nil)
 	})
 }
 
@@ -490,7 +491,7 @@ func TestStoredAnswers(t *testing.T) {
 		{StepAnswer{Error: "x", Kind: capability.ErrNotInTime.Error()}, [3]bool{false, false, true}},
 	} {
 		a := &c.answer
-		equal(t, fmt.Sprintf("Worked, TimedOut and NoSignal of %+v", a), [3]bool{a.Worked(), a.TimedOut(), a.NoSignal()}, c.want)
+		checktest.Equal(t, fmt.Sprintf("Worked, TimedOut and NoSignal of %+v", a), [3]bool{a.Worked(), a.TimedOut(), a.NoSignal()}, c.want)
 	}
 	if err := new(callSum).UnmarshalText([]byte("abcd")); err == nil {
 		t.Error("UnmarshalText() of a short sum succeeded, want an error")

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
@@ -32,13 +32,6 @@ var (
 	crash    = abi.End{Cause: abi.Interrupted}
 	timedOut = abi.End{Cause: abi.Timeout}
 )
-
-func equal[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s = %+v, want %+v", what, got, want)
-	}
-}
 
 // scenario runs a subtest with a fake clock.
 func scenario(t *testing.T, name string, test func(*testing.T)) {
@@ -243,13 +236,13 @@ func (m *message) run(script func(*guest)) *guest {
 // wrote checks the journal operations of the latest run. A "!" marks a step that is to be stored at once.
 func (m *message) wrote(want string) {
 	m.t.Helper()
-	equal(m.t, fmt.Sprintf("the journal operations of run %d", m.runs), strings.Join(m.log, " "), want)
+	checktest.Equal(m.t, fmt.Sprintf("the journal operations of run %d", m.runs), strings.Join(m.log, " "), want)
 }
 
 // failsWith checks that a run has failed permanently with a text that has all the parts.
 func failsWith(t *testing.T, g *guest, parts ...string) {
 	t.Helper()
-	equal(t, "the outcome", g.end.Outcome.Kind, abi.Permanent)
+	checktest.Equal(t, "the outcome", g.end.Outcome.Kind, abi.Permanent)
 	for _, part := range parts {
 		if !strings.Contains(g.end.Outcome.Text, part) {
 			t.Errorf("the run failed with %q, want %q in it", g.end.Outcome.Text, part)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
@@ -65,27 +66,27 @@ func TestReplayRepeatsARun(t *testing.T) {
 		first.ending.Sends[0].Message.Headers["A"] = nil
 		began := first.began.UnixNano()
 		at := func(ms int64) int64 { return began + ms*1e6 }
-		equal(t, "Began", record.Began, began)
-		equal(t, "Deadline", record.Deadline, at(30_000))
-		equal(t, "Ticks", record.Ticks, []Tick{{At: at(1200), Events: 1, Reads: 3}})
-		equal(t, "Waits", record.Waits, []Wait{{At: at(3700), Due: true}, {At: at(4700), Ready: []uint32{3}}})
-		equal(t, "the third call's body", string(record.Calls[2].Body), "body")
-		equal(t, "the failed call's answer", *record.Calls[3].Answer, capability.Answer{At: at(5700), Error: "no luck: timed out", Kind: "timed out"})
-		equal(t, "the message", fmt.Sprintf("%s %s %s %s", record.ID, record.Payload, record.State, record.Mark), "7 payload state mark")
-		equal(t, "the result", fmt.Sprintf("%s %s %t", record.Output, record.NewState, record.StateWritten), "output new true")
-		equal(t, "the headers of a send that the host has changed later", record.Sends[0].Message.Headers, drivers.Header{"A": {"1"}})
-		equal(t, "End", record.End, success)
-		equal(t, "Size()", record.Size(), 551)
-		equal(t, "the clocks after computing", first.seen[2], fmt.Sprintf("clocks %d 1200000001", at(1200)))
+		checktest.Equal(t, "Began", record.Began, began)
+		checktest.Equal(t, "Deadline", record.Deadline, at(30_000))
+		checktest.Equal(t, "Ticks", record.Ticks, []Tick{{At: at(1200), Events: 1, Reads: 3}})
+		checktest.Equal(t, "Waits", record.Waits, []Wait{{At: at(3700), Due: true}, {At: at(4700), Ready: []uint32{3}}})
+		checktest.Equal(t, "the third call's body", string(record.Calls[2].Body), "body")
+		checktest.Equal(t, "the failed call's answer", *record.Calls[3].Answer, capability.Answer{At: at(5700), Error: "no luck: timed out", Kind: "timed out"})
+		checktest.Equal(t, "the message", fmt.Sprintf("%s %s %s %s", record.ID, record.Payload, record.State, record.Mark), "7 payload state mark")
+		checktest.Equal(t, "the result", fmt.Sprintf("%s %s %t", record.Output, record.NewState, record.StateWritten), "output new true")
+		checktest.Equal(t, "the headers of a send that the host has changed later", record.Sends[0].Message.Headers, drivers.Header{"A": {"1"}})
+		checktest.Equal(t, "End", record.End, success)
+		checktest.Equal(t, "Size()", record.Size(), 551)
+		checktest.Equal(t, "the clocks after computing", first.seen[2], fmt.Sprintf("clocks %d 1200000001", at(1200)))
 
 		time.Sleep(time.Hour)
 		second := play(Options{Replay: &record, Record: &again}, finish)
-		equal(t, "the calls that the replay has made", second.made, nil)
-		equal(t, "what the replay has seen", second.seen, first.seen)
-		equal(t, "the replay's Deadline()", second.Deadline(), record.Deadline)
-		equal(t, "the replay's Waits", again.Waits, record.Waits)
-		equal(t, "the replay's Ticks", again.Ticks, record.Ticks)
-		equal(t, "the replay's Durable()", second.Durable(), false)
+		checktest.Equal(t, "the calls that the replay has made", second.made, nil)
+		checktest.Equal(t, "what the replay has seen", second.seen, first.seen)
+		checktest.Equal(t, "the replay's Deadline()", second.Deadline(), record.Deadline)
+		checktest.Equal(t, "the replay's Waits", again.Waits, record.Waits)
+		checktest.Equal(t, "the replay's Ticks", again.Ticks, record.Ticks)
+		checktest.Equal(t, "the replay's Durable()", second.Durable(), false)
 
 		other := play(Options{Record: new(Record)}, eventful)
 		if other.seen[0] == first.seen[0] {
@@ -103,9 +104,9 @@ func TestReplayRepeatsARun(t *testing.T) {
 			}
 		}
 		play(Options{Record: &record}, send(nil, capability.ErrNotGranted, nil))
-		equal(t, "Refused", record.Refused, []RefusedSend{{1, "not granted", "not granted"}})
+		checktest.Equal(t, "Refused", record.Refused, []RefusedSend{{1, "not granted", "not granted"}})
 		replay := play(Options{Replay: &record, Record: &again}, send(io.EOF, nil, io.EOF))
-		equal(t, "the replayed checks", replay.seen, []string{"<nil>", "not granted", "<nil>"})
+		checktest.Equal(t, "the replayed checks", replay.seen, []string{"<nil>", "not granted", "<nil>"})
 	})
 }
 
@@ -121,30 +122,30 @@ func TestReplayOfAnotherVersion(t *testing.T) {
 	}
 	scenario(t, "calls are matched by body, then by target", func(t *testing.T) {
 		play(Options{Replay: recorded()}, func(g *guest) {
-			equal(t, "Omits(post) at first", g.Omits(&capability.Call{Name: "post"}), false)
-			equal(t, "the answer for the same body", g.take(g.start(post, "a", "2")), "a2@00:00:00")
-			equal(t, "the answer for another target", g.take(g.start(post, "b", "1")), "not available: the recorded run did not ask for this")
-			equal(t, "the answer for another body", g.take(g.start(post, "a", "3")), "a1@00:00:00")
-			equal(t, "Omits(post) at last", g.Omits(&capability.Call{Name: "post"}), true)
+			checktest.Equal(t, "Omits(post) at first", g.Omits(&capability.Call{Name: "post"}), false)
+			checktest.Equal(t, "the answer for the same body", g.take(g.start(post, "a", "2")), "a2@00:00:00")
+			checktest.Equal(t, "the answer for another target", g.take(g.start(post, "b", "1")), "not available: the recorded run did not ask for this")
+			checktest.Equal(t, "the answer for another body", g.take(g.start(post, "a", "3")), "a1@00:00:00")
+			checktest.Equal(t, "Omits(post) at last", g.Omits(&capability.Call{Name: "post"}), true)
 		})
 	})
 	scenario(t, "an operation can answer unrecorded calls", func(t *testing.T) {
 		play(Options{Replay: recorded()}, func(g *guest) {
-			equal(t, "the answer", g.call(&capability.Op{Name: "x", Unrecorded: func() error { return nil }}, "a"), "")
-			equal(t, "the error", g.call(&capability.Op{Name: "x", Unrecorded: func() error { return io.EOF }}, "a"), "EOF")
+			checktest.Equal(t, "the answer", g.call(&capability.Op{Name: "x", Unrecorded: func() error { return nil }}, "a"), "")
+			checktest.Equal(t, "the error", g.call(&capability.Op{Name: "x", Unrecorded: func() error { return io.EOF }}, "a"), "EOF")
 		})
 	})
 	scenario(t, "waits without an end time out", func(t *testing.T) {
-		equal(t, "the end after an unanswered call", play(Options{Replay: recorded()}, func(g *guest) { g.call(get, "never") }).end, timedOut)
-		equal(t, "the end after a sleep to the deadline", play(Options{Replay: recorded()}, func(g *guest) { g.nap(timeout) }).end, timedOut)
-		equal(t, "the end after a shorter sleep", play(Options{Replay: recorded()}, func(g *guest) { g.nap(timeout - 1) }).end, success)
+		checktest.Equal(t, "the end after an unanswered call", play(Options{Replay: recorded()}, func(g *guest) { g.call(get, "never") }).end, timedOut)
+		checktest.Equal(t, "the end after a sleep to the deadline", play(Options{Replay: recorded()}, func(g *guest) { g.nap(timeout) }).end, timedOut)
+		checktest.Equal(t, "the end after a shorter sleep", play(Options{Replay: recorded()}, func(g *guest) { g.nap(timeout - 1) }).end, success)
 	})
 	scenario(t, "an unrecorded poll gets the oldest call", func(t *testing.T) {
 		play(Options{Replay: recorded()}, func(g *guest) {
 			calls := []*Exchange{g.start(post, "a", "1"), g.start(post, "a", "2")}
-			equal(t, "Poll() of a stream", g.Poll(&Poll{Stream: true, After: time.Second}), false)
+			checktest.Equal(t, "Poll() of a stream", g.Poll(&Poll{Stream: true, After: time.Second}), false)
 			due := g.Poll(&Poll{Calls: calls, After: time.Second})
-			equal(t, "due, and which calls are done", []bool{due, calls[0].Done, calls[1].Done}, []bool{false, true, false})
+			checktest.Equal(t, "due, and which calls are done", []bool{due, calls[0].Done, calls[1].Done}, []bool{false, true, false})
 		})
 	})
 }
@@ -160,7 +161,7 @@ func TestCallsAreRecordedAsNoted(t *testing.T) {
 		g.Ask(&Exchange{Exchange: capability.Exchange{Op: op, Call: capability.Call{Target: "secret", Body: body}}})
 		clear(body)
 	})
-	equal(t, "the recorded calls", record.Calls, []capability.Call{{Target: "noted", Body: []byte("body")}})
+	checktest.Equal(t, "the recorded calls", record.Calls, []capability.Call{{Target: "noted", Body: []byte("body")}})
 }
 
 func TestIncompleteRecords(t *testing.T) {
@@ -178,22 +179,22 @@ func TestIncompleteRecords(t *testing.T) {
 		if !strings.HasPrefix(record.Incomplete, want) {
 			t.Errorf("Incomplete = %q, want %q", record.Incomplete, want)
 		}
-		equal(t, "the rest of the record", record, Record{ID: "7", Job: "job", Incomplete: record.Incomplete})
+		checktest.Equal(t, "the rest of the record", record, Record{ID: "7", Job: "job", Incomplete: record.Incomplete})
 	}
 	var record Record
 	play(Options{Record: &record}, func(g *guest) { g.ending.Output = make([]byte, MaxRecord-len("payload")) })
-	equal(t, "Incomplete of a record of the largest size", record.Incomplete, "")
+	checktest.Equal(t, "Incomplete of a record of the largest size", record.Incomplete, "")
 }
 
 func TestNilTape(t *testing.T) {
 	none := Starting(nil, nil)
 	none.GiveUp("nothing")
-	equal(t, "Random()", none.Random(), crand.Reader)
-	equal(t, "Reseeded()", none.Reseeded(), true)
-	equal(t, "Durable, Silent, Omits and Lacks", []bool{none.Durable(), none.Silent(), none.Omits(nil), none.Lacks("a")}, make([]bool, 4))
-	equal(t, "Check()", none.Check(kind, func() error { return io.EOF }), io.EOF)
+	checktest.Equal(t, "Random()", none.Random(), crand.Reader)
+	checktest.Equal(t, "Reseeded()", none.Reseeded(), true)
+	checktest.Equal(t, "Durable, Silent, Omits and Lacks", []bool{none.Durable(), none.Silent(), none.Omits(nil), none.Lacks("a")}, make([]bool, 4))
+	checktest.Equal(t, "Check()", none.Check(kind, func() error { return io.EOF }), io.EOF)
 	values := map[string]string{"B": "2", "A": "1", "": "x", "a=b": "x", "NUL": "\x00", "BAD": "\xff"}
-	equal(t, "Environment()", none.Environment(values), []string{"A=1", "B=2"})
+	checktest.Equal(t, "Environment()", none.Environment(values), []string{"A=1", "B=2"})
 }
 
 func TestStartOfAnInstance(t *testing.T) {
@@ -202,21 +203,21 @@ func TestStartOfAnInstance(t *testing.T) {
 		one := &guest{Tape: Starting(nil, origin)}
 		two := &guest{Tape: Starting(nil, origin)}
 		time.Sleep(time.Minute)
-		equal(t, "the second instance's random bytes", two.draw(8), one.draw(8))
-		equal(t, "Now()", one.Now(), origin.Time)
+		checktest.Equal(t, "the second instance's random bytes", two.draw(8), one.draw(8))
+		checktest.Equal(t, "Now()", one.Now(), origin.Time)
 		one.reads = manyReads - 1
-		equal(t, "Now() at the last reading of a standing clock", one.Now(), origin.Time)
-		equal(t, "Now() after too many readings", one.Now(), origin.Time+1e6)
+		checktest.Equal(t, "Now() at the last reading of a standing clock", one.Now(), origin.Time)
+		checktest.Equal(t, "Now() after too many readings", one.Now(), origin.Time+1e6)
 		one.Setting(map[string]string{"a": "1"}, "a")
 		one.Setting(nil, "b")
 		one.Setting(nil, strings.Repeat("x", maxName+1))
 		one.Environment(map[string]string{"A": "1"})
 		image := one.Image()
-		equal(t, "Image()", image, Image{1e6 + 1, Settings{"a": new("1"), "b": nil, EnvironmentName: new("A=1\x00")}})
+		checktest.Equal(t, "Image()", image, Image{1e6 + 1, Settings{"a": new("1"), "b": nil, EnvironmentName: new("A=1\x00")}})
 
 		g := newGuest()
 		g.Tape = New(asRun{g}, &g.given, Options{Record: new(Record)})
-		g.enter(&image, func(g *guest) { equal(t, "Monotonic() of a run from the image", g.Monotonic(), image.Clock) })
+		g.enter(&image, func(g *guest) { checktest.Equal(t, "Monotonic() of a run from the image", g.Monotonic(), image.Clock) })
 	})
 }
 
@@ -235,35 +236,35 @@ func TestWarmUp(t *testing.T) {
 		r := &Rehearsal{Asked: func(_ *capability.Exchange, recorded bool) { asked = append(asked, recorded) }}
 		g := newGuest()
 		g.Tape = Rehearse(asRun{g}, sample, r)
-		equal(t, "the end of a warm-up", g.enter(nil, script).end.Outcome.Kind, abi.Success)
+		checktest.Equal(t, "the end of a warm-up", g.enter(nil, script).end.Outcome.Kind, abi.Success)
 		return r
 	}
 	rehearse(func(g *guest) {
 		b := g.start(get, "b", "")
 		a := g.start(get, "another address", "")
 		calls := []*Exchange{a, b, g.start(get, "never", "")}
-		equal(t, "Poll() without a wait", g.Poll(&Poll{Calls: calls}), true)
-		equal(t, "Now() after it", g.Now(), 1000+int64(minStep))
-		equal(t, "Poll() with a late timer", g.Poll(&Poll{Calls: calls, After: time.Second}), false)
-		equal(t, "which calls are done", []bool{a.Done, b.Done, calls[2].Done}, []bool{false, true, false})
-		equal(t, "Poll() with a call that is done", g.Poll(&Poll{Calls: calls}), false)
-		equal(t, "the answers", g.take(a)+g.take(b), "AB")
-		equal(t, "Now() after the answers", g.Now(), 1000+int64(minStep))
+		checktest.Equal(t, "Poll() without a wait", g.Poll(&Poll{Calls: calls}), true)
+		checktest.Equal(t, "Now() after it", g.Now(), 1000+int64(minStep))
+		checktest.Equal(t, "Poll() with a late timer", g.Poll(&Poll{Calls: calls, After: time.Second}), false)
+		checktest.Equal(t, "which calls are done", []bool{a.Done, b.Done, calls[2].Done}, []bool{false, true, false})
+		checktest.Equal(t, "Poll() with a call that is done", g.Poll(&Poll{Calls: calls}), false)
+		checktest.Equal(t, "the answers", g.take(a)+g.take(b), "AB")
+		checktest.Equal(t, "Now() after the answers", g.Now(), 1000+int64(minStep))
 		g.call(query, "SELECT 2")
-		equal(t, "the answer to the recorded statement", g.call(query, "SELECT 1"), "1")
+		checktest.Equal(t, "the answer to the recorded statement", g.call(query, "SELECT 1"), "1")
 	})
-	equal(t, "which calls were recorded", asked, []bool{true, true, true, false, true})
+	checktest.Equal(t, "which calls were recorded", asked, []bool{true, true, true, false, true})
 
 	var id, seed string
 	rehearse(func(g *guest) { id = g.draw(16) })
 	r := rehearse(func(g *guest) {
 		seed = g.draw(8)
-		equal(t, "16 random bytes after 8 others", g.draw(16), id)
+		checktest.Equal(t, "16 random bytes after 8 others", g.draw(16), id)
 		if next := g.draw(16); next == id {
 			t.Errorf("the next 16 random bytes are %x again, want others", next)
 		}
 	})
-	equal(t, "Drawn", r.Drawn, 40)
+	checktest.Equal(t, "Drawn", r.Drawn, 40)
 	if bytes.HasPrefix([]byte(id), []byte(seed)) {
 		t.Errorf("the streams for two sizes both begin with %x, want different ones", seed)
 	}

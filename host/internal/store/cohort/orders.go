@@ -166,7 +166,7 @@ func (s *Store) start(ctx context.Context, closing *Message) error {
 	if err != nil {
 		return err
 	}
-	// As a member: after a crash, the cohort may have expired before this step.
+	// After a crash, the cohort may have expired before this step, and only a member may add to a cohort that is not open.
 	_, err = s.add(ctx, h, Addition{Key: p.ID, Messages: p.Members, Seal: true, byMember: true})
 	return err
 }

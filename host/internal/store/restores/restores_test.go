@@ -12,9 +12,9 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
@@ -27,34 +27,34 @@ var errDown = errors.New("the broker is down")
 func TestHostsNoticeThatTheirBrokerHasGoneBack(t *testing.T) {
 	for _, fault := range []string{"restored", "emptied", "emptied, and a new host is first"} {
 		synctest.Test(t, func(t *testing.T) {
-			d := stagetest.Must(memdriver.Kind.Open(t.Context(), drivers.Settings{}, drivers.OpenOptions{}))(t)
+			d := checktest.Must(memdriver.Kind.Open(t.Context(), drivers.Settings{}, drivers.OpenOptions{}))(t)
 			defer d.Close(t.Context())
-			bucket := stagetest.Must(d.(drivers.KeyValue).OpenBucket(t.Context(), drivers.BucketOptions{Name: "hosts"}))(t)
+			bucket := checktest.Must(d.(drivers.KeyValue).OpenBucket(t.Context(), drivers.BucketOptions{Name: "hosts"}))(t)
 			newHost := func() *Counter { return New(bucket.(cas.ReadBucket), slog.New(slog.DiscardHandler)) }
 			hosts := []*Counter{newHost(), newHost()}
 			pass := func(rounds int) {
 				for range rounds {
 					time.Sleep(lookEvery)
 					for _, h := range hosts {
-						stagetest.OK(t, "Beat()", h.Beat(t.Context()))
+						checktest.OK(t, "Beat()", h.Beat(t.Context()))
 					}
 				}
 			}
 			report := func(want Gap) {
 				t.Helper()
 				for _, h := range hosts {
-					stagetest.Equal(t, fault+": the gap", h.Gap(), want)
+					checktest.Equal(t, fault+": the gap", h.Gap(), want)
 				}
 			}
 			pass(3)
-			backup, want := stagetest.Must(bucket.Get(t.Context(), []byte(Key)))(t), Gap{From: time.Now().UTC()}
+			backup, want := checktest.Must(bucket.Get(t.Context(), []byte(Key)))(t), Gap{From: time.Now().UTC()}
 			pass(3)
 			report(Gap{})
 
 			if fault == "restored" {
-				stagetest.OK(t, "Put()", bucket.Put(t.Context(), []byte(Key), backup, 0))
+				checktest.OK(t, "Put()", bucket.Put(t.Context(), []byte(Key), backup, 0))
 			} else {
-				stagetest.OK(t, "Delete()", bucket.Delete(t.Context(), []byte(Key)))
+				checktest.OK(t, "Delete()", bucket.Delete(t.Context(), []byte(Key)))
 				want.From = time.Time{}
 			}
 			if fault == "emptied, and a new host is first" {
@@ -65,9 +65,9 @@ func TestHostsNoticeThatTheirBrokerHasGoneBack(t *testing.T) {
 			hosts = append(hosts, newHost())
 			pass(1)
 			report(want)
-			stagetest.Equal(t, "whether it is recent", want.Recent(), true)
+			checktest.Equal(t, "whether it is recent", want.Recent(), true)
 			pass(int(GapLasts / lookEvery))
-			stagetest.Equal(t, "whether it is recent after an hour", hosts[0].Gap().Recent(), false)
+			checktest.Equal(t, "whether it is recent after an hour", hosts[0].Gap().Recent(), false)
 		})
 	}
 }
@@ -80,7 +80,7 @@ func TestGapBeginsAtTheBackupIfAnotherHostHasGoneOn(t *testing.T) {
 			a, b := New(&bucket, slog.New(slog.DiscardHandler)), New(&bucket, slog.New(slog.DiscardHandler))
 			beat := func(p *Counter) time.Time {
 				time.Sleep(lookEvery)
-				stagetest.OK(t, "Beat()", p.Beat(t.Context()))
+				checktest.OK(t, "Beat()", p.Beat(t.Context()))
 				return time.Now().UTC()
 			}
 			want := beat(a)
@@ -94,7 +94,7 @@ func TestGapBeginsAtTheBackupIfAnotherHostHasGoneOn(t *testing.T) {
 				want = lost
 			}
 			beat(b)
-			stagetest.Equal(t, "the beginning of the gap", b.Gap().From, want)
+			checktest.Equal(t, "the beginning of the gap", b.Gap().From, want)
 		})
 	}
 }
@@ -116,28 +116,28 @@ func TestCounterThatCannotBeReadIsLeftAlone(t *testing.T) {
 func TestCheckWritesOnlyAfterALoss(t *testing.T) {
 	var b shippingtest.Bucket
 	p := New(&b, slog.New(slog.DiscardHandler))
-	stagetest.OK(t, "Beat()", p.Beat(t.Context()))
+	checktest.OK(t, "Beat()", p.Beat(t.Context()))
 	backup := b.Snapshot()
-	stagetest.OK(t, "Check()", p.Check(t.Context()))
-	stagetest.Equal(t, "the values after Check()", b.Snapshot(), backup)
-	stagetest.OK(t, "Beat()", p.Beat(t.Context()))
+	checktest.OK(t, "Check()", p.Check(t.Context()))
+	checktest.Equal(t, "the values after Check()", b.Snapshot(), backup)
+	checktest.OK(t, "Beat()", p.Beat(t.Context()))
 	b.Restore(backup)
-	stagetest.OK(t, "Check()", p.Check(t.Context()))
+	checktest.OK(t, "Check()", p.Check(t.Context()))
 	other := New(&b, slog.New(slog.DiscardHandler))
-	stagetest.OK(t, "Check()", other.Check(t.Context()))
-	stagetest.Equal(t, "whether another host finds the gap", other.Gap().Recent() && other.Gap().Equal(p.Gap()), true)
+	checktest.OK(t, "Check()", other.Check(t.Context()))
+	checktest.Equal(t, "whether another host finds the gap", other.Gap().Recent() && other.Gap().Equal(p.Gap()), true)
 }
 
 func TestLostBeatThatAnotherHostHasRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var bucket shippingtest.Bucket
 		a, b := New(&bucket, slog.New(slog.DiscardHandler)), New(&bucket, nil)
-		stagetest.OK(t, "Beat()", errors.Join(b.Beat(t.Context()), a.Check(t.Context())))
+		checktest.OK(t, "Beat()", errors.Join(b.Beat(t.Context()), a.Check(t.Context())))
 		backup := bucket.Snapshot()
-		stagetest.OK(t, "Beat()", a.Beat(t.Context()))
+		checktest.OK(t, "Beat()", a.Beat(t.Context()))
 		bucket.Restore(backup)
 		time.Sleep(time.Second)
-		stagetest.OK(t, "Beat()", errors.Join(b.Beat(t.Context()), a.Check(t.Context())))
-		stagetest.Equal(t, "whether the loss is noticed", a.Gap().Recent(), true)
+		checktest.OK(t, "Beat()", errors.Join(b.Beat(t.Context()), a.Check(t.Context())))
+		checktest.Equal(t, "whether the loss is noticed", a.Gap().Recent(), true)
 	})
 }

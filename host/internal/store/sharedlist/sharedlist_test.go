@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/restores"
@@ -46,11 +46,11 @@ func (l pauses) String() string {
 // host has one list. It reads it only when the test says so.
 type host struct {
 	*sharedlist.List[pauses]
-	t     *testing.T
-	set   *sharedlist.Set
+	t              *testing.T
+	set            *sharedlist.Set
 	restoreCounter *restores.Counter
-	log   stagetest.Log
-	got   []string // by Changed
+	log            checktest.Log
+	got            []string // by Changed
 }
 
 func open(t *testing.T, b *shippingtest.Bucket, data string) *host {
@@ -66,14 +66,14 @@ func open(t *testing.T, b *shippingtest.Bucket, data string) *host {
 
 func start(t *testing.T, b *shippingtest.Bucket) *host {
 	h := open(t, b, t.TempDir())
-	stagetest.OK(t, "Beat()", h.restoreCounter.Beat(t.Context()))
+	checktest.OK(t, "Beat()", h.restoreCounter.Beat(t.Context()))
 	h.read()
 	return h
 }
 
 func (h *host) read() string {
 	h.t.Helper()
-	stagetest.OK(h.t, "Refresh()", h.set.Refresh(h.t.Context()))
+	checktest.OK(h.t, "Refresh()", h.set.Refresh(h.t.Context()))
 	return h.Now().String()
 }
 
@@ -82,7 +82,7 @@ func (h *host) do(changes ...string) {
 	h.t.Helper()
 	for _, c := range changes {
 		time.Sleep(time.Second)
-		stagetest.OK(h.t, "Change()", h.Change(h.t.Context(), func(l *pauses) error {
+		checktest.OK(h.t, "Change()", h.Change(h.t.Context(), func(l *pauses) error {
 			if l.All = slices.DeleteFunc(l.All, func(p pause) bool { return p.Name == c[1:] }); c[0] == '+' {
 				l.All = append(l.All, pause{c[1:], time.Now().UTC()})
 			}
@@ -93,7 +93,7 @@ func (h *host) do(changes ...string) {
 
 // writeAsOlder changes the list as a host does that knows no revisions.
 func writeAsOlder(t *testing.T, b *shippingtest.Bucket, text string) {
-	stagetest.OK(t, "Change()", sharedlist.Keyed{Key: kind.Key, Bucket: b}.Change(t.Context(),
+	checktest.OK(t, "Change()", sharedlist.Keyed{Key: kind.Key, Bucket: b}.Change(t.Context(),
 		func([]byte) ([]byte, error) { return []byte(text), nil }))
 }
 
@@ -132,16 +132,16 @@ func TestWhatHostsWriteBack(t *testing.T) {
 			c := start(t, s.bucket)
 			c.do("+new")
 			s.a.read()
-			stagetest.Equal(t, "the new host's copy", c.read(), "kept later last latest new")
+			checktest.Equal(t, "the new host's copy", c.read(), "kept later last latest new")
 		}, "kept later last latest new"},
 		"an older host's resume is not a loss": {func(t *testing.T, s site) { writeAsOlder(t, s.bucket, "{}") }, ""},
 		"nor is it after a restore": {func(t *testing.T, s site) {
-			stagetest.OK(t, "Beat()", s.a.restoreCounter.Beat(t.Context()))
-			stagetest.OK(t, "Beat()", s.a.restoreCounter.Beat(t.Context()))
+			checktest.OK(t, "Beat()", s.a.restoreCounter.Beat(t.Context()))
+			checktest.OK(t, "Beat()", s.a.restoreCounter.Beat(t.Context()))
 			s.restore()
 			for _, h := range []*host{s.a, s.b} {
-				stagetest.OK(t, "Check()", h.restoreCounter.Check(t.Context()))
-				stagetest.Equal(t, "whether the restore is noticed", h.restoreCounter.Gap().Recent(), true)
+				checktest.OK(t, "Check()", h.restoreCounter.Check(t.Context()))
+				checktest.Equal(t, "whether the restore is noticed", h.restoreCounter.Gap().Recent(), true)
 				h.read()
 			}
 			writeAsOlder(t, s.bucket, "{}")
@@ -167,7 +167,7 @@ func TestWhatHostsWriteBack(t *testing.T) {
 				s.restore = func() { time.Sleep(time.Second); bucket.Restore(backup) }
 				tc.steps(t, s)
 				s.a.read()
-				stagetest.Equal(t, "the copies", []string{s.b.read(), s.a.read(), start(t, bucket).read()}, slices.Repeat([]string{tc.want}, 3))
+				checktest.Equal(t, "the copies", []string{s.b.read(), s.a.read(), start(t, bucket).read()}, slices.Repeat([]string{tc.want}, 3))
 			})
 		})
 	}
@@ -182,11 +182,11 @@ func TestHostNeverUsesTheRestoredList(t *testing.T) {
 		b.Restore(backup)
 		for _, key := range []string{restores.Key, kind.Key} {
 			b.Hook(func(_, k string) error { return map[bool]error{true: errDown}[k == key] })
-			stagetest.Equal(t, "Refresh() fails at the key "+key, errors.Is(h.Refresh(t.Context()), errDown), true)
+			checktest.Equal(t, "Refresh() fails at the key "+key, errors.Is(h.Refresh(t.Context()), errDown), true)
 		}
 		b.Hook(nil)
 		h.read()
-		stagetest.Equal(t, "the copies", h.got, []string{"", "later", "later"})
+		checktest.Equal(t, "the copies", h.got, []string{"", "later", "later"})
 	})
 }
 
@@ -197,27 +197,27 @@ func TestStartWithoutTheBroker(t *testing.T) {
 		start(t, b).do("-first", "+second")
 		b.Hook(func(string, string) error { return errDown })
 		h := open(t, b, data)
-		stagetest.Equal(t, "Refresh() fails", errors.Is(h.set.Refresh(t.Context()), errDown), true)
+		checktest.Equal(t, "Refresh() fails", errors.Is(h.set.Refresh(t.Context()), errDown), true)
 		began := time.Now()
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { h.set.Run(ctx) })
 		time.Sleep(time.Minute + time.Second)
-		stagetest.Equal(t, "the failures", h.set.Failures(), map[string]sharedlist.Failure{"b": {Lists: []string{"pauses"}, Err: errDown, Since: began}})
-		stagetest.Equal(t, "the warnings", strings.Count(h.log.String(), "uses its last copy"), 1)
+		checktest.Equal(t, "the failures", h.set.Failures(), map[string]sharedlist.Failure{"b": {Lists: []string{"pauses"}, Err: errDown, Since: began}})
+		checktest.Equal(t, "the warnings", strings.Count(h.log.String(), "uses its last copy"), 1)
 		b.Hook(nil)
 		time.Sleep(sharedlist.ReadEvery)
 		stop()
 		running.Wait()
-		stagetest.Equal(t, "the copies", h.got, []string{"first from the disk", "second"})
-		stagetest.Equal(t, "the failures afterwards", len(h.set.Failures()), 0)
+		checktest.Equal(t, "the copies", h.got, []string{"first from the disk", "second"})
+		checktest.Equal(t, "the failures afterwards", len(h.set.Failures()), 0)
 	})
 }
 
 func TestListIsReadOnlyAfterAChange(t *testing.T) {
 	b := &shippingtest.Bucket{}
 	h := start(t, b)
-	put := func(key, value string) { stagetest.OK(t, "Put()", b.Put(t.Context(), []byte(key), []byte(value), 0)) }
+	put := func(key, value string) { checktest.OK(t, "Put()", b.Put(t.Context(), []byte(key), []byte(value), 0)) }
 	put(restores.Key, `{"format":2}`) // which must not stop the list
 	put("list", `{"format":2}`)
 	h.read()
@@ -226,11 +226,11 @@ func TestListIsReadOnlyAfterAChange(t *testing.T) {
 		t.Errorf("Refresh() = %v, want the error for a newer format", err)
 	}
 	put("list", `{"all":[{"name":"first"}]}`)
-	stagetest.Equal(t, "the copy", h.read(), "first")
+	checktest.Equal(t, "the copy", h.read(), "first")
 	put("list", `{`)
-	stagetest.Equal(t, "the copy with the same version", h.read(), "first")
+	checktest.Equal(t, "the copy with the same version", h.read(), "first")
 	put("list.version", "2")
-	stagetest.Equal(t, "Refresh() of a damaged list fails", h.Refresh(t.Context()) != nil, true)
+	checktest.Equal(t, "Refresh() of a damaged list fails", h.Refresh(t.Context()) != nil, true)
 }
 
 func TestGaugeOfAList(t *testing.T) {
@@ -240,10 +240,10 @@ func TestGaugeOfAList(t *testing.T) {
 		h.Gauge = board.Add(fill.Store{Name: "pauses"})
 		h.do("+first", "-unknown")
 		const stored = `{"all":[{"name":"first","at":"2000-01-01T00:00:01Z"}],"revisions":[946684801000]}`
-		stagetest.Equal(t, "the stored list", string(b.Snapshot()["list"]), stored)
-		stagetest.Equal(t, "Size()", stagetest.Must(h.Size(t.Context()))(t), drivers.BucketSize{Bytes: int64(len(stored)), MaxBytes: sharedlist.MaxBytes})
+		checktest.Equal(t, "the stored list", string(b.Snapshot()["list"]), stored)
+		checktest.Equal(t, "Size()", checktest.Must(h.Size(t.Context()))(t), drivers.BucketSize{Bytes: int64(len(stored)), MaxBytes: sharedlist.MaxBytes})
 		err := h.Change(t.Context(), func(*pauses) error { return fmt.Errorf("no room: %w", drivers.ErrQuota) })
-		stagetest.Equal(t, "the error, and the problems", []any{errors.Is(err, drivers.ErrQuota), len(board.Problems())}, []any{true, 1})
+		checktest.Equal(t, "the error, and the problems", []any{errors.Is(err, drivers.ErrQuota), len(board.Problems())}, []any{true, 1})
 	})
 }
 
@@ -253,14 +253,14 @@ func TestImportJoinsTwoLists(t *testing.T) {
 		placeIn := func(b *shippingtest.Bucket) sharedlist.Place {
 			return sharedlist.Keyed{Key: kind.Key, Bucket: b, Existing: b}
 		}
-		stagetest.OK(t, "Import() of no list", kind.Import(t.Context(), placeIn(from), placeIn(to)))
-		stagetest.Equal(t, "the stored bytes", to.Size(), 0)
+		checktest.OK(t, "Import() of no list", kind.Import(t.Context(), placeIn(from), placeIn(to)))
+		checktest.Equal(t, "the stored bytes", to.Size(), 0)
 		cluster := start(t, to)
 		cluster.do("+present")
 		start(t, from).do("+moved")
 		for range 2 {
-			stagetest.OK(t, "Import()", kind.Import(t.Context(), placeIn(from), placeIn(to)))
+			checktest.OK(t, "Import()", kind.Import(t.Context(), placeIn(from), placeIn(to)))
 		}
-		stagetest.Equal(t, "the list", cluster.read(), "present moved")
+		checktest.Equal(t, "the list", cluster.read(), "present moved")
 	})
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
@@ -201,7 +201,7 @@ func hostInProcess(s *sitetest.Site, kind *drivers.Kind) *host.Host {
 	if err != nil {
 		s.T.Fatal(err)
 	}
-	log := &stagetest.Log{}
+	log := &checktest.Log{}
 	onlyErrors := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}))
 	h, err := host.New(s.T.Context(), host.Options{Config: c, Logger: onlyErrors})
 	if err != nil {

@@ -23,8 +23,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // yearBroker is a server with what TestYear needs to know of its kind.
@@ -69,7 +69,7 @@ func counts(t *testing.T, lines string) map[string]int {
 	all := map[string]int{}
 	for line := range strings.Lines(lines) {
 		name, n, _ := strings.Cut(strings.TrimSpace(line), "|")
-		all[name] += stagetest.Must(strconv.Atoi(n))(t)
+		all[name] += checktest.Must(strconv.Atoi(n))(t)
 	}
 	return all
 }
@@ -77,9 +77,9 @@ func counts(t *testing.T, lines string) map[string]int {
 func yearNATS(t *testing.T) *yearBroker {
 	server := natstest.Start(t)
 	b := newYearBroker(t, "NATS", "nats", server.URL, filepath.Dir(os.Getenv("GUESTHAND_TEST_NATS_CLI")), "nats")
-	conn := stagetest.Must(nats.Connect(server.URL))(t)
+	conn := checktest.Must(nats.Connect(server.URL))(t)
 	t.Cleanup(conn.Close)
-	js := stagetest.Must(jetstream.New(conn))(t)
+	js := checktest.Must(jetstream.New(conn))(t)
 	b.sendNumbered = func(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
 		return each(ms, func(m drivers.Message, _ string) error {
 			_, err := js.PublishMsg(ctx, &nats.Msg{Subject: "guesthand." + queue + "." + m.Job, Header: nats.Header(m.Headers), Data: m.Payload})
@@ -92,7 +92,7 @@ func yearNATS(t *testing.T) *yearBroker {
 			all[s.Config.Name] = int(s.State.Msgs)
 			all["streams and consumers"] += 1 + s.State.Consumers
 		}
-		stagetest.OK(t, "list the streams", streams.Err())
+		checktest.OK(t, "list the streams", streams.Err())
 		return all
 	}
 	return b
@@ -119,8 +119,8 @@ func yearRedis(t *testing.T) *yearBroker {
 func yearPostgres(t *testing.T) *yearBroker {
 	server := pgtest.Start(t)
 	b := newYearBroker(t, "PostgreSQL", "postgres", server.URL, os.Getenv("GUESTHAND_TEST_POSTGRES"), "pg_dump")
-	conn := stagetest.Must(pgx.Connect(t.Context(), server.URL))(t)
-	t.Cleanup(func() { stagetest.OK(t, "close", conn.Close(context.Background())) })
+	conn := checktest.Must(pgx.Connect(t.Context(), server.URL))(t)
+	t.Cleanup(func() { checktest.OK(t, "close", conn.Close(context.Background())) })
 	b.sendNumbered = func(_ context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error) {
 		return each(ms, func(m drivers.Message, n string) error { // a cancelled statement would end the connection
 			_, err := conn.Exec(t.Context(), "INSERT INTO guesthand.messages (queue, job, payload, headers) VALUES ($1, $2, $3, $4)",
@@ -178,7 +178,7 @@ func (y *year) restore() {
 func (y *year) inventory() map[string]int {
 	all := y.broker.count()
 	data := filepath.Join(y.site().Dir, "data")
-	stagetest.OK(y.t, "read the data directory", fs.WalkDir(os.DirFS(data), ".", func(path string, _ fs.DirEntry, err error) error {
+	checktest.OK(y.t, "read the data directory", fs.WalkDir(os.DirFS(data), ".", func(path string, _ fs.DirEntry, err error) error {
 		place, _, _ := strings.Cut(path, "/")
 		if place == "cache" && path != place { // other tests share it
 			return fs.SkipDir

@@ -17,8 +17,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // countingBroker starts a broker. It returns the broker's settings, and a function that counts its calls once the host has ended.
@@ -51,7 +51,7 @@ func TestCostOfOneMessage(t *testing.T) {
 			c.Env = append(c.Env, "GOMAXPROCS=1") // with more, the size of batches depends on the speed of the machine
 			c.Stderr = t.Output()
 			began := time.Now()
-			r := benched(t, string(stagetest.Must(c.Output())(t)))
+			r := benched(t, string(checktest.Must(c.Output())(t)))
 			took, each := time.Since(began).Seconds(), float64(calls())/messages
 			maxAllocations := tc.allocations + allocationsASecond*r.Drain.Seconds/messages
 			maxCalls := tc.calls + callsASecond*took/messages
@@ -65,18 +65,18 @@ func TestCostOfOneMessage(t *testing.T) {
 
 func countingNATS(t *testing.T) (string, func() int) {
 	server := natstest.Start(t)
-	nc := stagetest.Must(nats.Connect(server.URL))(t)
+	nc := checktest.Must(nats.Connect(server.URL))(t)
 	t.Cleanup(nc.Close)
 	var requests atomic.Int64
-	all := stagetest.Must(nc.Subscribe(">", func(m *nats.Msg) {
+	all := checktest.Must(nc.Subscribe(">", func(m *nats.Msg) {
 		if !strings.HasPrefix(m.Subject, nats.InboxPrefix) && !strings.HasPrefix(m.Reply, "$JS.ACK.") { // no answer, and no delivery
 			requests.Add(1)
 		}
 	}))(t)
-	stagetest.OK(t, "lifting the limits", all.SetPendingLimits(-1, -1))
-	stagetest.OK(t, "subscribing", nc.Flush())
+	checktest.OK(t, "lifting the limits", all.SetPendingLimits(-1, -1))
+	checktest.OK(t, "subscribing", nc.Flush())
 	return fmt.Sprintf("url = %q", server.URL), func() int {
-		stagetest.OK(t, "draining the subscription", all.Drain())
+		checktest.OK(t, "draining the subscription", all.Drain())
 		hosttest.Eventually(t, sitetest.Patience, "the subscription ends", func() bool { return !all.IsValid() })
 		return int(requests.Load())
 	}
@@ -85,10 +85,10 @@ func countingNATS(t *testing.T) (string, func() int) {
 func countingRedis(t *testing.T) (string, func() int) {
 	server := redistest.Start(t, "appendonly no")
 	client := redis.NewClient(&redis.Options{Addr: server.Addr})
-	t.Cleanup(func() { stagetest.OK(t, "closing the client", client.Close()) })
+	t.Cleanup(func() { checktest.OK(t, "closing the client", client.Close()) })
 	return fmt.Sprintf("url = %q", server.URL), func() int {
-		stats := stagetest.Must(client.InfoMap(t.Context(), "stats").Result())(t)
-		return stagetest.Must(strconv.Atoi(stats["Stats"]["total_commands_processed"]))(t)
+		stats := checktest.Must(client.InfoMap(t.Context(), "stats").Result())(t)
+		return checktest.Must(strconv.Atoi(stats["Stats"]["total_commands_processed"]))(t)
 	}
 }
 
@@ -98,6 +98,6 @@ func countingPostgres(t *testing.T) (string, func() int) {
 		hosttest.Eventually(t, sitetest.Patience, "the host's sessions have reported and ended", func() bool {
 			return server.Query("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'") == "1"
 		})
-		return stagetest.Must(strconv.Atoi(server.Query("SELECT sum(xact_commit + xact_rollback) FROM pg_stat_database")))(t)
+		return checktest.Must(strconv.Atoi(server.Query("SELECT sum(xact_commit + xact_rollback) FROM pg_stat_database")))(t)
 	}
 }

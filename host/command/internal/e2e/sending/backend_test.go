@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/abi/guest/go/client"
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
@@ -88,8 +89,8 @@ func got[T any](value T, err error) func(*testing.T) T {
 func comparer(t *testing.T) func(have, want any) {
 	return func(have, want any) {
 		t.Helper()
-		if fmt.Sprint(have) != fmt.Sprint(want) {
-			t.Fatalf("got %v, want %v", have, want)
+		if checktest.Prints(t, "the answer", have, want); t.Failed() {
+			t.FailNow()
 		}
 	}
 }

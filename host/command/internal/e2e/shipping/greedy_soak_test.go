@@ -16,10 +16,10 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // The rooms are small, so that the greedy customers fill them within a minute.
@@ -163,7 +163,7 @@ func (p *platform) awaitRest(all []greed) {
 }
 
 func (p *platform) quietBill() (ms float64) {
-	for _, item := range stagetest.Must(p.members[0].Client().Usage(p.t.Context(), meter.Query{By: "customer"}))(p.t).Items {
+	for _, item := range checktest.Must(p.members[0].Client().Usage(p.t.Context(), meter.Query{By: "customer"}))(p.t).Items {
 		if strings.HasPrefix(item.Customer, "quiet") {
 			ms += item.CPUMS
 		}
@@ -178,7 +178,7 @@ func (p *platform) expectKept(first []host.Ref) {
 		letters[letter.Job]++
 	}
 	for _, ref := range first {
-		fate := stagetest.Must(p.members[0].Client().FateOf(p.t.Context(), ref))(p.t)
+		fate := checktest.Must(p.members[0].Client().FateOf(p.t.Context(), ref))(p.t)
 		runs := p.runs(ledger.Filter{ID: ref.ID})
 		if logged := len(runs) == 1 && strings.Contains(runs[0].Log, "worked"); letters[ref.Job] != 1 || fate.State != "succeeded" || !logged {
 			p.t.Errorf("%s has %d dead letters, its first message is %s, and has its log: %t", ref.Job, letters[ref.Job], fate.State, logged)
@@ -205,8 +205,8 @@ func TestQuietBesideGreedyCustomers(t *testing.T) {
 			p.ship("", jobs...)
 			var first []host.Ref
 			for i, job := range jobs {
-				first = append(first, stagetest.Must(p.send(i, drivers.Message{Job: job, Payload: []byte("work 0")}))(t))
-				stagetest.Must(p.send(i, drivers.Message{Job: job, Payload: []byte("fail")}))(t)
+				first = append(first, checktest.Must(p.send(i, drivers.Message{Job: job, Payload: []byte("work 0")}))(t))
+				checktest.Must(p.send(i, drivers.Message{Job: job, Payload: []byte("fail")}))(t)
 			}
 			hosttest.Eventually(t, 10*sitetest.Patience, "the first messages", func() bool { return p.members[0].Drained("q") })
 			slowAlone, billAlone := p.quiet(jobs)

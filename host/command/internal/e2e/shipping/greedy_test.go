@@ -14,11 +14,11 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const platformConfig = `
@@ -52,7 +52,7 @@ func startPlatform(t *testing.T, store storeServer, settings string) *platform {
 	m := p.members[0]
 	m.Write("greedy.js", string(sitetest.Testdata(t, "customer/greedy.js")))
 	m.Must("build", "greedy.js", "--no-start")
-	p.module = stagetest.Must(os.ReadFile(filepath.Join(m.Dir, "greedy.wasm")))(t)
+	p.module = checktest.Must(os.ReadFile(filepath.Join(m.Dir, "greedy.wasm")))(t)
 	return p
 }
 
@@ -68,11 +68,11 @@ func (p *platform) try(job string, module []byte, sidecar string) error {
 func (p *platform) ship(sidecar string, jobs ...string) {
 	p.t.Helper()
 	for _, job := range jobs {
-		stagetest.OK(p.t, "deploying "+job, p.try(job, p.module, sidecar))
+		checktest.OK(p.t, "deploying "+job, p.try(job, p.module, sidecar))
 	}
 	for _, job := range jobs {
 		hosttest.Eventually(p.t, 10*sitetest.Patience, "both hosts to serve "+job, func() bool {
-			hosts := stagetest.Must(p.members[0].Client().Shipping().Versions(p.t.Context(), job))(p.t).Hosts
+			hosts := checktest.Must(p.members[0].Client().Shipping().Versions(p.t.Context(), job))(p.t).Hosts
 			return len(hosts) == 2 && hosts[0].State == shipping.Ready && hosts[1].State == shipping.Ready
 		})
 	}
@@ -90,7 +90,7 @@ func (p *platform) send(through int, m drivers.Message) (host.Ref, error) {
 }
 
 func (p *platform) runs(f ledger.Filter) []ledger.Row {
-	return stagetest.Must(p.members[0].Client().AllRuns(p.t.Context(), f))(p.t).Items
+	return checktest.Must(p.members[0].Client().AllRuns(p.t.Context(), f))(p.t).Items
 }
 
 func TestLimitsOfAWholeCustomer(t *testing.T) {
@@ -98,7 +98,7 @@ func TestLimitsOfAWholeCustomer(t *testing.T) {
 	p := startPlatform(t, everyStore["redis"](t), `plans.basic.customer = { limits = [{ running = 1 }], waiting = "256KiB" }`)
 	p.ship("", "eve-a", "eve-b", "acme-a")
 	send := func(through int, job, payload string) host.Ref {
-		return stagetest.Must(p.send(through, drivers.Message{Job: job, Payload: []byte(payload)}))(t)
+		return checktest.Must(p.send(through, drivers.Message{Job: job, Payload: []byte(payload)}))(t)
 	}
 	for i := range 6 {
 		send(i, []string{"eve-a", "eve-b"}[i/3], "work 100")
@@ -136,7 +136,7 @@ func TestLimitsOfAWholeCustomer(t *testing.T) {
 		q := m.Queue("q")
 		return q.Depth == 11 && len(p.runs(ledger.Filter{Job: "eve-a", Outcome: "success"})) == 3+1+10
 	})
-	stagetest.Equal(t, "the dead letters", len(m.Dead("q")), 0)
+	checktest.Equal(t, "the dead letters", len(m.Dead("q")), 0)
 }
 
 func TestOneCustomerCannotFillTheRoomForModules(t *testing.T) {
@@ -144,12 +144,12 @@ func TestOneCustomerCannotFillTheRoomForModules(t *testing.T) {
 	p := startPlatform(t, everyStore["redis"](t), `store.handlers_max = "16MiB"`)
 	padded := func() []byte { return withRandomSection(bytes.Clone(hosttest.Puppet(t)), 3<<20) }
 	for _, job := range []string{"eve-a", "eve-b"} {
-		stagetest.OK(t, "deploying "+job, p.try(job, padded(), ""))
+		checktest.OK(t, "deploying "+job, p.try(job, padded(), ""))
 	}
 	if err := p.try("eve-c", padded(), ""); !errors.Is(err, drivers.ErrQuota) || !strings.Contains(err.Error(), "modules of the customer eve") {
 		t.Errorf("a third large module: %v", err)
 	}
-	stagetest.OK(t, "deploying for another customer", p.try("acme-a", padded(), ""))
+	checktest.OK(t, "deploying for another customer", p.try("acme-a", padded(), ""))
 }
 
 func TestLargeHandlersOfOneCustomerAreUnloaded(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // answer is what a host has answered.
@@ -46,7 +46,7 @@ func (a answer) must() {
 func read[T any](a answer) (value T) {
 	a.w.t.Helper()
 	a.must()
-	stagetest.OK(a.w.t, "reading the answer of "+a.request, json.Unmarshal([]byte(a.body), &value))
+	checktest.OK(a.w.t, "reading the answer of "+a.request, json.Unmarshal([]byte(a.body), &value))
 	return value
 }
 
@@ -122,10 +122,10 @@ func (w *world) encode(body any) (content []byte, contentType string) {
 		var text bytes.Buffer
 		writer := multipart.NewWriter(&text)
 		for part := range slices.Chunk(body, 2) {
-			stagetest.OK(w.t, "writing a form", writer.WriteField(part[0], part[1]))
+			checktest.OK(w.t, "writing a form", writer.WriteField(part[0], part[1]))
 		}
-		stagetest.OK(w.t, "closing a form", writer.Close())
+		checktest.OK(w.t, "closing a form", writer.Close())
 		return text.Bytes(), writer.FormDataContentType()
 	}
-	return stagetest.Must(json.Marshal(body))(w.t), "application/json"
+	return checktest.Must(json.Marshal(body))(w.t), "application/json"
 }

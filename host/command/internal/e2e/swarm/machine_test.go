@@ -20,11 +20,11 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 //go:embed testdata/actor.wasm
@@ -73,7 +73,7 @@ type process struct {
 	name    string
 	started time.Time
 	client  *http.Client
-	log     stagetest.Log
+	log     checktest.Log
 	load    func() (*config.Config, error)
 	running context.Context
 	stop    func() error
@@ -81,7 +81,7 @@ type process struct {
 
 func (w *world) newMachine(name string) *machine {
 	plugins := filepath.Join(w.dir, name, "plugins")
-	stagetest.OK(w.t, "making the plug-in directory", os.MkdirAll(plugins, 0o700))
+	checktest.OK(w.t, "making the plug-in directory", os.MkdirAll(plugins, 0o700))
 	for _, job := range ownJobs {
 		hosttest.Install(w.t, plugins, job, actor("file"))
 	}
@@ -133,9 +133,9 @@ func (w *world) start(m *machine) {
 		getenv := func(name string) (string, bool) { return featuretest.Env(name), true }
 		return config.Parse(filepath.Join(w.dir, m.name, "config.toml"), []byte(own+w.settings()), getenv, []*drivers.Kind{kind})
 	}
-	o := host.Options{Config: stagetest.Must(p.load())(w.t), Logger: slog.New(slog.NewTextHandler(p, nil)), Version: "test"}
+	o := host.Options{Config: checktest.Must(p.load())(w.t), Logger: slog.New(slog.NewTextHandler(p, nil)), Version: "test"}
 	o.Name, o.PollPlugins = p.name, true
-	p.Host = stagetest.Must(host.New(w.t.Context(), o))(w.t)
+	p.Host = checktest.Must(host.New(w.t.Context(), o))(w.t)
 
 	listener, client := featuretest.Listen()
 	ctx, cancel := context.WithCancel(context.Background())

@@ -9,14 +9,14 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
 // memoryBroker is for bubbles. Its calls pass through the link of their process.
 func memoryBroker(t *testing.T) broker {
-	shared := stagetest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
-	t.Cleanup(func() { stagetest.OK(t, "closing the broker", shared.Close(context.Background())) })
+	shared := checktest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
+	t.Cleanup(func() { checktest.OK(t, "closing the broker", shared.Close(context.Background())) })
 	connect := func(l *link) (*drivers.Kind, string) {
 		kind := memdriver.Kind
 		kind.Alone, kind.Volatile = nil, false
@@ -26,7 +26,7 @@ func memoryBroker(t *testing.T) broker {
 		return &kind, ""
 	}
 	backUp := func() func() {
-		b := stagetest.Must(shared.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(t)
+		b := checktest.Must(shared.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(t)
 		return b.(interface{ BackupBroker() func() }).BackupBroker()
 	}
 	return broker{connect: connect, backUp: backUp}

@@ -23,8 +23,8 @@ import (
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/drivers/redisdriver"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // broker is where the hosts of a seed meet.
@@ -52,7 +52,7 @@ func redisBroker(t *testing.T) broker {
 	server := redistest.Start(t, "appendonly no")
 	backUp := func() func() {
 		client := redis.NewClient(&redis.Options{Addr: server.Addr})
-		stagetest.OK(t, "saving Redis", errors.Join(client.Save(t.Context()).Err(), client.Close()))
+		checktest.OK(t, "saving Redis", errors.Join(client.Save(t.Context()).Err(), client.Close()))
 		return func() {
 			server.Kill()
 			server.Restart()
@@ -65,12 +65,12 @@ func postgresBroker(t *testing.T) broker {
 	server, dump := pgtest.Start(t), filepath.Join(t.TempDir(), "dump")
 	history := pghistory.New(pghistory.Options{URL: server.URL, Schema: "guesthand_history"})
 	defer history.Close()
-	stagetest.Must(history.Migrate(t.Context()))(t)
+	checktest.Must(history.Migrate(t.Context()))(t)
 	run := func(tool string, args ...string) {
 		for { // the manual says to repeat a restore after a deadlock
 			output, err := exec.CommandContext(t.Context(), filepath.Join(os.Getenv(pgtest.Binaries), tool), args...).CombinedOutput()
 			if err == nil || !strings.Contains(string(output), "deadlock") {
-				stagetest.OK(t, tool+" "+string(output), err)
+				checktest.OK(t, tool+" "+string(output), err)
 				return
 			}
 		}
@@ -86,17 +86,17 @@ func postgresBroker(t *testing.T) broker {
 
 // proxied gives each process a proxy of its own, which treats each piece of a connection as a call on the link.
 func proxied(t *testing.T, kind *drivers.Kind, address string) func(*link) (*drivers.Kind, string) {
-	server := stagetest.Must(url.Parse(address))(t)
+	server := checktest.Must(url.Parse(address))(t)
 	var serving sync.WaitGroup
 	var listeners []net.Listener
 	t.Cleanup(func() {
 		for _, l := range listeners {
-			stagetest.OK(t, "closing a proxy", l.Close())
+			checktest.OK(t, "closing a proxy", l.Close())
 		}
 		serving.Wait()
 	})
 	return func(l *link) (*drivers.Kind, string) {
-		listener := stagetest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
+		listener := checktest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
 		listeners = append(listeners, listener)
 		serving.Go(func() {
 			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {

@@ -21,9 +21,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -51,7 +51,7 @@ func TestNewSeeds(t *testing.T) {
 	if period == "" && chosen == "" {
 		t.Skip("make soak-swarm runs this")
 	}
-	end := time.Now().Add(stagetest.Must(time.ParseDuration(cmp.Or(period, "0s")))(t))
+	end := time.Now().Add(checktest.Must(time.ParseDuration(cmp.Or(period, "0s")))(t))
 	for name := range brokers {
 		t.Run(name, func(t *testing.T) {
 			if name != "memory" { // a bubble must be alone in the process, because hosts share some variables of packages
@@ -59,7 +59,7 @@ func TestNewSeeds(t *testing.T) {
 			}
 			for again := true; again; again = time.Now().Before(end) {
 				seed := cmp.Or(chosen, fmt.Sprint(rand.Uint32()))
-				runSeed(t, name, stagetest.Must(strconv.ParseUint(seed, 10, 64))(t))
+				runSeed(t, name, checktest.Must(strconv.ParseUint(seed, 10, 64))(t))
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func TestEachFeatureOfTheHostHasActsAndPromises(t *testing.T) {
 		f := with(&world{})
 		described[f.name] = (len(f.acts) > 0 || f.shape != nil) && len(f.promises) > 0
 	}
-	folders := stagetest.Must(os.ReadDir(filepath.Join(hosttest.Root(), "host", "internal", "features")))(t)
+	folders := checktest.Must(os.ReadDir(filepath.Join(hosttest.Root(), "host", "internal", "features")))(t)
 	for _, folder := range slices.DeleteFunc(folders, func(e os.DirEntry) bool { return !e.IsDir() }) {
 		if !described[folder.Name()] {
 			t.Errorf("the feature %s has no acts or no promises; write them in a file with_*_test.go, and add it to allFeatures", folder.Name())

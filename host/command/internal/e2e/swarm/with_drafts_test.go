@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 // withDrafts tries drafts that store a value and send a message. Neither may take effect.
@@ -14,7 +14,7 @@ func withDrafts(w *world) feature {
 		m := w.newMessage(nil, plain, func(m *message) { m.givePlan(pick(w, customerNames...)) })
 		m.steps = step('k', 0, m.name, "stored") + w.newMessage(m, plain, inheritPlan).sendStep('s')
 		tried = append(tried, m)
-		request := stagetest.Must(json.Marshal(object{"payload": m.payload(), "queue": m.queue}))(w.t)
+		request := checktest.Must(json.Marshal(object{"payload": m.payload(), "queue": m.queue}))(w.t)
 		a := w.call("POST /v1/handlers/"+m.job+"/try", form{"message", string(request), "module", string(actor("draft"))})
 		// The customer may be paused, or at its limit.
 		if a.or(http.StatusConflict, http.StatusTooManyRequests) && w.calm() && read[run](a).Outcome != "success" {

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/pending"
 	hostfeature "github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -19,7 +19,7 @@ func withPending(w *world) feature {
 			hostfeature.Of[pending.Watch](m.Features()).Compare(m.load)
 			w.until("the note about a change that is not in force", func() bool { return len(m.Features().Notes()) > 0 })
 			w.note("%s reloads", m.process.name)
-			_, _, errs := m.Reload(w.t.Context(), stagetest.Must(m.load())(w.t))
+			_, _, errs := m.Reload(w.t.Context(), checktest.Must(m.load())(w.t))
 			if err := errors.Join(errs...); err != nil && !w.troubled() {
 				w.broken("the reload of %s has failed: %v", m.process.name, err)
 			}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 // schedule is a stored schedule. One message stands for all that it sends.
@@ -50,7 +50,7 @@ func withSchedules(w *world) feature {
 		for _, s := range all {
 			var times []time.Time
 			for _, e := range w.eventsOf(s.message, "began") {
-				due := stagetest.Must(time.Parse(time.RFC3339, e.due))(w.t)
+				due := checktest.Must(time.Parse(time.RFC3339, e.due))(w.t)
 				times = append(times, due)
 				if !s.runs.from.IsZero() && (due.Before(s.runs.from) || due.After(s.runs.until)) {
 					w.broken("the schedule %s has sent the time %s, which is not between its start and its end", s, w.clock(due))

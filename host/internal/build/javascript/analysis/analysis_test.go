@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
 	"github.com/guesthand/guesthand/host/internal/build/javascript"
@@ -87,10 +88,10 @@ func TestAnalyze(t *testing.T) {
 
 func TestPlainScript(t *testing.T) {
 	script := bundle(t, buildtest.Tree{"h.ts": "export default () => 1"})
-	buildtest.Equal(t, "UsesBullMQ()", analysis.UsesBullMQ(script), false)
+	checktest.Prints(t, "UsesBullMQ()", analysis.UsesBullMQ(script), false)
 	for size, want := range map[int]string{4<<20 - 1: "", 4 << 20: "[handlers.h]\nmemory = \"128MiB\"\nstart_timeout = \"20s\"\n"} {
 		script.Code = append(script.Code, make([]byte, size)...)[:size]
 		found, _ := analysis.Analyze(script)
-		buildtest.Equal(t, fmt.Sprint("the configuration for ", size, " bytes"), found.Config("h"), want)
+		checktest.Prints(t, fmt.Sprint("the configuration for ", size, " bytes"), found.Config("h"), want)
 	}
 }

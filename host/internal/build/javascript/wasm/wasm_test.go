@@ -18,6 +18,7 @@ import (
 	"github.com/evanw/esbuild/pkg/api"
 
 	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/build/buildtest"
@@ -25,8 +26,6 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
-
-var equal = buildtest.Equal
 
 // returning is a module whose export f returns n.
 func returning(n byte) string {
@@ -123,9 +122,9 @@ func TestModulesInTheCode(t *testing.T) {
 		{inNumbers(one), "WebAssembly" + inBase64(one), p},
 	} {
 		got := describe(t, finderIn(t.TempDir()), scriptOf("h.js", tc.own, p, tc.ofPackage))
-		equal(t, fmt.Sprintf("the modules of %.60q and %.60q", tc.own, tc.ofPackage), got, tc.want)
+		checktest.Prints(t, fmt.Sprintf("the modules of %.60q and %.60q", tc.own, tc.ofPackage), got, tc.want)
 	}
-	equal(t, "the modules of a package that is left out", describe(t, finderIn(t.TempDir(), "!p"), scriptOf(p, "WebAssembly"+inBase64(one))), "undefined 0")
+	checktest.Prints(t, "the modules of a package that is left out", describe(t, finderIn(t.TempDir(), "!p"), scriptOf(p, "WebAssembly"+inBase64(one))), "undefined 0")
 }
 
 func TestExtendedConstants(t *testing.T) {
@@ -141,7 +140,7 @@ func TestNumberOfModules(t *testing.T) {
 		code += inBase64(string(wasmsection.Append([]byte(returning(1)), strconv.Itoa(i), nil)))
 	}
 	sections, warnings, err := finderIn(t.TempDir()).Sections(scriptOf("h.js", code))
-	equal(t, "the sections, the warnings and the error", fmt.Sprint(len(sections), len(warnings), err), fmt.Sprint(2*rewrite.MaxInner+1, 1, nil))
+	checktest.Prints(t, "the sections, the warnings and the error", fmt.Sprint(len(sections), len(warnings), err), fmt.Sprint(2*rewrite.MaxInner+1, 1, nil))
 }
 
 func TestModulesInFiles(t *testing.T) {
@@ -166,7 +165,7 @@ func TestModulesInFiles(t *testing.T) {
 		{"h.js", "", "[", `package.json: "wasm": [: syntax error in pattern`},
 	} {
 		got := describe(t, finderIn(dir, tc.listed), scriptOf(tc.source, "WebAssembly "+tc.code))
-		equal(t, fmt.Sprintf("the files for %s in %s with %s", tc.code, tc.source, tc.listed), got, tc.want)
+		checktest.Prints(t, fmt.Sprintf("the files for %s in %s with %s", tc.code, tc.source, tc.listed), got, tc.want)
 	}
 }
 
@@ -180,7 +179,7 @@ func TestPrepare(t *testing.T) {
 		`import { default as m } from "a.wasm"`:              "",
 		`// import { f } from "a.wasm"`:                      "",
 	} {
-		equal(t, "Prepare("+source+")", string(Prepare([]byte(source), isCode)), cmp.Or(want, source))
+		checktest.Prints(t, "Prepare("+source+")", string(Prepare([]byte(source), isCode)), cmp.Or(want, source))
 	}
 }
 
@@ -206,15 +205,15 @@ func TestImports(t *testing.T) {
 				t.Errorf("the bundle of %s lacks %s:\n%s", source, want, code)
 			}
 		}
-		equal(t, "the modules of "+source, describe(t, f, scriptOf("h.js", "WebAssembly"+code)), "h.js")
-		equal(t, "the number of stubs", len(f.index.Stubs), 1)
+		checktest.Prints(t, "the modules of "+source, describe(t, f, scriptOf("h.js", "WebAssembly"+code)), "h.js")
+		checktest.Prints(t, "the number of stubs", len(f.index.Stubs), 1)
 	}
 }
 
 func TestUses(t *testing.T) {
-	equal(t, "the uses", []Use{{From: "a", Size: 3}, {From: "b", Refused: "why"}}, "[a: 3 bytes of code b: why]")
+	checktest.Prints(t, "the uses", []Use{{From: "a", Size: 3}, {From: "b", Refused: "why"}}, "[a: 3 bytes of code b: why]")
 	uses, err := UsesOf([]byte(returning(1)))
-	equal(t, "UsesOf() without an index", fmt.Sprint(uses, err), "[] <nil>")
+	checktest.Prints(t, "UsesOf() without an index", fmt.Sprint(uses, err), "[] <nil>")
 	_, err = UsesOf(wasmsection.Append([]byte(returning(1)), section+"index", []byte("{")))
-	equal(t, "UsesOf() with a broken index", err, "section guesthand.webassembly.index: unexpected end of JSON input")
+	checktest.Prints(t, "UsesOf() with a broken index", err, "section guesthand.webassembly.index: unexpected end of JSON input")
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/policy"
 	"github.com/guesthand/guesthand/host/internal/features/cohorts/cohortstage"
@@ -66,12 +67,12 @@ func (r *rig) restart() {
 // members opens a cohort that stays open, and returns the deliveries of its n members.
 func (r *rig) members(id string, n int) (all []drivers.Delivery) {
 	ctx := r.T.Context()
-	stagetest.Must(r.store.Open(ctx, id, cohort.Settings{}, &cohort.Message{Queue: "q"}))(r.T)
+	checktest.Must(r.store.Open(ctx, id, cohort.Settings{}, &cohort.Message{Queue: "q"}))(r.T)
 	var added []*cohort.Message
 	for range n {
 		added = append(added, cohort.To("q", drivers.Message{Job: "job"}))
 	}
-	stagetest.Must(r.store.Add(ctx, id, cohort.Addition{Key: "first", Messages: added}))(r.T)
+	checktest.Must(r.store.Add(ctx, id, cohort.Addition{Key: "first", Messages: added}))(r.T)
 	for _, d := range r.Receive("q", n) {
 		all = append(all, *d)
 	}
@@ -90,7 +91,7 @@ func (r *rig) count(attempts ...*stage.Attempt) []error {
 }
 
 func (r *rig) counts(id string) cohort.Counts {
-	return stagetest.Must(r.store.Get(r.T.Context(), id))(r.T).Counts
+	return checktest.Must(r.store.Get(r.T.Context(), id))(r.T).Counts
 }
 
 func TestMemberEndsAsItWasCounted(t *testing.T) {
@@ -98,9 +99,9 @@ func TestMemberEndsAsItWasCounted(t *testing.T) {
 	id := cohort.ID("c")
 	members := r.members(id, 5)
 	rejected := stage.Ordinary(abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Reject}, Text: "spam"})
-	stagetest.Equal(t, "BeforeSettle()", r.count(r.ended(drivers.Delivery{}, stage.Success()), r.ended(members[0], stage.Success()),
+	checktest.Equal(t, "BeforeSettle()", r.count(r.ended(drivers.Delivery{}, stage.Success()), r.ended(members[0], stage.Success()),
 		r.ended(members[1], stage.DeadLetter("why")), r.ended(members[2], rejected), r.ended(members[3], stage.Cancelled(""))), make([]error, 5))
-	stagetest.Equal(t, "the counts", r.counts(id), cohort.Counts{Total: 5, Waiting: 1, Succeeded: 1, Dead: 2, Cancelled: 1})
+	checktest.Equal(t, "the counts", r.counts(id), cohort.Counts{Total: 5, Waiting: 1, Succeeded: 1, Dead: 2, Cancelled: 1})
 
 	r.restart()
 	arrive := func(d drivers.Delivery) (*stage.Attempt, *stage.Answer) {
@@ -109,16 +110,16 @@ func TestMemberEndsAsItWasCounted(t *testing.T) {
 		return a, r.stage.Arrive(t.Context(), a)
 	}
 	a, answer := arrive(members[0])
-	stagetest.Equal(t, "the answer for a success", answer, stage.EndAs(stage.End{Ending: policy.Ending{End: success, Kind: policy.Needless}, NoReply: true}))
-	stagetest.Equal(t, "its output", string(a.Result.Output), "out")
+	checktest.Equal(t, "the answer for a success", answer, stage.EndAs(stage.End{Ending: policy.Ending{End: success, Kind: policy.Needless}, NoReply: true}))
+	checktest.Equal(t, "its output", string(a.Result.Output), "out")
 	_, answer = arrive(members[1])
-	stagetest.Equal(t, "the answer for a dead member", answer, stage.EndUnlessDone(stage.DeadLetter("why")))
+	checktest.Equal(t, "the answer for a dead member", answer, stage.EndUnlessDone(stage.DeadLetter("why")))
 	_, answer = arrive(members[2])
 	again := stage.NewEnd(policy.RejectedBefore, abi.Limit, "spam")
 	again.Name = "reject"
-	stagetest.Equal(t, "the answer for a rejected member", answer, stage.EndUnlessDone(again))
+	checktest.Equal(t, "the answer for a rejected member", answer, stage.EndUnlessDone(again))
 	_, answer = arrive(members[3])
-	stagetest.Equal(t, "the answer for a cancelled member", answer, stage.EndUnlessDone(stage.Cancelled("")))
+	checktest.Equal(t, "the answer for a cancelled member", answer, stage.EndUnlessDone(stage.Cancelled("")))
 	_, answer = arrive(members[4])
 	stagetest.GoesOn(t, "Arrive() of a waiting member", answer)
 
@@ -128,13 +129,13 @@ func TestMemberEndsAsItWasCounted(t *testing.T) {
 	_, answer = arrive(other)
 	spare := stage.Merged("merged", other.ID, "")
 	spare.NoReply = true
-	stagetest.Equal(t, "the answer for another copy", answer, stage.EndUnlessDone(spare))
+	checktest.Equal(t, "the answer for another copy", answer, stage.EndUnlessDone(spare))
 	removed := r.ended(members[4], stage.Cancelled(""))
 	removed.Removed = true
-	stagetest.Equal(t, "BeforeSettle() of that copy and of a removed member", r.count(r.ended(other, spare), removed), nil)
+	checktest.Equal(t, "BeforeSettle() of that copy and of a removed member", r.count(r.ended(other, spare), removed), nil)
 	other.Provisional = true
 	_, answer = arrive(other)
-	stagetest.Equal(t, "the answer for a copy whose time is not known", answer, stage.EndUnlessDone(stage.DeadLetter("why")))
+	checktest.Equal(t, "the answer for a copy whose time is not known", answer, stage.EndUnlessDone(stage.DeadLetter("why")))
 }
 
 func TestStoreFails(t *testing.T) {
@@ -156,7 +157,7 @@ func TestStoreFails(t *testing.T) {
 
 	r.cohorts.StoreOf = nil
 	stagetest.GoesOn(t, "Arrive() without a store", r.stage.Arrive(t.Context(), r.Attempt(member)))
-	stagetest.Equal(t, "BeforeSettle() without a store", r.count(r.ended(member, stage.Success())), nil)
+	checktest.Equal(t, "BeforeSettle() without a store", r.count(r.ended(member, stage.Success())), nil)
 }
 
 func joins(queue, cohortID, id string) stage.FollowUp {
@@ -165,7 +166,7 @@ func joins(queue, cohortID, id string) stage.FollowUp {
 
 func (r *rig) opens(id string) stage.FollowUp {
 	closing := stage.FollowUp{Queue: "q", Message: drivers.Message{ID: "then", Job: "job"}}
-	stagetest.OK(r.T, "MarkClosing", cohort.MarkClosing(&closing.Message, id, cohort.Settings{}))
+	checktest.OK(r.T, "MarkClosing", cohort.MarkClosing(&closing.Message, id, cohort.Settings{}))
 	return closing
 }
 
@@ -183,24 +184,24 @@ func TestRunOpensACohort(t *testing.T) {
 	closing.Delay = time.Second
 	a := r.sending(drivers.Delivery{}, closing, plain, joins("q", id, "member"))
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "the end", *a.End(), stage.Success())
-	stagetest.Equal(t, "the closing message's delay", closing.Headers[abi.HeaderCohortDelay], []string{"1000"})
+	checktest.Equal(t, "the end", *a.End(), stage.Success())
+	checktest.Equal(t, "the closing message's delay", closing.Headers[abi.HeaderCohortDelay], []string{"1000"})
 	var opened []string
 	failure := errDown
 	r.cohorts.Opened = func(_ context.Context, queue string, d *drivers.Delivery, ids []string) error {
 		opened = append([]string{queue, d.ID}, ids...)
 		return failure
 	}
-	stagetest.Equal(t, "Publish() if the host cannot note the cohort", r.stage.Publish(t.Context(), a), errDown)
+	checktest.Equal(t, "Publish() if the host cannot note the cohort", r.stage.Publish(t.Context(), a), errDown)
 	failure = nil
-	stagetest.OK(t, "the second Publish()", r.stage.Publish(t.Context(), a))
-	stagetest.Equal(t, "the call of Opened", opened, []string{"q", "m", id})
-	stagetest.Equal(t, "the remaining messages", a.FollowUps, []stage.FollowUp{plain})
-	stagetest.Equal(t, "the counts", r.counts(id), cohort.Counts{Total: 1, Waiting: 1})
+	checktest.OK(t, "the second Publish()", r.stage.Publish(t.Context(), a))
+	checktest.Equal(t, "the call of Opened", opened, []string{"q", "m", id})
+	checktest.Equal(t, "the remaining messages", a.FollowUps, []stage.FollowUp{plain})
+	checktest.Equal(t, "the counts", r.counts(id), cohort.Counts{Total: 1, Waiting: 1})
 
 	r.bucket.Fail(errDown)
 	r.stage.AfterRun(a)
-	stagetest.OK(t, "Publish() without orders", r.stage.Publish(t.Context(), a))
+	checktest.OK(t, "Publish() without orders", r.stage.Publish(t.Context(), a))
 }
 
 func TestCohortRefusesMessages(t *testing.T) {
@@ -209,16 +210,16 @@ func TestCohortRefusesMessages(t *testing.T) {
 	for queue, want := range map[string]error{"q": cohort.Unknown(unknown), "bare": cohort.NoStore("bare")} {
 		a := r.sending(drivers.Delivery{}, joins(queue, unknown, "member"))
 		err := r.stage.Publish(t.Context(), a)
-		stagetest.Equal(t, "Publish() is permanent, and its error", fmt.Sprint(stage.Permanent(err), err), fmt.Sprint(true, want))
+		checktest.Equal(t, "Publish() is permanent, and its error", fmt.Sprint(stage.Permanent(err), err), fmt.Sprint(true, want))
 		r.stage.AfterRun(a)
-		stagetest.Equal(t, "the end", *a.End(), stage.SendFailed(abi.Limit, want.Error()+"; no message of this run was sent"))
-		stagetest.Equal(t, "the follow-up messages", a.FollowUps, nil)
+		checktest.Equal(t, "the end", *a.End(), stage.SendFailed(abi.Limit, want.Error()+"; no message of this run was sent"))
+		checktest.Equal(t, "the follow-up messages", a.FollowUps, nil)
 	}
 	r.restart()
 	r.bucket.Fail(errDown)
 	a := r.sending(drivers.Delivery{}, joins("q", unknown, "member"))
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "the end while the store is down", *a.End(), stage.Success())
+	checktest.Equal(t, "the end while the store is down", *a.End(), stage.Success())
 	if err := r.stage.Publish(t.Context(), a); !errors.Is(err, errDown) || stage.Permanent(err) {
 		t.Errorf("Publish() = %v, want the store's error as a temporary one", err)
 	}
@@ -255,9 +256,9 @@ func TestWhichAdditionsCount(t *testing.T) {
 		for _, change := range []func(*stage.Attempt){tc.first, tc.second} {
 			a := r.sending(drivers.Delivery{}, joins("q", id, "member"))
 			change(a)
-			stagetest.OK(t, "Publish", r.stage.Publish(t.Context(), a))
+			checktest.OK(t, "Publish", r.stage.Publish(t.Context(), a))
 		}
-		stagetest.Equal(t, "the members after "+name, r.counts(id).Total, tc.want)
+		checktest.Equal(t, "the members after "+name, r.counts(id).Total, tc.want)
 	}
 }
 
@@ -267,17 +268,17 @@ func TestMark(t *testing.T) {
 	a := r.Attempt(stalled)
 	mark := followup.Place(a).Mark
 	stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
-	stagetest.Equal(t, "the mark", a.Input.Mark, mark)
+	checktest.Equal(t, "the mark", a.Input.Mark, mark)
 	stores := a.Input.Outbox.(interface{ Cohorts(string) *cohort.Store })
-	stagetest.Equal(t, "the run finds the store of q alone", stores.Cohorts("q") == r.store && stores.Cohorts("bare") == nil, true)
-	stagetest.Equal(t, "the mark of a handler that cannot send", r.cohorts.Mark(a, &config.Handler{}), "")
+	checktest.Equal(t, "the run finds the store of q alone", stores.Cohorts("q") == r.store && stores.Cohorts("bare") == nil, true)
+	checktest.Equal(t, "the mark of a handler that cannot send", r.cohorts.Mark(a, &config.Handler{}), "")
 
 	r.members(cohort.ID(cohort.ID("q", "job", "m", "", ""), "1"), 0) // the id that an older host gives the run's first cohort
-	stagetest.Equal(t, "the mark after an older host's run", r.cohorts.Mark(a, a.Handler), "")
-	stagetest.Equal(t, "the mark of a first delivery", r.cohorts.Mark(r.Attempt(drivers.Delivery{}), a.Handler), mark)
+	checktest.Equal(t, "the mark after an older host's run", r.cohorts.Mark(a, a.Handler), "")
+	checktest.Equal(t, "the mark of a first delivery", r.cohorts.Mark(r.Attempt(drivers.Delivery{}), a.Handler), mark)
 	r.restart()
 	r.bucket.Fail(errDown)
-	stagetest.Equal(t, "the mark while the store is down", r.cohorts.Mark(a, a.Handler), mark)
+	checktest.Equal(t, "the mark while the store is down", r.cohorts.Mark(a, a.Handler), mark)
 	r.Log.Expect(t, "its run may open a second one")
 }
 
@@ -293,10 +294,10 @@ func TestHandlerOfAPlanCannotReadCohorts(t *testing.T) {
 		a.Input.Outbox = takesAll{}
 		stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
 		_, finds := a.Input.Outbox.(interface{ Cohorts(string) *cohort.Store })
-		stagetest.Equal(t, fmt.Sprintf("whether a handler of plan %q finds cohorts", plan), finds, want)
+		checktest.Equal(t, fmt.Sprintf("whether a handler of plan %q finds cohorts", plan), finds, want)
 		if !want {
 			member := &drivers.Message{Job: "job", Headers: drivers.Header{abi.HeaderCohort: {"c"}}}
-			stagetest.Equal(t, "the error for a member", fmt.Sprint(a.Input.Outbox.Check("q", member)), "a handler of a plan cannot use cohorts")
+			checktest.Equal(t, "the error for a member", fmt.Sprint(a.Input.Outbox.Check("q", member)), "a handler of a plan cannot use cohorts")
 		}
 	}
 }
@@ -314,23 +315,23 @@ func TestWhatOtherStagesLearn(t *testing.T) {
 	} {
 		a := r.Attempt(tc.d)
 		stagetest.GoesOn(t, "Arrive()", r.stage.Arrive(t.Context(), a))
-		stagetest.Equal(t, "MustRun", a.MustRun, tc.links != nil)
-		stagetest.Equal(t, "the links", stagetest.Described(r.stage, a, ledger.Row{}).Links, tc.links)
+		checktest.Equal(t, "MustRun", a.MustRun, tc.links != nil)
+		checktest.Equal(t, "the links", stagetest.Described(r.stage, a, ledger.Row{}).Links, tc.links)
 	}
 	a := r.Attempt(drivers.Delivery{})
 	a.FollowUps = []stage.FollowUp{{Queue: "q"}, {Queue: "q", Message: drivers.Message{Job: "job", Headers: drivers.Header{abi.HeaderCohort: {id}}}}}
 	sent := a.FollowUps
 	r.stage.AfterRun(a)
-	stagetest.Equal(t, "which messages are claimed", []bool{sent[0].Claimed, sent[1].Claimed}, []bool{false, true})
+	checktest.Equal(t, "which messages are claimed", []bool{sent[0].Claimed, sent[1].Claimed}, []bool{false, true})
 }
 
 func TestWhoNeedsTheStage(t *testing.T) {
 	r := newRig(t)
-	stagetest.Equal(t, "a handler that may send", stagetest.Needed(r.Attempt(drivers.Delivery{}), r.stage), 1)
+	checktest.Equal(t, "a handler that may send", stagetest.Needed(r.Attempt(drivers.Delivery{}), r.stage), 1)
 	for header, want := range map[string]int{abi.HeaderParent: 0, abi.HeaderCohort: 1, abi.HeaderCohortMember: 1, abi.HeaderCohortEnd: 1} {
 		a := r.Attempt(drivers.Delivery{Headers: drivers.Header{header: {"x"}}})
 		a.Handler = new(*a.Handler)
 		a.Handler.Send = nil
-		stagetest.Equal(t, "a message with "+header, stagetest.Needed(a, r.stage), want)
+		checktest.Equal(t, "a message with "+header, stagetest.Needed(a, r.stage), want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -22,7 +23,7 @@ func TestDetailsOfCountedMembers(t *testing.T) {
 	members := r.members(id, 2)
 	r.count(r.ended(members[0], stage.Success()), r.ended(members[1], stage.DeadLetter("why")))
 	r.Log.Expect(t, "")
-	stagetest.Equal(t, "the members", stagetest.Must(r.store.Members(t.Context(), id, cohort.Filter{}))(t).Items, []cohort.Member{
+	checktest.Equal(t, "the members", checktest.Must(r.store.Members(t.Context(), id, cohort.Filter{}))(t).Items, []cohort.Member{
 		{Number: 0, State: "succeeded", ID: id + ".0", Queue: "q", Job: "job", Result: "out"},
 		{Number: 1, State: "dead", ID: id + ".1", Queue: "q", Job: "job", Error: "why"}})
 }
@@ -36,9 +37,9 @@ func TestMergedMemberIsCounted(t *testing.T) {
 	members[2].Provisional = true
 	r.count(r.ended(members[0], stage.Merged("merged", "other", "")), r.ended(members[1], silent),
 		r.ended(members[2], stage.DeadLetter("why")))
-	stagetest.Equal(t, "the counts", r.counts(id), cohort.Counts{Total: 3, Succeeded: 2, Dead: 1})
+	checktest.Equal(t, "the counts", r.counts(id), cohort.Counts{Total: 3, Succeeded: 2, Dead: 1})
 	members[2].Provisional, members[2].Redelivered = false, true
-	stagetest.Equal(t, "the answer if the counted copy is not known", r.stage.Arrive(t.Context(), r.Attempt(members[2])),
+	checktest.Equal(t, "the answer if the counted copy is not known", r.stage.Arrive(t.Context(), r.Attempt(members[2])),
 		stage.EndUnlessDone(stage.DeadLetter("why")))
 }
 
@@ -49,13 +50,13 @@ func TestLinksOfARow(t *testing.T) {
 		`{"id":"` + longest + `"}`: longest, `{"id":"c` + longest + `"}`: "", `{"id":"c","id":1}`: "",
 	} {
 		a := r.Attempt(drivers.Delivery{Headers: drivers.Header{abi.HeaderCohortEnd: {text}}})
-		stagetest.Equal(t, "the links with "+text, stagetest.Described(r.stage, a, ledger.Row{Links: &ledger.Links{More: 1}}).Links,
+		checktest.Equal(t, "the links with "+text, stagetest.Described(r.stage, a, ledger.Row{Links: &ledger.Links{More: 1}}).Links,
 			&ledger.Links{More: 1, Closes: want})
 	}
 	a := r.Attempt(drivers.Delivery{})
 	a.MustRun = true
 	r.stage.Arrive(t.Context(), a)
-	stagetest.Equal(t, "MustRun of another stage", a.MustRun, true)
+	checktest.Equal(t, "MustRun of another stage", a.MustRun, true)
 }
 
 func TestLedgerLearnsOfCohortsAndMembers(t *testing.T) {
@@ -64,14 +65,14 @@ func TestLedgerLearnsOfCohortsAndMembers(t *testing.T) {
 	calls := 0
 	r.cohorts.Opened = func(context.Context, string, *drivers.Delivery, []string) error { calls++; return nil }
 	a := r.sending(drivers.Delivery{}, r.opens(id), stage.FollowUp{Queue: "q"}, joins("q", id, "member"))
-	stagetest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
-	stagetest.Equal(t, "the links", stagetest.LedgerRow(a).Links,
+	checktest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
+	checktest.Equal(t, "the links", stagetest.LedgerRow(a).Links,
 		&ledger.Links{Opened: []string{id}, FollowUps: []ledger.Link{{Queue: "q", Job: "job", ID: "member"}}})
 
 	other := cohort.ID("other")
 	r.members(other, 0)
-	stagetest.OK(t, "Publish() of a member", r.stage.Publish(t.Context(), r.sending(drivers.Delivery{}, joins("q", other, "member"))))
-	stagetest.Equal(t, "the calls of Opened", calls, 1)
+	checktest.OK(t, "Publish() of a member", r.stage.Publish(t.Context(), r.sending(drivers.Delivery{}, joins("q", other, "member"))))
+	checktest.Equal(t, "the calls of Opened", calls, 1)
 }
 
 func TestEachBatchOfARunAddsItsMembersOnce(t *testing.T) {
@@ -81,16 +82,16 @@ func TestEachBatchOfARunAddsItsMembersOnce(t *testing.T) {
 	for _, batch := range []string{"first", "first", "second"} {
 		a := r.sending(drivers.Delivery{}, joins("q", id, "member"))
 		a.Batch = batch
-		stagetest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
+		checktest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
 	}
-	stagetest.Equal(t, "the members", r.counts(id).Total, 2)
+	checktest.Equal(t, "the members", r.counts(id).Total, 2)
 	for delay, want := range map[time.Duration][]string{0: nil, time.Second: {"1000"}} {
 		closing := r.opens(cohort.ID(delay.String()))
 		closing.Delay = delay
 		a := r.sending(drivers.Delivery{}, closing)
 		a.Batch = "batch"
-		stagetest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
-		stagetest.Equal(t, "the delay of a closing message in a batch", closing.Headers[abi.HeaderCohortDelay], want)
+		checktest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
+		checktest.Equal(t, "the delay of a closing message in a batch", closing.Headers[abi.HeaderCohortDelay], want)
 	}
 }
 
@@ -110,8 +111,8 @@ func TestRunThatMayFailOpensItsOwnCohort(t *testing.T) {
 		r, id := newRig(t), cohort.ID("c")
 		a := r.sending(drivers.Delivery{}, r.opens(id))
 		tc.change(a)
-		stagetest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
-		stagetest.Equal(t, "the cohort has the run's id after "+name, stagetest.Must(r.store.List(t.Context()))(t)[0].ID == id, tc.keeps)
+		checktest.OK(t, "Publish()", r.stage.Publish(t.Context(), a))
+		checktest.Equal(t, "the cohort has the run's id after "+name, checktest.Must(r.store.List(t.Context()))(t)[0].ID == id, tc.keeps)
 	}
 }
 
@@ -131,7 +132,7 @@ func TestOutboxKeepsTheAnswersOfTheHost(t *testing.T) {
 		a.Handler.Plan, a.Input.Outbox = plan, refusing{}
 		stagetest.GoesOn(t, "BeforeRun()", r.stage.BeforeRun(t.Context(), a))
 		o, member := a.Input.Outbox, joins("q", "c", "m").Message
-		stagetest.Equal(t, "the errors for the plan "+plan,
+		checktest.Equal(t, "the errors for the plan "+plan,
 			[]error{o.Check("q", &drivers.Message{}), o.Check("closed", &member), o.(send.Flusher).Flush(t.Context(), send.Batch{})},
 			[]error{nil, errDown, errDown})
 	}
@@ -143,5 +144,5 @@ func TestEachStoreIsAskedOnceForAnOlderHostsCohort(t *testing.T) {
 	r.bucket.Fail(errDown)
 	a := r.Attempt(stagetest.Again(drivers.Tally{Stalls: 1}))
 	r.cohorts.Mark(a, a.Handler)
-	stagetest.Equal(t, "the warnings", strings.Count(r.Log.String(), "may open a second one"), 1)
+	checktest.Equal(t, "the warnings", strings.Count(r.Log.String(), "may open a second one"), 1)
 }

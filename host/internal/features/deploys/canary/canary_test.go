@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/canary"
@@ -35,8 +36,8 @@ func newTrial(t *testing.T, rules record.Rules) *trial { return newTrialWith(t, 
 func newTrialWith(t *testing.T, rules record.Rules, settings string) *trial {
 	tr := &trial{Site: stagetest.New(t, settings, ""), table: &canary.Table{}}
 	plugins := tr.Host.Plugins
-	stagetest.OK(t, "installing the canary", plugins.Install("new", hosttest.Noop(t)))
-	stagetest.OK(t, "loading the canary", plugins.Load(t.Context()))
+	checktest.OK(t, "installing the canary", plugins.Install("new", hosttest.Noop(t)))
+	checktest.OK(t, "loading the canary", plugins.Load(t.Context()))
 	tr.Canary = &canary.Canary{ID: "ID", Rules: rules, Acquire: func() (*plugindir.Plugin, plugindir.State) { return plugins.Acquire("new") }}
 	p, _ := tr.Acquire()
 	defer p.Release()
@@ -117,7 +118,7 @@ func (tr *trial) pass(s *steps) string {
 
 // take returns the counts since the last call.
 func (tr *trial) take() record.Counts {
-	return stagetest.Must(tr.Store(func(c record.Counts) (record.Counts, error) { return c, nil }))(tr.T)
+	return checktest.Must(tr.Store(func(c record.Counts) (record.Counts, error) { return c, nil }))(tr.T)
 }
 
 func returns(kind abi.Kind) func(*stage.Attempt) {
@@ -162,30 +163,30 @@ func TestWhatBecomesOfAMessage(t *testing.T) {
 		"cancelled":         {steps{new: ends(abi.Cancelled, false)}, "new publish", record.Counts{}},
 		"lease lost":        {steps{new: ends(abi.LeaseLost, false)}, "new publish", record.Counts{}},
 	} {
-		stagetest.Equal(t, name+": the calls", tr.work(drivers.Delivery{}, c.steps), c.calls)
-		stagetest.Equal(t, name+": the counts", tr.take(), c.counts)
+		checktest.Equal(t, name+": the calls", tr.work(drivers.Delivery{}, c.steps), c.calls)
+		checktest.Equal(t, name+": the counts", tr.take(), c.counts)
 	}
 	tr.last = tr.Digest
 	tr.work(stagetest.Again(drivers.Tally{Failures: 1}), steps{new: returns(abi.Retry), old: staysOnCanary})
-	stagetest.Equal(t, "the counts after a durable message has failed again", tr.take(), record.Counts{})
+	checktest.Equal(t, "the counts after a durable message has failed again", tr.take(), record.Counts{})
 }
 
 func TestWhichMessagesItGets(t *testing.T) {
 	tr := newTrial(t, record.Rules{Percent: 100})
 	fine := steps{new: succeeds, old: succeeds}
 	woken := stagetest.Again(drivers.Tally{Delays: 1})
-	stagetest.Equal(t, "a message that has stalled", tr.work(stagetest.Again(drivers.Tally{Stalls: 1}), fine), "old")
+	checktest.Equal(t, "a message that has stalled", tr.work(stagetest.Again(drivers.Tally{Stalls: 1}), fine), "old")
 	tr.last = tr.Attempt(woken).Digest
-	stagetest.Equal(t, "a durable message of the serving version", tr.work(drivers.Delivery{Redelivered: true}, fine), "old")
+	checktest.Equal(t, "a durable message of the serving version", tr.work(drivers.Delivery{Redelivered: true}, fine), "old")
 	tr.Accept()
 	tr.last = ""
-	stagetest.Equal(t, "a new message after Accept()", tr.work(drivers.Delivery{}, fine), "old")
+	checktest.Equal(t, "a new message after Accept()", tr.work(drivers.Delivery{}, fine), "old")
 	tr.last = tr.Digest
-	stagetest.Equal(t, "a durable message of the canary", tr.work(woken, fine), "new publish")
+	checktest.Equal(t, "a durable message of the canary", tr.work(woken, fine), "new publish")
 	tr.Acquire = func() (*plugindir.Plugin, plugindir.State) { return nil, plugindir.Loading }
-	stagetest.Equal(t, "that message while the canary loads", tr.work(woken, fine), "put back")
+	checktest.Equal(t, "that message while the canary loads", tr.work(woken, fine), "put back")
 	tr.last, tr.lastErr = "", errors.New("away")
-	stagetest.Equal(t, "a message whose journal cannot be read", tr.work(woken, fine), "put back")
+	checktest.Equal(t, "a message whose journal cannot be read", tr.work(woken, fine), "put back")
 }
 
 func TestShare(t *testing.T) {
@@ -206,11 +207,11 @@ func TestASuccessWaitsForEarlierMessages(t *testing.T) {
 		}
 		tr.work(drivers.Delivery{}, steps{new: returns(abi.Retry), old: succeeds})
 		got := tr.take()
-		stagetest.Equal(t, "successes and failures while the first message hangs", []int{got.Succeeded, got.Failed}, []int{0, 1})
+		checktest.Equal(t, "successes and failures while the first message hangs", []int{got.Succeeded, got.Failed}, []int{0, 1})
 		ends(abi.Timeout, false)(a)
 	}})
 	got := tr.take()
-	stagetest.Equal(t, "successes and failures afterwards", []int{got.Succeeded, got.Failed}, []int{3, 1})
+	checktest.Equal(t, "successes and failures afterwards", []int{got.Succeeded, got.Failed}, []int{3, 1})
 }
 
 func TestItStopsWithoutTheStore(t *testing.T) {
@@ -218,13 +219,13 @@ func TestItStopsWithoutTheStore(t *testing.T) {
 	fails := steps{new: returns(abi.Retry), old: succeeds}
 	tr.work(drivers.Delivery{}, steps{new: succeeds})
 	for range 2 {
-		stagetest.Equal(t, "the calls", tr.work(drivers.Delivery{}, fails), "new discard old")
+		checktest.Equal(t, "the calls", tr.work(drivers.Delivery{}, fails), "new discard old")
 		if _, err := tr.Store(func(record.Counts) (record.Counts, error) { return record.Counts{}, context.DeadlineExceeded }); err == nil {
 			t.Error("Store() = nil, want the error of the store")
 		}
 	}
-	stagetest.Equal(t, "the calls after two failures", tr.work(drivers.Delivery{}, fails), "old")
-	stagetest.Equal(t, "the counts when the store is back", tr.take(), record.Counts{Failed: 2, Message: "m", Error: "retry"})
+	checktest.Equal(t, "the calls after two failures", tr.work(drivers.Delivery{}, fails), "old")
+	checktest.Equal(t, "the counts when the store is back", tr.take(), record.Counts{Failed: 2, Message: "m", Error: "retry"})
 }
 
 type shortLease struct{ stagetest.Lease }
@@ -237,5 +238,5 @@ func TestItNeedsTheRestOfAFixedLease(t *testing.T) {
 	s.a.Lease = &shortLease{}
 	s.a.Queue.Info.Caps.Renewable = false
 	tr.stage.Work(t.Context(), s.a, s)
-	stagetest.Equal(t, "the calls", s.calls, []string{"old"})
+	checktest.Equal(t, "the calls", s.calls, []string{"old"})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -48,24 +49,24 @@ func (j *journey) expect(what string, s steps, want string) {
 			j.Carry.Errors = append(j.Carry.Errors, drivers.RunError{Attempt: 1, At: time.Now(), Text: d.Reason})
 		}
 	}
-	stagetest.Equal(j.T, what, got, want)
+	checktest.Equal(j.T, what, got, want)
 }
 
 func TestWhatACanarySendsGoesToIt(t *testing.T) {
 	tr := newTrial(t, rarely)
 	tr.sent().expect("its message", steps{new: succeeds}, "new publish: ack 0")
-	stagetest.Equal(t, "the counts", tr.take(), record.Counts{Succeeded: 1})
+	checktest.Equal(t, "the counts", tr.take(), record.Counts{Succeeded: 1})
 
 	j := tr.sent()
 	j.expect("a failure", steps{new: returns(abi.Retry), old: returns(abi.Permanent)}, "new discard old spared: requeue 0")
-	stagetest.Equal(t, "the counts", tr.take(), record.Counts{Failed: 1, Message: "m", Error: "retry"})
+	checktest.Equal(t, "the counts", tr.take(), record.Counts{Failed: 1, Message: "m", Error: "retry"})
 	j.expect("a retry", steps{new: returns(abi.Retry)}, "new: requeue 1")
 	j.expect("a pause", steps{new: returns(abi.Pause), late: func(a *stage.Attempt) {
-		stagetest.Equal(t, "the job's pause", a.Decision().Pause, 0)
+		checktest.Equal(t, "the job's pause", a.Decision().Pause, 0)
 	}}, "new publish: requeue 1")
 	j.expect("its end", steps{new: returns(abi.Permanent)}, "new spared: requeue 1")
 	j.expect("the next delivery", steps{}, "put back")
-	stagetest.Equal(t, "the counts of the later runs", tr.take(), record.Counts{})
+	checktest.Equal(t, "the counts of the later runs", tr.take(), record.Counts{})
 
 	j = tr.sent()
 	j.Carry.Stalls = 1000
@@ -87,22 +88,22 @@ func TestItsMessagesOutliveARejection(t *testing.T) {
 	rejected.expect("one that it rejects", steps{old: returns(abi.Reject)}, "old spared: requeue 0")
 	unknown.expect("a retry", steps{old: returns(abi.Retry)}, "old: requeue 1")
 	unknown.expect("a dead letter", steps{old: returns(abi.Permanent)}, "old spared: requeue 1")
-	stagetest.Equal(t, "Kept() before a message has waited", len(tr.table.Kept()), 0)
+	checktest.Equal(t, "Kept() before a message has waited", len(tr.table.Kept()), 0)
 	unknown.expect("its next delivery", steps{}, "put back")
-	stagetest.Equal(t, "the version in Kept()", tr.table.Kept()[0].Serving, tr.Attempt(drivers.Delivery{}).Digest)
+	checktest.Equal(t, "the version in Kept()", tr.table.Kept()[0].Serving, tr.Attempt(drivers.Delivery{}).Digest)
 
 	later := steps{a: tr.Attempt(unknown.Delivery), old: returns(abi.Permanent)}
 	later.a.Plugin, _ = tr.Acquire()
 	defer later.a.Plugin.Release()
-	stagetest.Equal(t, "the calls when another version serves", tr.pass(&later), "old")
+	checktest.Equal(t, "the calls when another version serves", tr.pass(&later), "old")
 
 	expiring := steps{a: tr.Attempt(unknown.Delivery), old: returns(abi.Permanent)}
 	expiring.a.Facts.Retention = time.Hour
-	stagetest.Equal(t, "the calls before the broker drops it", tr.pass(&expiring), "old")
+	checktest.Equal(t, "the calls before the broker drops it", tr.pass(&expiring), "old")
 	durable := steps{a: tr.Attempt(unknown.Delivery), old: returns(abi.Permanent)}
 	durable.a.Now = time.Now().Add(time.Hour)
 	durable.a.Handler.Durable = &config.Durable{Keep: 90 * time.Minute}
-	stagetest.Equal(t, "the calls before its journal expires", tr.pass(&durable), "old")
+	checktest.Equal(t, "the calls before its journal expires", tr.pass(&durable), "old")
 	unknown.Carry.Errors[0].At = time.Now().AddDate(0, 0, -8)
 	unknown.expect("the message after a week", steps{old: returns(abi.Permanent)}, "old: dead 2")
 }
@@ -118,7 +119,7 @@ func TestItTriesWhatTheServingVersionCannotKnow(t *testing.T) {
 	j = &journey{trial: tr}
 	j.expect("a bad message", steps{old: unknown}, "old spared: requeue 0")
 	j.expect("its end", steps{new: returns(abi.Reject), old: unknown}, "new discard old: dead 1")
-	stagetest.Equal(t, "the counts", tr.take(), record.Counts{Succeeded: 1, FailedBoth: 1})
+	checktest.Equal(t, "the counts", tr.take(), record.Counts{Succeeded: 1, FailedBoth: 1})
 
 	wrote := func(a *stage.Attempt) {
 		stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Permanent)})
@@ -155,7 +156,7 @@ func TestLateFailuresKeepTheMessage(t *testing.T) {
 	for name, s := range map[string]steps{"delay": {new: returns(abi.Delay), late: refuseRetry}, "result": {new: succeeds, late: refuseResult}} {
 		j := &journey{trial: tr}
 		j.expect("a refused "+name, s, "new publish spared: requeue 0")
-		stagetest.Equal(t, "the counts", tr.take(), record.Counts{Failed: 1, Message: "m", Error: "the message leaves the canary ID: too large"})
+		checktest.Equal(t, "the counts", tr.take(), record.Counts{Failed: 1, Message: "m", Error: "the message leaves the canary ID: too large"})
 		j.expect("the next delivery", steps{old: succeeds}, "old: ack 0")
 	}
 
@@ -163,12 +164,12 @@ func TestLateFailuresKeepTheMessage(t *testing.T) {
 	refuseSend := func(a *stage.Attempt) { a.Fail(stage.SendFailed(abi.Limit, "too large")) }
 	j := &journey{trial: tr}
 	j.expect("a refused follow-up after a commit", steps{new: commits, publish: refuseSend}, "new publish spared: requeue 0")
-	stagetest.Equal(t, "the failures", tr.take().Failed, 1)
+	checktest.Equal(t, "the failures", tr.take().Failed, 1)
 	resumed := stage.EndAs(stage.Success())
 	j.expect("the next delivery", steps{refusal: resumed, late: refuseSend}, "spared: requeue 0")
-	stagetest.Equal(t, "the jobs in Kept()", len(tr.table.Kept()), 1)
+	checktest.Equal(t, "the jobs in Kept()", len(tr.table.Kept()), 1)
 	j.expect("a delivery when the broker takes it", steps{refusal: resumed}, ": ack 0")
-	stagetest.Equal(t, "the jobs in Kept() afterwards", len(tr.table.Kept()), 0)
+	checktest.Equal(t, "the jobs in Kept() afterwards", len(tr.table.Kept()), 0)
 	j.expect("a delivery when the inbox has forgotten it", steps{old: ends(abi.Interrupted, false)}, "old: dead 0")
 	j.Carry.Tally = j.Carry.Replayed()
 	j.expect("its replay", steps{old: succeeds}, "old: ack 0")
@@ -185,7 +186,7 @@ func TestLaterStepsInheritTheProtection(t *testing.T) {
 
 	copied := drivers.Message{Job: "job", Headers: next.Headers.Clone()}
 	tr.work(drivers.Delivery{}, steps{old: func(a *stage.Attempt) { a.Sign("q", &copied); succeeds(a) }})
-	stagetest.Equal(t, "the headers that another run has copied", len(copied.Headers), 0)
+	checktest.Equal(t, "the headers that another run has copied", len(copied.Headers), 0)
 }
 
 func TestDurableMessagesOfARejectedCanary(t *testing.T) {
@@ -197,7 +198,7 @@ func TestDurableMessagesOfARejectedCanary(t *testing.T) {
 	}
 	j := &journey{trial: tr}
 	j.expect("a pause", steps{old: onCanary(abi.Pause), late: func(a *stage.Attempt) {
-		stagetest.Equal(t, "the job's pause", a.Decision().Pause, 0)
+		checktest.Equal(t, "the job's pause", a.Decision().Pause, 0)
 	}}, "old: requeue 0")
 	j.expect("a dead letter", steps{old: onCanary(abi.Permanent)}, "old spared: requeue 0")
 	j.expect("the next delivery", steps{}, "put back")

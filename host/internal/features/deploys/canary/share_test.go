@@ -7,6 +7,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -40,10 +41,10 @@ func TestItTakesOnlyItsShare(t *testing.T) {
 	} {
 		tr := newTrialWith(t, record.Rules{Percent: 25}, "[handlers.job]\n"+settings)
 		tr.hosts = 3
-		stagetest.Equal(t, "the runs with "+settings, tr.atOnce(drivers.Delivery{}, func(*stage.Attempt) {}), want)
+		checktest.Equal(t, "the runs with "+settings, tr.atOnce(drivers.Delivery{}, func(*stage.Attempt) {}), want)
 	}
 	tr := newTrial(t, record.Rules{Percent: 25})
-	stagetest.Equal(t, "the runs with a database", tr.atOnce(drivers.Delivery{}, func(a *stage.Attempt) { stagetest.Grant(a.Handler, "main") }), 2)
+	checktest.Equal(t, "the runs with a database", tr.atOnce(drivers.Delivery{}, func(a *stage.Attempt) { stagetest.Grant(a.Handler, "main") }), 2)
 }
 
 func TestItRestsAfterALongRun(t *testing.T) {
@@ -57,7 +58,7 @@ func TestItRestsAfterALongRun(t *testing.T) {
 		for range 200 {
 			tr.work(drivers.Delivery{}, steps{new: func(a *stage.Attempt) { stagetest.Ran(a, long) }, old: succeeds})
 		}
-		stagetest.Equal(t, "the runs with "+settings, tr.take().Succeeded, 1)
+		checktest.Equal(t, "the runs with "+settings, tr.take().Succeeded, 1)
 		tr.sent().expect("a message that only it can run", steps{new: succeeds}, "new publish: ack 0")
 	}
 }
@@ -77,10 +78,10 @@ func TestItsOwnMessagesWaitForRoom(t *testing.T) {
 		_, ok := wait.Hold(t.Context())
 		woken <- ok
 	}()
-	stagetest.Equal(t, "the calls of the first", tr.pass(&steps{a: first, new: succeeds}), "new publish")
+	checktest.Equal(t, "the calls of the first", tr.pass(&steps{a: first, new: succeeds}), "new publish")
 	leave(true)
-	stagetest.Equal(t, "the second is woken", <-woken, true)
-	stagetest.Equal(t, "the calls of the second", tr.pass(&steps{a: second, new: succeeds}), "new publish")
+	checktest.Equal(t, "the second is woken", <-woken, true)
+	checktest.Equal(t, "the calls of the second", tr.pass(&steps{a: second, new: succeeds}), "new publish")
 }
 
 func TestRunsThatHang(t *testing.T) {
@@ -130,5 +131,5 @@ func TestRunsThatHang(t *testing.T) {
 func TestARejectionInterruptsItsRuns(t *testing.T) {
 	tr := newTrial(t, record.Rules{Percent: 100})
 	(&journey{trial: tr}).expect("the calls", steps{new: func(*stage.Attempt) { tr.Reject() }, old: succeeds}, "new discard old: ack 0")
-	stagetest.Equal(t, "the counts", tr.take(), record.Counts{})
+	checktest.Equal(t, "the counts", tr.take(), record.Counts{})
 }

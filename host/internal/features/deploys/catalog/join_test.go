@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestJoinAddsTheJobsThatAStoreLacks(t *testing.T) {
@@ -22,7 +22,7 @@ func TestJoinAddsTheJobsThatAStoreLacks(t *testing.T) {
 		single.deploy(job, 1)
 	}
 	cluster.deploy("job", 2)
-	stagetest.OK(t, "Join()", catalog.Join(t.Context(), from, to))
+	checktest.OK(t, "Join()", catalog.Join(t.Context(), from, to))
 	cluster.poll(false)
 	for job, want := range map[string]int{"job": 2, neighbour: 1, "other": 1} {
 		cluster.serves("after the import", job, want)

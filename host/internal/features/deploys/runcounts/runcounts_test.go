@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -16,14 +17,14 @@ func TestMeter(t *testing.T) {
 	site, m := stagetest.New(t, "", ""), &runcounts.Meter{}
 	s := runcounts.Stage(m)
 	s.Settled(site.Attempt(drivers.Delivery{})) // without a run
-	stagetest.Equal(t, "Jobs() without a run", m.Jobs(), nil)
+	checktest.Equal(t, "Jobs() without a run", m.Jobs(), nil)
 	a := site.Attempt(drivers.Delivery{})
 	s.Settled(stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Success)}))
 	s.Discard(stagetest.Ran(a, engine.Result{End: stagetest.Returned(abi.Retry)}))
-	stagetest.Equal(t, "Jobs()", m.Jobs(), []string{"job"})
+	checktest.Equal(t, "Jobs()", m.Jobs(), []string{"job"})
 	taken := m.Take("job")
-	stagetest.Equal(t, "Take()", taken, runcounts.Modules{a.Digest: {Runs: 2, Failures: 1, Lengths: [16]int64{2}}})
-	stagetest.Equal(t, "Jobs() after Take()", m.Jobs(), nil)
+	checktest.Equal(t, "Take()", taken, runcounts.Modules{a.Digest: {Runs: 2, Failures: 1, Lengths: [16]int64{2}}})
+	checktest.Equal(t, "Jobs() after Take()", m.Jobs(), nil)
 
 	a.Input.Journal = &journal.Journal{}
 	sleep := stagetest.Returned(abi.Delay)
@@ -31,8 +32,8 @@ func TestMeter(t *testing.T) {
 	s.Settled(stagetest.Ran(a, engine.Result{End: sleep}))
 	m.GiveBack("job", taken)
 	u := m.Peek("job")[a.Digest]
-	stagetest.Equal(t, "the runs after GiveBack()", u.Runs, 3)
-	stagetest.Between(t, "the time until the durable message wakes", time.Until(u.Wakes), 50*time.Minute, time.Hour)
+	checktest.Equal(t, "the runs after GiveBack()", u.Runs, 3)
+	checktest.Between(t, "the time until the durable message wakes", time.Until(u.Wakes), 50*time.Minute, time.Hour)
 }
 
 func TestMeterTellsModulesApart(t *testing.T) {
@@ -41,7 +42,7 @@ func TestMeterTellsModulesApart(t *testing.T) {
 	for _, a.Digest = range []string{"old", "new", "old", "old"} {
 		runcounts.Stage(m).Settled(stagetest.Ran(a, engine.Result{End: abi.End{Cause: abi.Interrupted}}))
 	}
-	stagetest.Equal(t, "Take()", m.Take("job"), runcounts.Modules{"old": {Runs: 3}, "new": {Runs: 1}})
+	checktest.Equal(t, "Take()", m.Take("job"), runcounts.Modules{"old": {Runs: 3}, "new": {Runs: 1}})
 }
 
 func TestSlow(t *testing.T) {
@@ -54,8 +55,8 @@ func TestSlow(t *testing.T) {
 		return m.Peek("job")[a.Digest].Slow()
 	}
 	success := stagetest.Returned(abi.Success)
-	stagetest.Equal(t, "Slow() after a timeout", slowAfter(1, abi.End{Cause: abi.Timeout}, time.Hour), 0)
-	stagetest.Equal(t, "Slow() after one run", slowAfter(1, success, 5*time.Second), 8*time.Second)
-	stagetest.Equal(t, "Slow() when that run is among the slowest 1 %", slowAfter(99, success, time.Millisecond), time.Second)
-	stagetest.Equal(t, "Slow() after runs of days", slowAfter(5, success, 100*time.Hour), time.Second<<15)
+	checktest.Equal(t, "Slow() after a timeout", slowAfter(1, abi.End{Cause: abi.Timeout}, time.Hour), 0)
+	checktest.Equal(t, "Slow() after one run", slowAfter(1, success, 5*time.Second), 8*time.Second)
+	checktest.Equal(t, "Slow() when that run is among the slowest 1 %", slowAfter(99, success, time.Millisecond), time.Second)
+	checktest.Equal(t, "Slow() after runs of days", slowAfter(5, success, 100*time.Hour), time.Second<<15)
 }

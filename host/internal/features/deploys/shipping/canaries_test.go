@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 var tenth = &record.Rules{Percent: 10}
@@ -22,14 +22,14 @@ func TestANameMeansOneVersion(t *testing.T) {
 	inBothModes(t, func(t *testing.T, f *fleet) {
 		h := f.join("")
 		for _, step := range []string{"A 2", "A first", "B 3", "C twice", "D twice", "E 5"} {
-			stagetest.Must(h.try(step[0], shipping.Upload{Label: step[2:]}))(t)
+			checktest.Must(h.try(step[0], shipping.Upload{Label: step[2:]}))(t)
 		}
 		rollBack := func(n shipping.Name) error { return errorOf(h.Rollback(t.Context(), "job", n, "ops")) }
 		wantError(t, "a number and a label", rollBack(shipping.Name{Any: "2"}), drivers.ErrInvalid, "version 1 by its label, version 2 by its number")
 		wantError(t, "a label of two", rollBack(shipping.Name{Label: "twice"}), drivers.ErrInvalid, "with --number")
 		wantError(t, "a number as a label", rollBack(shipping.Name{Label: "1"}), drivers.ErrNotFound, `no version "1"`)
 		for name, want := range map[shipping.Name]byte{{Label: "2"}: 'A', {Number: 2}: 'B', {Any: "5"}: 'E', {Any: "4"}: 'D'} {
-			stagetest.OK(t, fmt.Sprint("a rollback to ", name), rollBack(name))
+			checktest.OK(t, fmt.Sprint("a rollback to ", name), rollBack(name))
 			h.await(want)
 		}
 	})
@@ -40,7 +40,7 @@ func TestDeploysOfAPipelineDuringACanary(t *testing.T) {
 		h := f.join("")
 		h.deploy('A')
 		id := h.canary('B', *tenth).Canary
-		stagetest.Equal(t, "the canary of the same deploy", h.canary('B', *tenth).Canary, id)
+		checktest.Equal(t, "the canary of the same deploy", h.canary('B', *tenth).Canary, id)
 		for _, u := range []shipping.Upload{{}, {Canary: tenth, Sidecar: []byte("timeout = '7s'")}} {
 			wantError(t, "another deploy of its module", errorOf(h.try('B', u)), shipping.ErrConflict, "runs as a canary")
 		}
@@ -68,8 +68,8 @@ func TestSecretsOfACanary(t *testing.T) {
 	a.deployInPlan('B', tried)
 	id := a.versions().Canary.ID
 	a.deployInPlan('B', tried)
-	stagetest.Equal(t, "the canary after the same deploy", a.versions().Canary.ID, id)
-	stagetest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"K": "both", "L": "both"}}))(t)
+	checktest.Equal(t, "the canary after the same deploy", a.versions().Canary.ID, id)
+	checktest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"K": "both", "L": "both"}}))(t)
 	expect("a change of both versions", "K:both L:both", "K:both L:both M:new")
 	a.rollBack("")
 	expect("a rejection to discard the secret", "K:both L:both", "")
@@ -79,7 +79,7 @@ func TestSecretsOfACanary(t *testing.T) {
 	a.rollBack("1")
 	expect("a rollback to discard them", "K:both L:both", "")
 	a.deployInPlan('B', tried)
-	stagetest.Must(a.Decide(t.Context(), "job", "", true, "ops"))(t)
+	checktest.Must(a.Decide(t.Context(), "job", "", true, "ops"))(t)
 	expect("a takeover with the secrets", "K:new L:both M:new", "")
 
 	b.old.Store(true)
@@ -98,8 +98,8 @@ func TestACanaryWaitsForEveryHost(t *testing.T) {
 	f.mu.Unlock()
 	a.canary('B', record.Rules{Percent: 10, Successes: 1})
 	hosttest.Eventually(t, patience, "the first host to load it", func() bool { return a.versions().Hosts[0].State == shipping.Ready })
-	stagetest.OK(t, "judging the canary", a.JudgeWith(t.Context(), "job", record.Counts{Succeeded: 1}))
-	stagetest.Equal(t, "the canary while a host loads it", a.versions().Canary.State, record.Running)
+	checktest.OK(t, "judging the canary", a.JudgeWith(t.Context(), "job", record.Counts{Succeeded: 1}))
+	checktest.Equal(t, "the canary while a host loads it", a.versions().Canary.State, record.Running)
 	f.mu.Lock()
 	f.living = f.living[:1]
 	f.mu.Unlock()
@@ -114,7 +114,7 @@ func TestAHostThatRefusesBothVersionsStopsACanary(t *testing.T) {
 	a.canary('B', record.Rules{Percent: 10, Successes: 1})
 	wantError(t, "accepting it", errorOf(a.Decide(t.Context(), "job", "", true, "ops")), shipping.ErrConflict, "has not loaded it")
 	wantError(t, "a rollback to it", errorOf(a.Rollback(t.Context(), "job", shipping.Name{Number: 2}, "ops")), shipping.ErrConflict, "has not loaded it")
-	stagetest.OK(t, "judging the canary", a.JudgeWith(t.Context(), "job", record.Counts{Succeeded: 1}))
+	checktest.OK(t, "judging the canary", a.JudgeWith(t.Context(), "job", record.Counts{Succeeded: 1}))
 	if c := a.versions().Canary; c.State != record.Rejected || !strings.Contains(c.Reason, "refuses it") {
 		t.Errorf("the canary is %s because %q, want that the host refuses it", c.State, c.Reason)
 	}
@@ -130,7 +130,7 @@ func TestADeployNeverDropsTheVersionOfASleeper(t *testing.T) {
 		used.Add(fmt.Sprint(n), runcounts.Usage{Runs: 1, Wakes: time.Now().Add(time.Hour)})
 	}
 	h.Usage.GiveBack("job", used)
-	stagetest.OK(t, "a deploy of a kept version", h.CheckVersions(t.Context(), r, record.Version{Digest: "7"}))
+	checktest.OK(t, "a deploy of a kept version", h.CheckVersions(t.Context(), r, record.Version{Digest: "7"}))
 	wantError(t, "one more version", h.CheckVersions(t.Context(), r, record.Version{Digest: "new"}), shipping.ErrRefused, "sleeping")
 }
 
@@ -140,14 +140,14 @@ func TestTheNextDeployOfACustomerReplacesItsCanary(t *testing.T) {
 	a.deployInPlan('A', shipping.Upload{})
 	first := a.canary('B', *tenth).Canary
 	wantError(t, "a deploy beyond the plan", errorOf(a.try('C', shipping.Upload{Sidecar: []byte("timeout = '1h'")})), shipping.ErrRefused, "timeout")
-	stagetest.Equal(t, "the canary after a refused deploy", a.versions().Canary.State, record.Running)
+	checktest.Equal(t, "the canary after a refused deploy", a.versions().Canary.State, record.Running)
 	if c := a.canary('C', *tenth); c.Canary == first || c.Canary == "" {
 		t.Errorf("a second canary returns %+v", c)
 	}
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	checktest.Equal(t, "the hosts", a.settled(), "ready, ready")
 	a.deploy('D')
 	b.await('D')
-	stagetest.Equal(t, "the canary's end", b.versions().Canary.Reason, "a later deploy has replaced it")
+	checktest.Equal(t, "the canary's end", b.versions().Canary.Reason, "a later deploy has replaced it")
 }
 
 func TestAnIdleCanaryDoesNotReadItsCounts(t *testing.T) {

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 )
 
 func describe(all shipping.Versions) string {
@@ -36,7 +36,7 @@ func TestVersionsAndRollbacks(t *testing.T) {
 		h.drop('B')
 		c := h.deploy('C')
 		h.await('C')
-		stagetest.Equal(t, "the versions", describe(h.versions()), "3 after 2 of: 3 ci label C, 2, 1")
+		checktest.Equal(t, "the versions", describe(h.versions()), "3 after 2 of: 3 ci label C, 2, 1")
 		for _, step := range []struct {
 			version string
 			want    byte
@@ -47,9 +47,9 @@ func TestVersionsAndRollbacks(t *testing.T) {
 		wantError(t, "Rollback()", errorOf(h.Rollback(t.Context(), "job", shipping.Name{Any: "9"}, "")), drivers.ErrNotFound, `no version "9"`)
 		h = h.restart("")
 		h.await('B')
-		stagetest.Equal(t, "the versions after a restart", describe(h.versions()), "2 after 3 of: 3 ci label C, 2, 1")
+		checktest.Equal(t, "the versions after a restart", describe(h.versions()), "2 after 3 of: 3 ci label C, 2, 1")
 		h.deploy('B')
-		stagetest.Equal(t, "the versions after a deploy of the serving one", describe(h.versions()), "2 after 3 of: 3 ci label C, 2 ci label B, 1")
+		checktest.Equal(t, "the versions after a deploy of the serving one", describe(h.versions()), "2 after 3 of: 3 ci label C, 2 ci label B, 1")
 	})
 }
 
@@ -61,14 +61,14 @@ func TestSidecarsBelongToVersions(t *testing.T) {
 			sidecar []byte
 			want    time.Duration
 		}{{'A', []byte("timeout = '7s'"), 7 * time.Second}, {'B', nil, 7 * time.Second}, {'C', []byte{}, 30 * time.Second}} {
-			stagetest.Must(h.try(step.letter, shipping.Upload{Sidecar: step.sidecar}))(t)
+			checktest.Must(h.try(step.letter, shipping.Upload{Sidecar: step.sidecar}))(t)
 			h.await(step.letter)
-			stagetest.Equal(t, "the timeout of "+string(step.letter), h.timeout(), step.want)
+			checktest.Equal(t, "the timeout of "+string(step.letter), h.timeout(), step.want)
 		}
 		h.rollBack("1")
 		h = h.restart("")
 		h.await('A')
-		stagetest.Equal(t, "the timeout after a rollback", h.timeout(), 7*time.Second)
+		checktest.Equal(t, "the timeout after a rollback", h.timeout(), 7*time.Second)
 	})
 }
 
@@ -77,20 +77,20 @@ func TestNoCommandChangesGrants(t *testing.T) {
 	inBothModes(t, func(t *testing.T, f *fleet) {
 		h := f.join("trust_sidecars = true")
 		wantError(t, "a deploy with grants", errorOf(h.try('A', shipping.Upload{Sidecar: []byte(grants)})), shipping.ErrRefused, "never trusted")
-		stagetest.OK(t, "writing the sidecar", os.WriteFile(h.file("job.toml"), []byte(grants), 0o600))
+		checktest.OK(t, "writing the sidecar", os.WriteFile(h.file("job.toml"), []byte(grants), 0o600))
 		h.drop('A')
 		wantError(t, "a deploy over grants", errorOf(h.try('B', shipping.Upload{Sidecar: []byte{}})), shipping.ErrRefused, "grants access")
 
-		stagetest.OK(t, "revoking the grants", os.Remove(h.file("job.toml")))
+		checktest.OK(t, "revoking the grants", os.Remove(h.file("job.toml")))
 		h.drop('B')
 		_, err := h.Rollback(t.Context(), "job", shipping.Name{Any: "1"}, "")
 		if f.shared {
 			wantError(t, "a rollback to grants", err, shipping.ErrRefused, "grants access")
 			return
 		}
-		stagetest.OK(t, "Rollback()", err)
+		checktest.OK(t, "Rollback()", err)
 		h.await('A')
-		stagetest.Equal(t, "kv after the rollback", h.Plugins.Handlers()["job"].KV, nil)
+		checktest.Equal(t, "kv after the rollback", h.Plugins.Handlers()["job"].KV, nil)
 	})
 }
 
@@ -115,7 +115,7 @@ func TestBadInputLeavesTheVersion(t *testing.T) {
 		wantError(t, "a wrong name", errorOf(h.Remove(ctx, "../job", shipping.Removal{})), drivers.ErrInvalid, "not a valid name")
 		wantError(t, "an unknown job", errorOf(h.Remove(ctx, "other", shipping.Removal{})), drivers.ErrNotFound, "no version")
 		wantError(t, "no canary", errorOf(h.Decide(ctx, "job", "", true, "")), drivers.ErrNotFound, "has no canary")
-		stagetest.Equal(t, "the canary of the serving version", h.canary('A', *canary.Canary).Canary, "")
+		checktest.Equal(t, "the canary of the serving version", h.canary('A', *canary.Canary).Canary, "")
 		h.canary('B', *canary.Canary)
 		for _, u := range []shipping.Upload{{}, canary} {
 			wantError(t, "a deploy beside a canary", errorOf(h.try('C', u)), shipping.ErrConflict, "runs as a canary")
@@ -125,7 +125,7 @@ func TestBadInputLeavesTheVersion(t *testing.T) {
 		}
 		wantError(t, "another canary's id", errorOf(h.Decide(ctx, "job", "old", true, "")), shipping.ErrConflict, "another one runs")
 		h.await('A')
-		stagetest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 2, 1 ci label A")
+		checktest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 2, 1 ci label A")
 	})
 }
 
@@ -135,20 +135,20 @@ func TestDecidingByHand(t *testing.T) {
 		h.drop('A')
 		h.canary('B', rules)
 		h.rollBack("")
-		stagetest.Equal(t, "the canary after a rollback", h.versions().Canary.State, record.Rejected)
+		checktest.Equal(t, "the canary after a rollback", h.versions().Canary.State, record.Rejected)
 		wantError(t, "a late decision", errorOf(h.Decide(t.Context(), "job", "", true, "")), shipping.ErrConflict, "was rejected")
 		h.canary('B', rules)
 		h.rollBack("1")
-		stagetest.Equal(t, "the canary after a rollback to the serving version", h.versions().Canary.State, record.Rejected)
+		checktest.Equal(t, "the canary after a rollback to the serving version", h.versions().Canary.State, record.Rejected)
 		id := h.canary('C', rules).Canary
 		h = h.restart("")
 		h.await('A')
-		stagetest.Equal(t, "the canary after a restart", h.Canary("job").ID, id)
-		stagetest.Equal(t, "the accepted version", stagetest.Must(h.Decide(t.Context(), "job", id, true, "ops"))(t).Version, 3)
+		checktest.Equal(t, "the canary after a restart", h.Canary("job").ID, id)
+		checktest.Equal(t, "the accepted version", checktest.Must(h.Decide(t.Context(), "job", id, true, "ops"))(t).Version, 3)
 		h.await('C')
 		all := h.versions()
-		stagetest.Equal(t, "the versions", describe(all), "3 after 1 of: 3, 2, 1")
-		stagetest.Equal(t, "the canary's end", string(all.Canary.State)+", "+all.Canary.Reason, "accepted, decided by ops")
+		checktest.Equal(t, "the versions", describe(all), "3 after 1 of: 3, 2, 1")
+		checktest.Equal(t, "the canary's end", string(all.Canary.State)+", "+all.Canary.Reason, "accepted, decided by ops")
 	})
 }
 
@@ -157,9 +157,9 @@ func TestADroppedFileEndsACanary(t *testing.T) {
 	h.drop('A')
 	h.canary('B', record.Rules{Percent: 10})
 	h.drop('C')
-	stagetest.Equal(t, "the canary's state", h.versions().Canary.State, record.Rejected)
+	checktest.Equal(t, "the canary's state", h.versions().Canary.State, record.Rejected)
 	h.canary('B', record.Rules{Percent: 10})
-	stagetest.OK(t, "removing the file", os.Remove(h.file("job.wasm")))
+	checktest.OK(t, "removing the file", os.Remove(h.file("job.wasm")))
 	hosttest.Eventually(t, patience, "the canary to end", func() bool { return h.versions().Canary.State == record.Rejected })
 	h.rollBack("")
 	h.await('C')
@@ -173,13 +173,13 @@ func TestTwentyVersionsAreKept(t *testing.T) {
 		for letter := range byte(21) {
 			h.deploy('B' + letter)
 		}
-		stagetest.Equal(t, "the versions of a durable job, all of which have just served", len(h.versions().Versions), 22)
+		checktest.Equal(t, "the versions of a durable job, all of which have just served", len(h.versions().Versions), 22)
 		h = h.restart("")
 		first := h.versions().Versions[21]
-		stagetest.Equal(t, "the runs and failures after a restart", []int64{first.Runs, first.Failures}, []int64{3, 1})
+		checktest.Equal(t, "the runs and failures after a restart", []int64{first.Runs, first.Failures}, []int64{3, 1})
 		h.deploy('Z')
 		all := h.versions().Versions
-		stagetest.Equal(t, "the number of versions, and the oldest", []int{len(all), all[len(all)-1].Number}, []int{20, 4})
+		checktest.Equal(t, "the number of versions, and the oldest", []int{len(all), all[len(all)-1].Number}, []int{20, 4})
 	})
 }
 
@@ -195,17 +195,17 @@ func TestRemove(t *testing.T) {
 		go func() { removed <- errorOf(h.Remove(t.Context(), "job", shipping.Removal{Values: true})) }()
 		h.await(0)
 		wantError(t, "a second command", errorOf(h.try('C', shipping.Upload{})), shipping.ErrConflict, "under way")
-		stagetest.Equal(t, "calls of ClearValues during a run", len(h.cleared), 0)
+		checktest.Equal(t, "calls of ClearValues during a run", len(h.cleared), 0)
 		run.Release()
-		stagetest.OK(t, "Remove()", <-removed)
-		stagetest.Equal(t, "the job whose values were deleted", <-h.cleared, "job")
+		checktest.OK(t, "Remove()", <-removed)
+		checktest.Equal(t, "the job whose values were deleted", <-h.cleared, "job")
 		h = h.restart("")
-		stagetest.Equal(t, "the versions", describe(h.versions()), "0 after 0 of: ")
+		checktest.Equal(t, "the versions", describe(h.versions()), "0 after 0 of: ")
 		if _, err := os.Stat(h.file("job.wasm")); errors.Is(err, os.ErrNotExist) == f.shared || h.Plugins.Arrived("job") {
 			t.Errorf("looking for the file gave %v; want that it is removed, or else ignored", err)
 		}
-		stagetest.Equal(t, "the next version", h.deploy('C').Version, 4)
-		stagetest.Equal(t, "its canary", h.versions().Canary, nil)
+		checktest.Equal(t, "the next version", h.deploy('C').Version, 4)
+		checktest.Equal(t, "its canary", h.versions().Canary, nil)
 		h.await('C')
 	})
 }
@@ -217,5 +217,5 @@ func TestAFileIsListedAsSoonAsItServes(t *testing.T) {
 	rand.Read(padding)
 	hosttest.Install(t, h.file(""), "job", wasmsection.Append(lettered(t, 'A'), "padding", padding))
 	h.await('A')
-	stagetest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 1")
+	checktest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 1")
 }

@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
-	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/pieces"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func sharing(t *testing.T) *fleet {
@@ -31,19 +31,19 @@ func TestADeployReachesAllHosts(t *testing.T) {
 	a.drop('A')
 	b.drop('X')
 	a.deploy('B')
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
-	stagetest.Equal(t, "the other host's version", b.letter(), 'B')
+	checktest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	checktest.Equal(t, "the other host's version", b.letter(), 'B')
 	late := f.join("")
 	late.await('B')
 	late.rollBack("") // to a file of the first host
-	stagetest.Equal(t, "the hosts", late.settled(), "ready, ready, ready")
-	stagetest.Equal(t, "the versions", []byte{a.letter(), b.letter(), late.letter()}, []byte("AAA"))
+	checktest.Equal(t, "the hosts", late.settled(), "ready, ready, ready")
+	checktest.Equal(t, "the versions", []byte{a.letter(), b.letter(), late.letter()}, []byte("AAA"))
 
-	stagetest.Equal(t, "the troubles with a file from before", b.Troubles(), nil)
+	checktest.Equal(t, "the troubles with a file from before", b.Troubles(), nil)
 	hosttest.Install(t, b.file(""), "job", lettered(t, 'Y'))
 	hosttest.Eventually(t, patience, "a trouble", func() bool { return strings.Contains(fmt.Sprint(b.Troubles()), "is ignored") })
-	stagetest.Equal(t, "the version beside a new file", b.letter(), 'A')
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{UseFile: true}))(t)
+	checktest.Equal(t, "the version beside a new file", b.letter(), 'A')
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{UseFile: true}))(t)
 	b.await('Y')
 	late.await(0)
 }
@@ -52,9 +52,9 @@ func TestACanaryOfTheServingVersionReachesAllHosts(t *testing.T) {
 	f := sharing(t)
 	a, b := f.join(""), f.join("")
 	a.drop('A')
-	stagetest.Equal(t, "the canary", a.canary('A', record.Rules{Percent: 10}).Canary, "")
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
-	stagetest.Equal(t, "the other host's version", b.letter(), 'A')
+	checktest.Equal(t, "the canary", a.canary('A', record.Rules{Percent: 10}).Canary, "")
+	checktest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	checktest.Equal(t, "the other host's version", b.letter(), 'A')
 }
 
 func TestAHostWithAWrongKeyReplacesNoRecord(t *testing.T) {
@@ -65,7 +65,7 @@ func TestAHostWithAWrongKeyReplacesNoRecord(t *testing.T) {
 	b := f.join("")
 	wantError(t, "a deploy with the wrong key", errorOf(b.try('B', shipping.Upload{})), shipping.ErrConflict, "another [store] key")
 	a.deploy('C')
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, refused it has another [store] key")
+	checktest.Equal(t, "the hosts", a.settled(), "ready, refused it has another [store] key")
 	a.stop()
 	b.deploy('B')
 	b.await('B')
@@ -76,8 +76,8 @@ func TestOtherHostsAreLeftOutWithoutTheKey(t *testing.T) {
 	a := f.join("")
 	f.join("")
 	a.deploy('A')
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, left-out a deploy reaches other hosts only with handlers = true under [store]")
-	stagetest.Equal(t, "the size of the store", f.board.Size()+f.modules.Size(), 0)
+	checktest.Equal(t, "the hosts", a.settled(), "ready, left-out a deploy reaches other hosts only with handlers = true under [store]")
+	checktest.Equal(t, "the size of the store", f.board.Size()+f.modules.Size(), 0)
 }
 
 func TestAHostThatRefuses(t *testing.T) {
@@ -95,7 +95,7 @@ func TestAHostThatRefuses(t *testing.T) {
 	if got := a.settled(); !strings.HasPrefix(got, "ready, refused the file's sha256") {
 		t.Errorf("the hosts are %q, want that the second refuses", got)
 	}
-	stagetest.Equal(t, "its version", pinned.letter(), 'A')
+	checktest.Equal(t, "its version", pinned.letter(), 'A')
 	pinned = pinned.restart(pin)
 	pinned.await('A')
 	pinned.restart("").await('B')
@@ -129,7 +129,7 @@ func TestWithoutTheStore(t *testing.T) {
 	if _, err := b.try('B', shipping.Upload{}); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
 		t.Errorf("Deploy() failed with %v, want that nothing was changed", err)
 	}
-	stagetest.Equal(t, "what Versions() lacks", b.versions().Incomplete, "no route")
+	checktest.Equal(t, "what Versions() lacks", b.versions().Incomplete, "no route")
 	f.board.Hook(nil)
 	f.modules.Hook(nil)
 	a.deploy('B')
@@ -148,7 +148,7 @@ func TestAHostRetriesAModuleThatItCouldNotFetch(t *testing.T) {
 		return strings.Contains(fmt.Sprint(a.versions().Hosts), "loading read version 1: a part of it is missing")
 	})
 	f.modules.Restore(whole)
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	checktest.Equal(t, "the hosts", a.settled(), "ready, ready")
 }
 
 func TestHostsFillAnEmptiedStore(t *testing.T) {
@@ -182,12 +182,12 @@ func TestAFullStore(t *testing.T) {
 	size := f.modules.Size()
 	f.modules.Limit(size + 60) // enough for the list of a module
 	wantError(t, "Deploy()", errorOf(a.try('C', shipping.Upload{})), drivers.ErrQuota, "no room")
-	stagetest.Equal(t, "the serving version", a.versions().Serving, 2)
+	checktest.Equal(t, "the serving version", a.versions().Serving, 2)
 	a.rollBack("")
 	a.await('A')
 	hosttest.Eventually(t, patience, "the refused module to be collected", func() bool { return f.modules.Size() == size })
 
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
 	hosttest.Eventually(t, patience, "all modules to be deleted", func() bool {
 		files, err := os.ReadDir(filepath.Join(a.dir, "data", "versions", "pieces"))
 		return f.modules.Size() == 0 && err == nil && len(files) == 0
@@ -204,9 +204,9 @@ func TestANewHostFindsAnEarlierVersion(t *testing.T) {
 	late.await('B')
 	p, _ := late.Plugins.Acquire("job")
 	defer p.Release()
-	earlier := stagetest.Must(late.Plugins.Earlier(t.Context(), p, first.Digest))(t)
+	earlier := checktest.Must(late.Plugins.Earlier(t.Context(), p, first.Digest))(t)
 	defer earlier.Release()
-	stagetest.Equal(t, "its digest", earlier.Digest(), first.Digest)
+	checktest.Equal(t, "its digest", earlier.Digest(), first.Digest)
 	wantError(t, "Earlier()", errorOf(late.Plugins.Earlier(t.Context(), p, "0000")), plugindir.ErrNoVersion, "")
 }
 
@@ -225,9 +225,9 @@ func TestAnEarlierVersionIsFoundAfterAReturnToTheFile(t *testing.T) {
 	h.drop('A')
 	deployed := h.deploy('B')
 	h.await('B')
-	stagetest.Must(h.Remove(t.Context(), "job", shipping.Removal{UseFile: true}))(t)
+	checktest.Must(h.Remove(t.Context(), "job", shipping.Removal{UseFile: true}))(t)
 	h.await('A')
-	stagetest.OK(t, "Earlier()", h.loadEarlier(deployed.Digest))
+	checktest.OK(t, "Earlier()", h.loadEarlier(deployed.Digest))
 }
 
 // loadEarlier loads a version as a durable message would.
@@ -252,12 +252,12 @@ func TestDeployLaterShowsItsEndInTheStatus(t *testing.T) {
 			return s
 		}
 		good := ends(lettered(t, 'A'))
-		stagetest.Equal(t, "the state", good.State, plugindir.Ready)
+		checktest.Equal(t, "the state", good.State, plugindir.Ready)
 		bad := ends([]byte("\x00asm\x01\x00\x00\x00"))
 		if bad.Digest != good.Digest || bad.Error == "" || bad.RefusedDigest == "" {
 			t.Errorf("after a damaged module, the status is %+v, want the old version with an error", bad)
 		}
-		stagetest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 1 ci")
+		checktest.Equal(t, "the versions", describe(h.versions()), "1 after 0 of: 1 ci")
 	})
 }
 
@@ -271,7 +271,7 @@ func TestAPassingErrorLosesNoEarlierVersion(t *testing.T) {
 	wantError(t, "the first deploy", errorOf(a.try('C', shipping.Upload{})), away, "")
 	f.modules.Hook(nil)
 	a.deploy('C')
-	stagetest.Equal(t, "the versions", describe(a.versions()), "3 after 2 of: 3 ci label C, 2, 1")
+	checktest.Equal(t, "the versions", describe(a.versions()), "3 after 2 of: 3 ci label C, 2, 1")
 }
 
 func TestAVersionThatCannotBeReadNowIsNotRefused(t *testing.T) {
@@ -292,6 +292,6 @@ func TestAVersionThatCannotBeReadNowIsNotRefused(t *testing.T) {
 	answerWith(drivers.ErrNotFound)
 	wantError(t, "a rollback to a lost module", rollBack(), shipping.ErrRefused, "deploy its module again")
 	f.modules.Hook(nil)
-	stagetest.OK(t, "a rollback when the store is back", rollBack())
+	checktest.OK(t, "a rollback when the store is back", rollBack())
 	late.await('A')
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
@@ -25,7 +26,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
@@ -35,7 +35,7 @@ const patience = time.Minute
 
 // lettered returns a module whose result is "version " and the letter.
 func lettered(t *testing.T, letter byte) []byte {
-	wasm := stagetest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/internal/config/plugindir/testdata/version.wasm")))(t)
+	wasm := checktest.Must(os.ReadFile(filepath.Join(hosttest.Root(), "host/internal/config/plugindir/testdata/version.wasm")))(t)
 	return bytes.Replace(wasm, []byte("version A"), append([]byte("version "), letter), 1)
 }
 
@@ -67,7 +67,7 @@ type host struct {
 	t       *testing.T
 	fleet   *fleet
 	dir     string
-	log     stagetest.Log
+	log     checktest.Log
 	stores  fill.Board
 	cleared chan string
 	started sync.Map // has each job that was charged for a start
@@ -88,14 +88,14 @@ func (f *fleet) start(dir, settings string) *host {
 	t.Helper()
 	h := &host{t: t, fleet: f, dir: dir, cleared: make(chan string, 10)}
 	text := settings + "\n[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\n"
-	c := stagetest.Must(config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}))(t)
+	c := checktest.Must(config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}))(t)
 	c.Store = config.Store{Key: config.Secret(cmp.Or(f.key, "the key of all hosts")), Handlers: f.shared}
 	c.Store.OldKeys[0] = config.Secret(f.oldKey)
 	c.Plans = plansOf(t, f.plans)
 	h.config.Store(c)
-	stagetest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
-	e := stagetest.Must(engine.New(engine.Options{Logger: h.log.Logger()}))(t)
-	h.Shipper = stagetest.Must(shipping.Open(t.Context(), shipping.Options{ID: rand.Text(), Name: filepath.Base(dir),
+	checktest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
+	e := checktest.Must(engine.New(engine.Options{Logger: h.log.Logger()}))(t)
+	h.Shipper = checktest.Must(shipping.Open(t.Context(), shipping.Options{ID: rand.Text(), Name: filepath.Base(dir),
 		Plugins: plugindir.Options{Dir: c.Plugins, Engine: e, Config: h.config.Load, Logger: h.log.Logger(),
 			OnCPU: func(of *config.Handler, _ time.Duration) { h.started.Store(of.Job, true) },
 			Still: 50 * time.Millisecond, Poll: 50 * time.Millisecond},
@@ -112,9 +112,9 @@ func (f *fleet) start(dir, settings string) *host {
 		f.living = slices.DeleteFunc(f.living, func(other *host) bool { return other == h })
 		f.mu.Unlock()
 		cancel()
-		stagetest.OK(t, "Run()", <-ended)
+		checktest.OK(t, "Run()", <-ended)
 		h.Close()
-		stagetest.OK(t, "closing the engine", e.Close(context.Background()))
+		checktest.OK(t, "closing the engine", e.Close(context.Background()))
 	})
 	t.Cleanup(h.stop)
 	f.mu.Lock()
@@ -160,22 +160,22 @@ func (h *host) try(letter byte, u shipping.Upload) (shipping.Change, error) {
 
 func (h *host) deploy(letter byte) shipping.Change {
 	h.t.Helper()
-	return stagetest.Must(h.try(letter, shipping.Upload{Token: "ci", Label: "label " + string(letter)}))(h.t)
+	return checktest.Must(h.try(letter, shipping.Upload{Token: "ci", Label: "label " + string(letter)}))(h.t)
 }
 
 func (h *host) canary(letter byte, rules record.Rules) shipping.Change {
 	h.t.Helper()
-	return stagetest.Must(h.try(letter, shipping.Upload{Canary: &rules}))(h.t)
+	return checktest.Must(h.try(letter, shipping.Upload{Canary: &rules}))(h.t)
 }
 
 func (h *host) rollBack(version string) {
 	h.t.Helper()
-	stagetest.Must(h.Rollback(h.t.Context(), "job", shipping.Name{Any: version}, "ops"))(h.t)
+	checktest.Must(h.Rollback(h.t.Context(), "job", shipping.Name{Any: version}, "ops"))(h.t)
 }
 
 func (h *host) versions() shipping.Versions {
 	h.t.Helper()
-	return stagetest.Must(h.Versions(h.t.Context(), "job"))(h.t)
+	return checktest.Must(h.Versions(h.t.Context(), "job"))(h.t)
 }
 
 // letter returns the letter of the version that serves, or 0.

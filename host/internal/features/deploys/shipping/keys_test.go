@@ -4,20 +4,20 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const firstKey, secondKey = "the first key", "the second key"
 
 func (f *fleet) rekey() catalog.Census {
-	return stagetest.Must(shipping.Rekey(f.t.Context(), &f.board, seal.Keys{seal.Key(secondKey), seal.Key(firstKey)}))(f.t)
+	return checktest.Must(shipping.Rekey(f.t.Context(), &f.board, seal.Keys{seal.Key(secondKey), seal.Key(firstKey)}))(f.t)
 }
 
 func TestTwoRoundsWithMixedHosts(t *testing.T) {
@@ -27,29 +27,29 @@ func TestTwoRoundsWithMixedHosts(t *testing.T) {
 	f.key, f.oldKey = secondKey, firstKey
 	b := f.join("")
 	b.deployInPlan('A', shipping.Upload{Secrets: config.Secrets{"B": "by b"}})
-	stagetest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"A": "by a"}}))(t)
-	stagetest.Must(a.try('B', shipping.Upload{Canary: &record.Rules{Percent: 10}, Secrets: config.Secrets{"C": "tried"}}))(t)
-	stagetest.Equal(t, "the hosts", a.settled()+"; "+b.settled(), "ready, ready; ready, ready")
+	checktest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"A": "by a"}}))(t)
+	checktest.Must(a.try('B', shipping.Upload{Canary: &record.Rules{Percent: 10}, Secrets: config.Secrets{"C": "tried"}}))(t)
+	checktest.Equal(t, "the hosts", a.settled()+"; "+b.settled(), "ready, ready; ready, ready")
 	a.Usage.GiveBack("job", runcounts.Modules{a.versions().Versions[1].Digest: {Runs: 7}})
 	a.stop()
 
-	stagetest.Equal(t, "Rekey()", f.rekey(), catalog.Census{Jobs: []string{"job"}, OldRecords: 1, OldSecrets: 3})
-	stagetest.Equal(t, "Rekey() again", f.rekey(), catalog.Census{Jobs: []string{"job"}})
+	checktest.Equal(t, "Rekey()", f.rekey(), catalog.Census{Jobs: []string{"job"}, OldRecords: 1, OldSecrets: 3})
+	checktest.Equal(t, "Rekey() again", f.rekey(), catalog.Census{Jobs: []string{"job"}})
 	b.stop()
 	f.oldKey = ""
 	late := f.join("")
 	late.await('A')
 	late.settled()
-	stagetest.Equal(t, "the secrets of the canary", late.CanarySecrets("job"), map[string]string{"A": "by a", "B": "by b", "C": "tried"})
-	stagetest.Equal(t, "the runs", late.versions().Versions[1].Runs, 7)
-	stagetest.Equal(t, "LacksKey()", late.LacksKey(), false)
+	checktest.Equal(t, "the secrets of the canary", late.CanarySecrets("job"), map[string]string{"A": "by a", "B": "by b", "C": "tried"})
+	checktest.Equal(t, "the runs", late.versions().Versions[1].Runs, 7)
+	checktest.Equal(t, "LacksKey()", late.LacksKey(), false)
 
 	f.key = firstKey
 	before := f.board.Snapshot()
 	stale := a.restart("")
-	stagetest.Equal(t, "Withheld() and LacksKey() of a host with the first key", stale.Withheld("job") && stale.LacksKey(), true)
+	checktest.Equal(t, "Withheld() and LacksKey() of a host with the first key", stale.Withheld("job") && stale.LacksKey(), true)
 	key := "records." + record.Key("job")[:2]
-	stagetest.Equal(t, "whether it has left the record alone", reflect.DeepEqual(f.board.Snapshot()[key], before[key]), true)
+	checktest.Equal(t, "whether it has left the record alone", reflect.DeepEqual(f.board.Snapshot()[key], before[key]), true)
 }
 
 func TestBackupFromBeforeTheChangeOfTheKey(t *testing.T) {
@@ -66,7 +66,7 @@ func TestBackupFromBeforeTheChangeOfTheKey(t *testing.T) {
 	f.board.Restore(backup)
 	hosttest.Eventually(t, patience, "the repair", func() bool {
 		b.Audit(t.Context())
-		return stagetest.Must(catalog.Count(t.Context(), &f.board, seal.Keys{seal.Key(secondKey)}))(t).Foreign == 0
+		return checktest.Must(catalog.Count(t.Context(), &f.board, seal.Keys{seal.Key(secondKey)}))(t).Foreign == 0
 	})
 }
 
@@ -76,8 +76,8 @@ func TestWrongKeyDoesNotLockOutTheOthers(t *testing.T) {
 	a.deploy('A')
 	b.await('A')
 	f.key = "a misspelt key"
-	stagetest.Equal(t, "LacksKey() with the old disk", b.restart("").LacksKey(), true)
-	stagetest.Equal(t, "Withheld() with an empty disk", f.join("").Withheld("job"), true)
+	checktest.Equal(t, "LacksKey() with the old disk", b.restart("").LacksKey(), true)
+	checktest.Equal(t, "Withheld() with an empty disk", f.join("").Withheld("job"), true)
 	f.key = ""
-	stagetest.Equal(t, "Withheld() with the right key", f.join("").Withheld("job"), false)
+	checktest.Equal(t, "Withheld() with the right key", f.join("").Withheld("job"), false)
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
 
@@ -24,8 +24,8 @@ func TestEndsOfAPlansHandlerAreReported(t *testing.T) {
 		ends = append(ends, fmt.Sprint(end.Job, " dated: ", !end.At.IsZero()))
 	})
 	remove := func() {
-		stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
-		stagetest.Equal(t, "Removed()", a.Owners.Removed("job"), true)
+		checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+		checktest.Equal(t, "Removed()", a.Owners.Removed("job"), true)
 		a.settled()
 	}
 	a.deployInPlan('A', shipping.Upload{Customer: "acme"})
@@ -36,7 +36,7 @@ func TestEndsOfAPlansHandlerAreReported(t *testing.T) {
 	a.deployInPlan('A', shipping.Upload{Customer: "globex"})
 	mu.Lock()
 	defer mu.Unlock()
-	stagetest.Equal(t, "the ends", ends, []string{"job dated: true", "job dated: false", "job dated: true", "job dated: true"})
+	checktest.Equal(t, "the ends", ends, []string{"job dated: true", "job dated: false", "job dated: true", "job dated: true"})
 	if all := a.Owners.All(); len(all) != 1 || all[0].Job != "job" || all[0].Customer != "globex" || all[0].Removed {
 		t.Errorf("All() = %+v, want the job of globex", all)
 	}
@@ -44,22 +44,22 @@ func TestEndsOfAPlansHandlerAreReported(t *testing.T) {
 
 func TestCommandsReadWhatTheHostHasOnItsDisk(t *testing.T) {
 	a := planning(t).join("")
-	stagetest.Equal(t, "HasDeployed() at first", a.HasDeployed(), false)
+	checktest.Equal(t, "HasDeployed() at first", a.HasDeployed(), false)
 	a.deployInPlan('A', shipping.Upload{Customer: "acme", Sidecar: []byte("timeout = '1s'")})
 	a.await('A')
 	c := *a.config.Load()
-	owners := stagetest.Must(shipping.OwnersOnDisk(t.Context(), &c))(t)
-	stagetest.Equal(t, "the customer, and HasDeployed()", []any{owners.CustomerOf("job"), a.HasDeployed()}, []any{"acme", true})
-	module, sidecar, err := stagetest.Must(shipping.Deployed(t.Context(), &c))(t)["job"].Read(t.Context())
-	stagetest.Equal(t, "the version", []any{module, string(sidecar), err}, []any{lettered(t, 'A'), "timeout = '1s'", nil})
+	owners := checktest.Must(shipping.OwnersOnDisk(t.Context(), &c))(t)
+	checktest.Equal(t, "the customer, and HasDeployed()", []any{owners.CustomerOf("job"), a.HasDeployed()}, []any{"acme", true})
+	module, sidecar, err := checktest.Must(shipping.Deployed(t.Context(), &c))(t)["job"].Read(t.Context())
+	checktest.Equal(t, "the version", []any{module, string(sidecar), err}, []any{lettered(t, 'A'), "timeout = '1s'", nil})
 
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
-	if removed := stagetest.Must(shipping.Deployed(t.Context(), &c))(t)["job"]; removed == nil || removed.Read != nil {
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	if removed := checktest.Must(shipping.Deployed(t.Context(), &c))(t)["job"]; removed == nil || removed.Read != nil {
 		t.Errorf("a removed job has %+v, want an empty assignment, so that its file does not serve", removed)
 	}
 	c.Store.Handlers = false
-	stagetest.Equal(t, "the jobs without the store", len(stagetest.Must(shipping.Deployed(t.Context(), &c))(t)), 0)
-	stagetest.Equal(t, "the owners without the store", len(stagetest.Must(shipping.OwnersOnDisk(t.Context(), &c))(t).All()), 0)
+	checktest.Equal(t, "the jobs without the store", len(checktest.Must(shipping.Deployed(t.Context(), &c))(t)), 0)
+	checktest.Equal(t, "the owners without the store", len(checktest.Must(shipping.OwnersOnDisk(t.Context(), &c))(t).All()), 0)
 }
 
 func TestRedeployKeepsTheModule(t *testing.T) {
@@ -67,9 +67,9 @@ func TestRedeployKeepsTheModule(t *testing.T) {
 	again := shipping.Upload{Job: "job", Sidecar: []byte("timeout = '7s'")}
 	wantError(t, "Redeploy() without a version", errorOf(a.Redeploy(t.Context(), again)), drivers.ErrNotFound, "deploy one first")
 	first := a.deploy('A')
-	stagetest.Equal(t, "Redeploy()", stagetest.Must(a.Redeploy(t.Context(), again))(t), shipping.Change{Job: "job", Version: 2, Digest: first.Digest})
+	checktest.Equal(t, "Redeploy()", checktest.Must(a.Redeploy(t.Context(), again))(t), shipping.Change{Job: "job", Version: 2, Digest: first.Digest})
 	a.settled()
-	stagetest.Equal(t, "the timeout", a.timeout(), 7*time.Second)
+	checktest.Equal(t, "the timeout", a.timeout(), 7*time.Second)
 }
 
 func TestADraftHasTheSettingsOfADeploy(t *testing.T) {
@@ -80,11 +80,11 @@ func TestADraftHasTheSettingsOfADeploy(t *testing.T) {
 		return h, err
 	}
 	wantError(t, "a draft without a plan", errorOf(draft(shipping.Upload{Customer: "acme"})), shipping.ErrRefused, "not a handler of a plan")
-	stagetest.Equal(t, "the customer of a new job", stagetest.Must(draft(shipping.Upload{Plan: "basic", Customer: "acme"}))(t).Customer, "acme")
+	checktest.Equal(t, "the customer of a new job", checktest.Must(draft(shipping.Upload{Plan: "basic", Customer: "acme"}))(t).Customer, "acme")
 	a.deployInPlan('A', shipping.Upload{Customer: "globex", Sidecar: []byte("timeout = '1s'"), Secrets: config.Secrets{"A": "kept", "B": "old"}})
-	h := stagetest.Must(draft(shipping.Upload{Secrets: config.Secrets{"B": "new"}}))(t)
-	stagetest.Equal(t, "the draft", []any{h.Customer, h.Timeout, h.Secrets["A"], h.Secrets["B"]}, []any{"globex", time.Second, "kept", "new"})
-	stagetest.Equal(t, "the versions", len(a.versions().Versions), 1)
+	h := checktest.Must(draft(shipping.Upload{Secrets: config.Secrets{"B": "new"}}))(t)
+	checktest.Equal(t, "the draft", []any{h.Customer, h.Timeout, h.Secrets["A"], h.Secrets["B"]}, []any{"globex", time.Second, "kept", "new"})
+	checktest.Equal(t, "the versions", len(a.versions().Versions), 1)
 }
 
 func TestARemovalWarnsOfSchedules(t *testing.T) {
@@ -93,7 +93,7 @@ func TestARemovalWarnsOfSchedules(t *testing.T) {
 	c.Schedules = map[string]schedule.Schedule{"own": {Queue: "q", Job: "job"}, "other": {Queue: "q", Job: "other"}}
 	a.config.Store(&c)
 	a.deploy('A')
-	if got := stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t).Warning; !strings.Contains(got, "from [schedules.own], which") {
+	if got := checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t).Warning; !strings.Contains(got, "from [schedules.own], which") {
 		t.Errorf("the warning is %q", got)
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
+	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 const twoPlans = "[plans.basic]\ntimeout = '10s'\nkv = {}\n[plans.gold]\nmax_handlers = 1\n"
@@ -24,7 +24,7 @@ const twoPlans = "[plans.basic]\ntimeout = '10s'\nkv = {}\n[plans.gold]\nmax_han
 func plansOf(t *testing.T, text string) map[string]config.Plan {
 	text += "\n[brokers.b]\ndriver = 'store'\n[queues.q]\nbroker = 'b'\n[store]\nhandlers = true\nkey = 'env:KEY'"
 	env := func(string) (string, bool) { return "sixteen or more characters", true }
-	return stagetest.Must(config.Parse("config.toml", []byte(text), env, []*drivers.Kind{{Name: "store", Values: true}}))(t).Plans
+	return checktest.Must(config.Parse("config.toml", []byte(text), env, []*drivers.Kind{{Name: "store", Values: true}}))(t).Plans
 }
 
 func planning(t *testing.T) *fleet {
@@ -43,7 +43,7 @@ func (h *host) reloadPlans(text string) {
 func (h *host) deployInPlan(letter byte, u shipping.Upload) {
 	h.t.Helper()
 	u.Plan = "basic"
-	stagetest.Must(h.try(letter, u))(h.t)
+	checktest.Must(h.try(letter, u))(h.t)
 }
 
 // owner describes the handler that serves.
@@ -68,22 +68,22 @@ func TestSecretsBelongToTheJobAndNotToAVersion(t *testing.T) {
 	a, b := f.join(""), f.join("")
 	a.deployInPlan('A', shipping.Upload{Customer: "acme", Secrets: config.Secrets{"KEY": "first", "OLD": "old"}})
 	a.deploy('B')
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
-	stagetest.Equal(t, "the owner after a plain deploy", b.owner(), "basic acme map[KEY:first OLD:old]")
+	checktest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	checktest.Equal(t, "the owner after a plain deploy", b.owner(), "basic acme map[KEY:first OLD:old]")
 
 	a.canary('C', record.Rules{Percent: 100})
 	change := shipping.SecretChange{Set: config.Secrets{"KEY": "second"}, Delete: []string{"OLD"}}
-	stagetest.Equal(t, "the version", stagetest.Must(b.ChangeSecrets(t.Context(), "job", change))(t).Version, 2)
-	stagetest.Equal(t, "the hosts", b.settled(), "ready, ready")
-	stagetest.Equal(t, "the owner after the change", a.owner(), "basic acme map[KEY:second]")
-	stagetest.Equal(t, "the canary's secret", a.CanarySettings("job").Secrets["KEY"], "second")
+	checktest.Equal(t, "the version", checktest.Must(b.ChangeSecrets(t.Context(), "job", change))(t).Version, 2)
+	checktest.Equal(t, "the hosts", b.settled(), "ready, ready")
+	checktest.Equal(t, "the owner after the change", a.owner(), "basic acme map[KEY:second]")
+	checktest.Equal(t, "the canary's secret", a.CanarySettings("job").Secrets["KEY"], "second")
 
 	a.rollBack("1")
 	b.await('A')
-	stagetest.Equal(t, "the owner after a rollback", b.owner(), "basic acme map[KEY:second]")
+	checktest.Equal(t, "the owner after a rollback", b.owner(), "basic acme map[KEY:second]")
 	b = b.restart("")
 	b.await('A')
-	stagetest.Equal(t, "the owner after a restart", b.owner(), "basic acme map[KEY:second]")
+	checktest.Equal(t, "the owner after a restart", b.owner(), "basic acme map[KEY:second]")
 
 	for want, c := range map[string]shipping.SecretChange{
 		"has no secret OLD": change, "at least one": {}, "is empty": {Set: config.Secrets{"A": ""}}, "not text": {Set: config.Secrets{"A": "\xff"}},
@@ -99,17 +99,17 @@ func TestAChangedPlanTakesEffect(t *testing.T) {
 	f := planning(t)
 	a, b := f.join(""), f.join("")
 	a.deployInPlan('A', shipping.Upload{Sidecar: []byte("timeout = '9s'\nkv = {}")})
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	checktest.Equal(t, "the hosts", a.settled(), "ready, ready")
 	b.reloadPlans("[plans.basic]\ntimeout = '5s'")
 	hosttest.Eventually(t, patience, "the lower timeout", func() bool { return b.timeout() == 5*time.Second })
-	stagetest.Equal(t, "its bucket", b.Plugins.Handlers()["job"].KV == nil, true)
-	stagetest.Equal(t, "the timeout on the other host", a.timeout(), 9*time.Second)
+	checktest.Equal(t, "its bucket", b.Plugins.Handlers()["job"].KV == nil, true)
+	checktest.Equal(t, "the timeout on the other host", a.timeout(), 9*time.Second)
 	wantError(t, "a deploy with another sidecar", errorOf(b.try('B', shipping.Upload{Sidecar: []byte("timeout = '9s'")})), shipping.ErrRefused,
 		"timeout: \"9s\" is more")
 
 	b.reloadPlans("[plans.gold]")
 	b.awaitState(plugindir.Broken)
-	stagetest.Equal(t, "the hosts", b.settled(), "refused this host's configuration has no [plans.basic], ready")
+	checktest.Equal(t, "the hosts", b.settled(), "refused this host's configuration has no [plans.basic], ready")
 	b.reloadPlans(twoPlans)
 	b.await('A')
 }
@@ -123,24 +123,24 @@ func TestTheNextHandlerOfANameInheritsNothing(t *testing.T) {
 	bucket := a.Plugins.Handlers()["job"].KV.Bucket
 	wantError(t, "a change of the customer", errorOf(a.try('B', shipping.Upload{Customer: "globex"})), shipping.ErrRefused, "remove the job first")
 	b.stop() // it misses the removal
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
-	stagetest.Equal(t, "the cleared bucket", <-a.cleared, bucket)
-	stagetest.Equal(t, "the secrets in the record", len(a.Owners.Of("job").Secrets), 0)
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	checktest.Equal(t, "the cleared bucket", <-a.cleared, bucket)
+	checktest.Equal(t, "the secrets in the record", len(a.Owners.Of("job").Secrets), 0)
 
 	a.deployInPlan('B', shipping.Upload{})
 	a.await('B')
-	stagetest.Equal(t, "the owner", a.owner(), "basic job map[]")
-	stagetest.Equal(t, "the timeout", a.timeout(), 10*time.Second)
-	stagetest.Equal(t, "the number of versions", len(a.versions().Versions), 1)
-	stagetest.Equal(t, "the same bucket", a.Plugins.Handlers()["job"].KV.Bucket == bucket, false)
+	checktest.Equal(t, "the owner", a.owner(), "basic job map[]")
+	checktest.Equal(t, "the timeout", a.timeout(), 10*time.Second)
+	checktest.Equal(t, "the number of versions", len(a.versions().Versions), 1)
+	checktest.Equal(t, "the same bucket", a.Plugins.Handlers()["job"].KV.Bucket == bucket, false)
 
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
 	a.deploy('C')
 	a.await('C')
-	stagetest.Equal(t, "the owner of a handler without a plan", a.owner(), "  map[]")
+	checktest.Equal(t, "the owner of a handler without a plan", a.owner(), "  map[]")
 	b = b.restart(pin)
 	b.settled()
-	stagetest.Equal(t, "the version of a host that refuses the new one", b.letter(), 0) // the customer's is not its fallback
+	checktest.Equal(t, "the version of a host that refuses the new one", b.letter(), 0) // the customer's is not its fallback
 }
 
 func TestScopeOfAToken(t *testing.T) {
@@ -152,11 +152,11 @@ func TestScopeOfAToken(t *testing.T) {
 		return errorOf(a.Deploy(shipping.Within(t.Context(), s), u))
 	}
 	a.drop('A')
-	stagetest.OK(t, "a deploy without a plan", deploy(ownership.Scope{}, shipping.Upload{Job: "plain"}))
-	stagetest.OK(t, "a deploy for globex", deploy(ownership.Scope{}, shipping.Upload{Job: "theirs", Plan: "basic", Customer: "globex"}))
-	stagetest.OK(t, "a deploy for acme", deploy(acme, shipping.Upload{Job: "mine", Plan: "basic"}))
-	stagetest.OK(t, "a deploy for a token", deploy(ownership.Scope{Token: "shop"}, shipping.Upload{Job: "named", Plan: "basic"}))
-	stagetest.Equal(t, "the customers", a.Owners.CustomerOf("mine")+" "+a.Owners.CustomerOf("named"), "acme shop")
+	checktest.OK(t, "a deploy without a plan", deploy(ownership.Scope{}, shipping.Upload{Job: "plain"}))
+	checktest.OK(t, "a deploy for globex", deploy(ownership.Scope{}, shipping.Upload{Job: "theirs", Plan: "basic", Customer: "globex"}))
+	checktest.OK(t, "a deploy for acme", deploy(acme, shipping.Upload{Job: "mine", Plan: "basic"}))
+	checktest.OK(t, "a deploy for a token", deploy(ownership.Scope{Token: "shop"}, shipping.Upload{Job: "named", Plan: "basic"}))
+	checktest.Equal(t, "the customers", a.Owners.CustomerOf("mine")+" "+a.Owners.CustomerOf("named"), "acme shop")
 	for _, u := range []shipping.Upload{{Job: "new"}, {Job: "new", Plan: "other"}, {Job: "new", Plan: "basic", Customer: "globex"},
 		{Job: "mine", Plan: "gold"}, {Job: "theirs"}, {Job: "plain", Plan: "basic"}, {Job: "job", Plan: "basic"},
 		{Job: "configured", Plan: "basic"}, {Job: "bury", Plan: "basic"}, {Job: "dead-lettered", Plan: "basic"}} {
@@ -173,21 +173,21 @@ func TestScopeOfAToken(t *testing.T) {
 		}
 	}
 	wantError(t, "a plan for a job without one", deploy(ownership.Scope{}, shipping.Upload{Job: "plain", Plan: "basic"}), shipping.ErrRefused, "first remove")
-	stagetest.OK(t, "a change of the plan without a limit", deploy(ownership.Scope{}, shipping.Upload{Job: "mine", Plan: "gold"}))
-	stagetest.Equal(t, "the plan", a.Owners.Of("mine").Plan, "gold")
+	checktest.OK(t, "a change of the plan without a limit", deploy(ownership.Scope{}, shipping.Upload{Job: "mine", Plan: "gold"}))
+	checktest.Equal(t, "the plan", a.Owners.Of("mine").Plan, "gold")
 
 	second := shipping.Upload{Job: "second", Plan: "gold"}
 	wantError(t, "a second handler", deploy(acme, second), shipping.ErrRefused, "max_handlers")
 	_, charged := a.started.Load("second")
-	stagetest.Equal(t, "whether a handler beyond max_handlers is started", charged, false)
-	third := shipping.Upload{Job: "third", Plan: "basic", Module: bytes.NewReader(stagetest.Must(os.ReadFile("../../../sandbox/engine/testdata/init_loop.wasm"))(t)),
+	checktest.Equal(t, "whether a handler beyond max_handlers is started", charged, false)
+	third := shipping.Upload{Job: "third", Plan: "basic", Module: bytes.NewReader(checktest.Must(os.ReadFile("../../../sandbox/engine/testdata/init_loop.wasm"))(t)),
 		Sidecar: []byte("start_timeout = '100ms'")}
 	wantError(t, "a start that loops", errorOf(a.Deploy(ctx, third)), shipping.ErrRefused, "start_timeout")
 	_, charged = a.started.Load("third")
-	stagetest.Equal(t, "whether the start of a refused deploy is charged", charged, true)
-	stagetest.OK(t, "a new version of the first", deploy(acme, shipping.Upload{Job: "mine"}))
-	stagetest.Must(a.Remove(ctx, "mine", shipping.Removal{}))(t)
-	stagetest.OK(t, "a second handler after the removal", deploy(acme, second))
+	checktest.Equal(t, "whether the start of a refused deploy is charged", charged, true)
+	checktest.OK(t, "a new version of the first", deploy(acme, shipping.Upload{Job: "mine"}))
+	checktest.Must(a.Remove(ctx, "mine", shipping.Removal{}))(t)
+	checktest.OK(t, "a second handler after the removal", deploy(acme, second))
 	wantError(t, "a return to the file", errorOf(a.Remove(ctx, "mine", shipping.Removal{UseFile: true})), shipping.ErrRefused, "without a limit")
 	wantError(t, "the removal of others' values", errorOf(a.Remove(ctx, "configured", shipping.Removal{Values: true})), ownership.ErrForbidden, "")
 
@@ -211,7 +211,7 @@ func TestSecretsAfterAChangeOfTheKey(t *testing.T) {
 	if got := a.settled(); !strings.Contains(got, "guesthand secrets job --secret KEY") {
 		t.Errorf("the host is %q, want a refusal that says how to set the secret again", got)
 	}
-	stagetest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"KEY": "second"}}))(t)
+	checktest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"KEY": "second"}}))(t)
 	a.await('A')
 }
 
@@ -219,11 +219,11 @@ func TestBoundsSpareTheSidecarThatAHandlerHas(t *testing.T) {
 	a := planning(t).join("")
 	a.deployInPlan('A', shipping.Upload{Customer: "acme"})
 	old := []byte("timeout = '5s'\nlimits = [{ running = 1, key = 'header:Shop' }]\nredact = ['" + strings.Repeat("x", 200) + "']\n")
-	stagetest.OK(t, "ServeUnchecked()", a.ServeUnchecked(t.Context(), "job", lettered(t, 'A'), old))
+	checktest.OK(t, "ServeUnchecked()", a.ServeUnchecked(t.Context(), "job", lettered(t, 'A'), old))
 	a.deployInPlan('B', shipping.Upload{Sidecar: old})
 	a.deployInPlan('C', shipping.Upload{})
 	a.await('C')
-	stagetest.Equal(t, "the timeout", a.timeout(), 5*time.Second)
+	checktest.Equal(t, "the timeout", a.timeout(), 5*time.Second)
 
 	changed := shipping.Upload{Sidecar: append(old, "memory = '1MiB'"...)}
 	wantError(t, "a changed sidecar", errorOf(a.try('D', changed)), shipping.ErrRefused, "cannot have a key")
@@ -232,7 +232,7 @@ func TestBoundsSpareTheSidecarThatAHandlerHas(t *testing.T) {
 		t.Errorf("the sidecar in a lowered plan gives %+v, %v; want a warning", c, err)
 	}
 	a.reloadPlans(twoPlans)
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
 	again := shipping.Upload{Plan: "basic", Customer: "acme", Sidecar: old}
 	wantError(t, "the sidecar of a removed handler", errorOf(a.try('D', again)), shipping.ErrRefused, "cannot have a key")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
@@ -27,7 +28,7 @@ func TestDeployToARestoredStoreKeepsNumbersApart(t *testing.T) {
 	f.board.Restore(board)
 	f.modules.Restore(modules)
 	b := f.join("")
-	stagetest.Equal(t, "the number of the next deploy", b.deploy('D').Version, 2)
+	checktest.Equal(t, "the number of the next deploy", b.deploy('D').Version, 2)
 
 	a = a.restart("")
 	a.await('D')
@@ -37,9 +38,9 @@ func TestDeployToARestoredStoreKeepsNumbersApart(t *testing.T) {
 		}
 		return text
 	}
-	stagetest.Equal(t, "the versions", list(b), "5 label D, 4 label B, 3 label C, 1 label A, ")
-	stagetest.Equal(t, "the versions of the other host", list(a), list(b))
-	stagetest.Equal(t, "the serving version", b.versions().Serving, 5)
+	checktest.Equal(t, "the versions", list(b), "5 label D, 4 label B, 3 label C, 1 label A, ")
+	checktest.Equal(t, "the versions of the other host", list(a), list(b))
+	checktest.Equal(t, "the serving version", b.versions().Serving, 5)
 	hosttest.Eventually(t, patience, "the lost module", func() bool { return errorOf(b.Module(t.Context(), "job", "4")) == nil })
 }
 
@@ -49,9 +50,9 @@ func TestHostsReportAgainToARestoredStore(t *testing.T) {
 	a.deploy('A')
 	backup := f.board.Snapshot() // it has the record, but no report of the next host
 	f.join("")
-	stagetest.Equal(t, "the hosts", a.settled(), "ready, ready")
+	checktest.Equal(t, "the hosts", a.settled(), "ready, ready")
 	f.board.Restore(backup)
-	stagetest.Equal(t, "the hosts after the restore", a.settled(), "ready, ready")
+	checktest.Equal(t, "the hosts after the restore", a.settled(), "ready, ready")
 }
 
 func TestNewHostAsksForEvictedModules(t *testing.T) {
@@ -71,23 +72,23 @@ func TestRemovedHandlerDoesNotComeBack(t *testing.T) {
 	a := f.join("")
 	a.deployInPlan('A', shipping.Upload{Customer: "acme"})
 	backup := f.board.Snapshot()
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
 	bucket := <-a.cleared
 	f.board.Restore(backup)
-	stagetest.Equal(t, "the values that are deleted again", <-a.cleared, bucket)
-	stagetest.Equal(t, "the version of a new host", f.join("").versions().Serving, 0)
-	stagetest.Equal(t, "the number of troubles", len(a.Troubles()), 1)
+	checktest.Equal(t, "the values that are deleted again", <-a.cleared, bucket)
+	checktest.Equal(t, "the version of a new host", f.join("").versions().Serving, 0)
+	checktest.Equal(t, "the number of troubles", len(a.Troubles()), 1)
 }
 
 func TestNameOfARemovedHandler(t *testing.T) {
 	f := planning(t)
 	a := f.join("")
-	remove := func() { stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t) }
+	remove := func() { checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t) }
 	site := stagetest.New(t, "", "")
 	sentAt := func(at time.Time) *stage.Answer {
 		attempt := site.Attempt(drivers.Delivery{Job: "job", EnqueuedAt: at})
 		attempt.Handler = new(a.Plugins.Handlers()["job"])
-		stagetest.Equal(t, "the need of the stage", stagetest.Needed(attempt, a.Owners.Stage()) == 1, attempt.Handler.Plan != "")
+		checktest.Equal(t, "the need of the stage", stagetest.Needed(attempt, a.Owners.Stage()) == 1, attempt.Handler.Plan != "")
 		return a.Owners.Stage().BeforeAdmission(t.Context(), attempt)
 	}
 	early := time.Now().Add(-time.Minute)
@@ -105,7 +106,7 @@ func TestNameOfARemovedHandler(t *testing.T) {
 	a.deployInPlan('C', shipping.Upload{Customer: "globex"})
 	a.await('C')
 	stagetest.GoesOn(t, "a new message", sentAt(time.Now()))
-	stagetest.Equal(t, "a message of the other customer", sentAt(early),
+	checktest.Equal(t, "a message of the other customer", sentAt(early),
 		stage.EndAs(stage.DeadLetter("the message was sent while the job's name belonged to another customer")))
 }
 
@@ -120,19 +121,19 @@ func TestNameOfAFileOnAnotherHost(t *testing.T) {
 	}
 	b.stop()
 	a.deployInPlan('B', shipping.Upload{})
-	stagetest.Equal(t, "the number of troubles of the host with the file", len(b.restart("").Troubles()), 1)
+	checktest.Equal(t, "the number of troubles of the host with the file", len(b.restart("").Troubles()), 1)
 }
 
 func TestDownload(t *testing.T) {
 	inBothModes(t, func(t *testing.T, f *fleet) {
 		a := f.join("")
-		stagetest.Must(a.try('A', shipping.Upload{Label: "2", Sidecar: []byte("timeout = '3s'")}))(t)
-		stagetest.Must(a.try('B', shipping.Upload{Label: "next", Sidecar: []byte{}}))(t)
+		checktest.Must(a.try('A', shipping.Upload{Label: "2", Sidecar: []byte("timeout = '3s'")}))(t)
+		checktest.Must(a.try('B', shipping.Upload{Label: "next", Sidecar: []byte{}}))(t)
 		for version, letter := range map[string]byte{"1": 'A', "2": 'B', "next": 'B'} {
-			stagetest.Equal(t, "the module of "+version, stagetest.Must(a.Module(t.Context(), "job", version))(t), lettered(t, letter))
+			checktest.Equal(t, "the module of "+version, checktest.Must(a.Module(t.Context(), "job", version))(t), lettered(t, letter))
 		}
-		stagetest.Equal(t, "the sidecar", string(stagetest.Must(a.Sidecar(t.Context(), "job", "1"))(t)), "timeout = '3s'")
-		stagetest.Equal(t, "no sidecar", len(stagetest.Must(a.Sidecar(t.Context(), "job", "2"))(t)), 0)
+		checktest.Equal(t, "the sidecar", string(checktest.Must(a.Sidecar(t.Context(), "job", "1"))(t)), "timeout = '3s'")
+		checktest.Equal(t, "no sidecar", len(checktest.Must(a.Sidecar(t.Context(), "job", "2"))(t)), 0)
 		wantError(t, "another version", errorOf(a.Module(t.Context(), "job", "3")), drivers.ErrNotFound, "has no version")
 		limited := shipping.Within(t.Context(), ownership.Scope{Token: "ci", Plans: []string{"basic"}})
 		wantError(t, "a token for plans", errorOf(a.Module(limited, "job", "1")), ownership.ErrForbidden, "belongs to others")
@@ -141,23 +142,23 @@ func TestDownload(t *testing.T) {
 
 func TestSidecarWithSecretsIsNotDownloaded(t *testing.T) {
 	a := (&fleet{t: t}).join("trust_sidecars = true")
-	stagetest.OK(t, "writing the secret", os.WriteFile(a.dir+"/secret", []byte("sesame"), 0o600))
-	stagetest.OK(t, "writing the sidecar", os.WriteFile(a.file("job.toml"), []byte("secrets = { KEY = 'file:"+a.dir+"/secret' }"), 0o600))
+	checktest.OK(t, "writing the secret", os.WriteFile(a.dir+"/secret", []byte("sesame"), 0o600))
+	checktest.OK(t, "writing the sidecar", os.WriteFile(a.file("job.toml"), []byte("secrets = { KEY = 'file:"+a.dir+"/secret' }"), 0o600))
 	a.drop('A')
 	wantError(t, "Sidecar()", errorOf(a.Sidecar(t.Context(), "job", "1")), shipping.ErrRefused, "may have secrets")
 }
 
 func TestFullStoreOfVersionsShows(t *testing.T) {
 	a := sharing(t).join("")
-	stagetest.Equal(t, "the problems", len(a.stores.Problems()), 0)
+	checktest.Equal(t, "the problems", len(a.stores.Problems()), 0)
 	r := record.Record{Job: "job"}
 	for i := range record.Kept + 5 {
 		r.Add(record.Version{Digest: fmt.Sprint(i)})
 	}
 	a.TrimAfterDeploy(t.Context(), &r, record.Kept)
-	stagetest.Equal(t, "the problems after an ordinary deploy", len(a.stores.Problems()), 0)
+	checktest.Equal(t, "the problems after an ordinary deploy", len(a.stores.Problems()), 0)
 	a.TrimAfterDeploy(t.Context(), &r, 3)
-	stagetest.Equal(t, "the versions that a tight store has dropped", a.stores.Problems()[0].Count, record.Kept-3)
+	checktest.Equal(t, "the versions that a tight store has dropped", a.stores.Problems()[0].Count, record.Kept-3)
 }
 
 func TestValuesOfAnEarlierOwnerDoNotComeBack(t *testing.T) {
@@ -165,9 +166,9 @@ func TestValuesOfAnEarlierOwnerDoNotComeBack(t *testing.T) {
 	a := f.join("")
 	a.deployInPlan('A', shipping.Upload{Customer: "acme"})
 	backup := f.board.Snapshot()
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
 	bucket := <-a.cleared
 	a.deployInPlan('B', shipping.Upload{Customer: "bolt"})
 	f.board.Restore(backup)
-	stagetest.Equal(t, "the values that are deleted again", <-a.cleared, bucket)
+	checktest.Equal(t, "the values that are deleted again", <-a.cleared, bucket)
 }

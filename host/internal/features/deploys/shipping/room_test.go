@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestCustomersCannotFillAValueOfTheStore(t *testing.T) {
@@ -42,19 +42,19 @@ func TestCustomersCannotFillAValueOfTheStore(t *testing.T) {
 	for _, letter := range []byte("ABCDE") {
 		a.deployInPlan(letter, shipping.Upload{Secrets: config.Secrets{"KEY": "first"}})
 	}
-	stagetest.Equal(t, "the versions while there is room", len(a.versions().Versions), 5)
+	checktest.Equal(t, "the versions while there is room", len(a.versions().Versions), 5)
 
 	wantError(t, "the deploys of one customer", fill(func(int) string { return "greedy" }), shipping.ErrRefused, "greedy has used its share")
-	stagetest.OK(t, "a deploy of another customer", deploy("modest"))
+	checktest.OK(t, "a deploy of another customer", deploy("modest"))
 	wantError(t, "the deploys of many customers", fill(func(i int) string { return fmt.Sprint("c", i) }), shipping.ErrRefused, "is full")
 	if size := len(f.board.Snapshot()["records."+shard]); size < 700<<10 || size > 896<<10 {
 		t.Errorf("the full value has %d bytes, want 700 to 896 KiB", size)
 	}
 
 	a.deployInPlan('F', shipping.Upload{})
-	stagetest.Equal(t, "the versions in a full value", len(a.versions().Versions), 3)
+	checktest.Equal(t, "the versions in a full value", len(a.versions().Versions), 3)
 	a.rollBack("")
-	stagetest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"KEY": "other"}}))(t)
-	stagetest.Must(a.Deploy(t.Context(), shipping.Upload{Job: neighbour(), Module: bytes.NewReader(module)}))(t)
-	stagetest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
+	checktest.Must(a.ChangeSecrets(t.Context(), "job", shipping.SecretChange{Set: config.Secrets{"KEY": "other"}}))(t)
+	checktest.Must(a.Deploy(t.Context(), shipping.Upload{Job: neighbour(), Module: bytes.NewReader(module)}))(t)
+	checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t)
 }

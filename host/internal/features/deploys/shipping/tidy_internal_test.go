@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
@@ -20,7 +20,7 @@ func idleShipper(t *testing.T) *Shipper {
 	c := config.Defaults()
 	c.Data = t.TempDir()
 	c.Handlers = map[string]config.Handler{"z": {Durable: &config.Durable{}}}
-	s := stagetest.Must(Open(t.Context(), Options{Plugins: plugindir.Options{Dir: t.TempDir(), Engine: new(engine.Engine),
+	s := checktest.Must(Open(t.Context(), Options{Plugins: plugindir.Options{Dir: t.TempDir(), Engine: new(engine.Engine),
 		Config: func() *config.Config { return c }, Logger: slog.New(slog.DiscardHandler)}}))(t)
 	t.Cleanup(s.Close)
 	return s
@@ -32,8 +32,8 @@ func TestJobsTakeTurnsInStoringTheirCounts(t *testing.T) {
 		for job := range strings.SplitSeq("abcdez", "") {
 			s.Usage.GiveBack(job, runcounts.Modules{"digest": {Runs: 1}})
 		}
-		stagetest.OK(t, "storing the counts", s.counts.storeSomeUsage(t.Context(), 2))
-		stagetest.Equal(t, "the jobs that are left", strings.Join(slices.Sorted(slices.Values(s.Usage.Jobs())), ""), want)
+		checktest.OK(t, "storing the counts", s.counts.storeSomeUsage(t.Context(), 2))
+		checktest.Equal(t, "the jobs that are left", strings.Join(slices.Sorted(slices.Values(s.Usage.Jobs())), ""), want)
 	}
 }
 
@@ -54,13 +54,13 @@ func TestSweepLeavesWhatVersionsNeed(t *testing.T) {
 	}
 	sweep := func() {
 		s.contents.sweepLater()
-		stagetest.OK(t, "the sweep", s.contents.sweep(t.Context(), s.chores.neededOnDisk))
+		checktest.OK(t, "the sweep", s.contents.sweep(t.Context(), s.chores.neededOnDisk))
 		s.contents.sweeps = pacer{}
 	}
-	stray := stagetest.Must(s.contents.keep(t.Context(), "stray", module("stray"), nil, origin{}))(t)
+	stray := checktest.Must(s.contents.keep(t.Context(), "stray", module("stray"), nil, origin{}))(t)
 	sweep()
 	s.files.keepServing("a", "a", module("a"), nil, nil) // the sweep has just deleted the interpreter
 	s.files.keepServing("b", "b", module("b"), []byte("timeout = 1"), nil)
 	sweep()
-	stagetest.Equal(t, "which versions can be read", []bool{isKept(stray), isKept(serving("a")), isKept(serving("b"))}, []bool{false, true, true})
+	checktest.Equal(t, "which versions can be read", []bool{isKept(stray), isKept(serving("a")), isKept(serving("b"))}, []bool{false, true, true})
 }

@@ -7,16 +7,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
-
-func same(t *testing.T, what string, got, want any) {
-	t.Helper()
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("%s = %v, want %v", what, got, want)
-	}
-}
 
 func failsWith(t *testing.T, what string, err error, want string) {
 	t.Helper()
@@ -51,14 +45,14 @@ func TestEraseDeletesOnlyTheChosenRuns(t *testing.T) {
 		c.e.Until = until
 		n, err := s.Erase(t.Context(), c.e)
 		check(t, err)
-		same(t, fmt.Sprint("the runs of erasure ", i), n, c.n)
-		same(t, "the runs after it", server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs"), c.left)
+		checktest.Prints(t, fmt.Sprint("the runs of erasure ", i), n, c.n)
+		checktest.Prints(t, "the runs after it", server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs"), c.left)
 	}
-	same(t, "the successes in the charts",
+	checktest.Prints(t, "the successes in the charts",
 		server.Query("SELECT sum((outcomes ->> 'success')::int) FROM h.periods WHERE step = 3600 AND job = ''"), 8)
 
 	server.Exec("INSERT INTO h.stored_runs SELECT r.* FROM h.stored_runs AS r, generate_series(1, 10000) WHERE id = 'other'")
 	_, err := s.Erase(t.Context(), pghistory.Erasure{Customer: "acme", Until: until, Covers: all})
 	check(t, err)
-	same(t, "the runs after an erasure in two steps", server.Query("SELECT count(*) FROM h.runs"), 2)
+	checktest.Prints(t, "the runs after an erasure in two steps", server.Query("SELECT count(*) FROM h.runs"), 2)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -59,7 +60,7 @@ func TestLongHistoryOnASmallServer(t *testing.T) {
 	migrated(t, server.Direct).Close()
 	s := storeAt(t, server.Direct, 400*day)
 	check(t, send(t.Context(), s, ledgerWith(t, daily(400))))
-	same(t, "the days", daysAt(server.Server), 400)
+	checktest.Prints(t, "the days", daysAt(server.Server), 400)
 	ask := func(s *pghistory.Store, f ledger.Filter, want int) {
 		if got, err := s.Runs(t.Context(), f); err != nil || len(got) != want {
 			t.Errorf("%+v has %d runs, want %d: %v", f, len(got), want, err)
@@ -81,10 +82,10 @@ func TestLongHistoryOnASmallServer(t *testing.T) {
 	ask(pooled, ledger.Filter{ID: "399"}, 1)
 	n, err := pooled.Erase(t.Context(), pghistory.Erasure{Customer: "eve", Until: time.Now(), Covers: everyJob})
 	check(t, err)
-	same(t, "the erased runs", n, 400)
+	checktest.Prints(t, "the erased runs", n, 400)
 	ask(s, ledger.Filter{}, 0)
 	check(t, pooled.Tidy(t.Context()))
-	same(t, "the days of a shorter keep", daysAt(server.Server), 2)
+	checktest.Prints(t, "the days of a shorter keep", daysAt(server.Server), 2)
 }
 
 func TestStatementsReachFewDays(t *testing.T) {
@@ -121,7 +122,7 @@ func TestDaysOfAnOlderHostUnderAPublication(t *testing.T) {
 	s := migrated(t, server.Direct)
 	check(t, send(t.Context(), s, ledgerWith(t, daily(2))))
 	const without = "SELECT count(*) FROM pg_class WHERE relnamespace = 'h'::regnamespace AND relkind IN ('r', 'p') AND relname LIKE '%runs%' AND relreplident <> 'f'"
-	same(t, "the new tables without an identity", server.Query(without), 0)
+	checktest.Prints(t, "the new tables without an identity", server.Query(without), 0)
 	older := func() {
 		for table := range strings.Lines(server.Query("SELECT relid FROM pg_partition_tree('h.stored_runs')")) {
 			server.Exec("ALTER TABLE " + table + " REPLICA IDENTITY DEFAULT")
@@ -131,7 +132,7 @@ func TestDaysOfAnOlderHostUnderAPublication(t *testing.T) {
 	older()
 	_, _, err := s.Textless(t.Context(), nil, time.Time{}, time.Time{})
 	check(t, errors.Join(err, s.Tidy(t.Context())))
-	same(t, "the tables without an identity after a host has tidied", server.Query(without), 0)
+	checktest.Prints(t, "the tables without an identity after a host has tidied", server.Query(without), 0)
 
 	older()
 	e := pghistory.Erasure{Customer: "eve", Until: time.Now(), Covers: everyJob}
@@ -142,7 +143,7 @@ func TestDaysOfAnOlderHostUnderAPublication(t *testing.T) {
 	end()
 	hosttest.Eventually(t, 30*time.Second, "the erasure", func() bool { _, err = s.Erase(t.Context(), e); return !pghistory.Blocked(err) })
 	check(t, err)
-	same(t, "the runs", server.Query("SELECT count(*) FROM h.runs"), 0)
+	checktest.Prints(t, "the runs", server.Query("SELECT count(*) FROM h.runs"), 0)
 
 	check(t, errors.Join(s.Check(t.Context()), send(t.Context(), s, ledgerWith(t, daily(1)))))
 	server.Exec("CREATE PUBLICATION some_columns FOR TABLE h.stored_runs (id, finished) WITH (publish_via_partition_root)")
@@ -162,19 +163,19 @@ func TestObeysAReadOnlyServer(t *testing.T) {
 	s = storeAt(t, server.Direct, day)
 	_, erased := s.Erase(t.Context(), pghistory.Erasure{Customer: "eve", Until: time.Now(), Covers: everyJob})
 	for call, err := range map[string]error{"Add": send(t.Context(), s, later), "Check": s.Check(t.Context()), "Erase": erased} {
-		same(t, call+" meets a read-only server", errors.Is(err, pghistory.ErrReadOnly), true)
+		checktest.Prints(t, call+" meets a read-only server", errors.Is(err, pghistory.ErrReadOnly), true)
 	}
 	check(t, s.Tidy(t.Context()))
-	same(t, "the runs after old days were dropped", server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs"), "0 1")
+	checktest.Prints(t, "the runs after old days were dropped", server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs"), "0 1")
 	server.SetReadOnly(false)
 
 	// An open connection keeps what its role had when it was made.
 	server.Exec("ALTER ROLE guest SET default_transaction_read_only = on")
 	s = storeAt(t, server.Direct, day)
-	same(t, "a read-only role's error", send(t.Context(), s, later), pghistory.ErrReadOnly)
+	checktest.Prints(t, "a read-only role's error", send(t.Context(), s, later), pghistory.ErrReadOnly)
 	server.Exec("ALTER ROLE guest RESET default_transaction_read_only")
 	check(t, send(t.Context(), s, later))
-	same(t, "the runs", server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs"), "0 1 later")
+	checktest.Prints(t, "the runs", server.Query("SELECT string_agg(id, ' ' ORDER BY id) FROM h.runs"), "0 1 later")
 }
 
 func TestNamesTheConnectionThatHoldsADay(t *testing.T) {
@@ -190,11 +191,11 @@ func TestNamesTheConnectionThatHoldsADay(t *testing.T) {
 		fmt.Sprintf(`process id %d (role %q, application "report")`, pid, server.Query("SELECT current_user")))
 
 	server.Exec(`ALTER FUNCTION h.drop_days RENAME TO away`)
-	same(t, "a second try does not ask for the lock", pghistory.Blocked(s.Tidy(t.Context())), true)
+	checktest.Prints(t, "a second try does not ask for the lock", pghistory.Blocked(s.Tidy(t.Context())), true)
 	server.Exec(`ALTER FUNCTION h.away RENAME TO drop_days`)
 	end()
 	hosttest.Eventually(t, 30*time.Second, "the days to go", func() bool { return s.Tidy(t.Context()) == nil })
-	same(t, "the days", daysAt(server.Server), 2)
+	checktest.Prints(t, "the days", daysAt(server.Server), 2)
 }
 
 func withResults(rows []ledger.Row, size int) []ledger.Row {
@@ -220,13 +221,13 @@ func TestMaxDropsTheOldestDays(t *testing.T) {
 		check(t, send(t.Context(), s, ledgerWith(t, rows[i:i+1])))
 	}
 	const ids = "SELECT string_agg(id, ' ' ORDER BY finished) FROM h.runs"
-	same(t, "the runs, of which the last is beyond max", server.Query(ids), "3 2 1 0")
+	checktest.Prints(t, "the runs, of which the last is beyond max", server.Query(ids), "3 2 1 0")
 	check(t, s.Tidy(t.Context()))
-	same(t, "the runs", server.Query(ids), "2 1 0")
-	same(t, "the size", s.Size(), server.Query("SELECT sum(pg_total_relation_size(relid)) FROM pg_partition_tree('h.stored_runs')"))
+	checktest.Prints(t, "the runs", server.Query(ids), "2 1 0")
+	checktest.Prints(t, "the size", s.Size(), server.Query("SELECT sum(pg_total_relation_size(relid)) FROM pg_partition_tree('h.stored_runs')"))
 	all, err := s.Ledgers(t.Context())
 	check(t, err)
-	same(t, "the end of the dropped days", pghistory.DroppedUntil(all), rows[9].Finished.Truncate(day))
+	checktest.Prints(t, "the end of the dropped days", pghistory.DroppedUntil(all), rows[9].Finished.Truncate(day))
 
 	check(t, send(t.Context(), s, ledgerWith(t, withResults(daily(1), 2<<20))))
 	waiting := ledgerWith(t, daily(1))
@@ -234,7 +235,7 @@ func TestMaxDropsTheOldestDays(t *testing.T) {
 	failsWith(t, "a full history whose days are held", send(t.Context(), s, waiting), fmt.Sprint("cannot drop its oldest day: the connection with the process id ", pid))
 	end()
 	failsWith(t, "a history that today fills", send(t.Context(), bounded(), waiting), "with the runs of today alone")
-	same(t, "the runs of a full history", server.Query(ids), "0 0")
+	checktest.Prints(t, "the runs of a full history", server.Query(ids), "0 0")
 }
 
 func TestHostsShareTheTextsOfACustomer(t *testing.T) {
@@ -264,7 +265,7 @@ func TestHostsShareTheTextsOfACustomer(t *testing.T) {
 		sending.Go(host(rows...))
 	}
 	sending.Wait()
-	same(t, "the runs, and those with a log", server.Query("SELECT customer, count(*), count(log) FROM h.runs GROUP BY 1 ORDER BY 1"),
+	checktest.Prints(t, "the runs, and those with a log", server.Query("SELECT customer, count(*), count(log) FROM h.runs GROUP BY 1 ORDER BY 1"),
 		"bob|24|20\neve|24|20\n|24|24")
 
 	links := &ledger.Links{Parent: &ledger.Link{ID: "p"}}
@@ -275,10 +276,10 @@ func TestHostsShareTheTextsOfACustomer(t *testing.T) {
 		ledger.Row{ID: "bytes", Customer: "ann", Finished: hour, Result: []byte(strings.Repeat("a\xff", 200))})()
 	got, err := storeAt(t, server.URL, day).Runs(t.Context(), ledger.Filter{ID: "all"})
 	check(t, err)
-	same(t, "a run without its texts", asJSON(t, got), asJSON(t, []ledger.Row{{ID: "all", Customer: "eve", Finished: hour,
+	checktest.Prints(t, "a run without its texts", asJSON(t, got), asJSON(t, []ledger.Row{{ID: "all", Customer: "eve", Finished: hour,
 		Error: "e" + strings.Repeat("é", 99) + "...", Links: links, Message: &ledger.Message{Size: 1, Withheld: []string{"A", "Secret", "2-more"}}}}))
-	same(t, "the results that would be stored twice", server.Query("SELECT count(result) FROM h.runs WHERE id = 'bytes'"), 0)
-	same(t, "a message whose headers are too large as JSON is whole", server.Query("SELECT payload_whole FROM h.runs WHERE id = 'names'"), "f")
+	checktest.Prints(t, "the results that would be stored twice", server.Query("SELECT count(result) FROM h.runs WHERE id = 'bytes'"), 0)
+	checktest.Prints(t, "a message whose headers are too large as JSON is whole", server.Query("SELECT payload_whole FROM h.runs WHERE id = 'names'"), "f")
 
 	for _, e := range []pghistory.Erasure{{Customer: "eve", Covers: everyJob}, {Customer: "bob", Covers: func(string, string) bool { return false }},
 		{Customer: "ann", Covers: everyJob, DryRun: true}} {
@@ -286,9 +287,9 @@ func TestHostsShareTheTextsOfACustomer(t *testing.T) {
 		_, err = storeAt(t, server.URL, day).Erase(t.Context(), e)
 		check(t, err)
 	}
-	same(t, "the accounts after erasures", server.Query("SELECT DISTINCT customer FROM h.texts ORDER BY 1"), "ann\nbob")
+	checktest.Prints(t, "the accounts after erasures", server.Query("SELECT DISTINCT customer FROM h.texts ORDER BY 1"), "ann\nbob")
 
 	server.Exec("INSERT INTO h.texts SELECT now() - n * interval '1 day', n, 0, cut, cut FROM (VALUES (2.5, NULL), (2.6, now()), (3.5, now())) AS v (n, cut)")
 	check(t, storeAt(t, server.URL, day).Tidy(t.Context()))
-	same(t, "the old accounts that stay", server.Query("SELECT customer FROM h.texts WHERE customer LIKE '_._'"), "2.6")
+	checktest.Prints(t, "the old accounts that stay", server.Query("SELECT customer FROM h.texts WHERE customer LIKE '_._'"), "2.6")
 }

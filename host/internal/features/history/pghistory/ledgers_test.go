@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/features/history/pghistory"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
@@ -26,7 +27,7 @@ func TestKnowsHowFarEachLedgerHasCome(t *testing.T) {
 	for _, until := range []time.Time{{}, first.Add(1), first} {
 		before, err := s.Handed(t.Context(), "a", until)
 		check(t, err)
-		same(t, "the time before", before, last)
+		checktest.Prints(t, "the time before", before, last)
 		last = until
 	}
 	server.Exec("UPDATE h.ledgers SET seen = now() - interval '1 day'")
@@ -39,7 +40,7 @@ func TestKnowsHowFarEachLedgerHasCome(t *testing.T) {
 	for id, l := range all {
 		got[id] = fmt.Sprintf("%v %q %v", l.Handed.Equal(first), l.Entry, time.Since(l.Seen).Round(time.Hour))
 	}
-	same(t, "the ledgers", got, map[string]string{"a": `true "of a" 0s`, "b": `false "of b" 24h0m0s`, "c": `true "" 0s`})
+	checktest.Prints(t, "the ledgers", got, map[string]string{"a": `true "of a" 0s`, "b": `false "of b" 24h0m0s`, "c": `true "" 0s`})
 }
 
 func TestForgetsLedgersAndCountsAfterTheirTime(t *testing.T) {
@@ -54,7 +55,7 @@ func TestForgetsLedgersAndCountsAfterTheirTime(t *testing.T) {
 			id, unseen, ago(ledger.KeptFor(ledger.Minute)+more), ago(ledger.KeptFor(ledger.Hour)+more)))
 	}
 	check(t, s.Tidy(t.Context()))
-	same(t, "what is left",
+	checktest.Prints(t, "what is left",
 		server.Query("SELECT id FROM h.ledgers UNION ALL SELECT id FROM h.segments UNION ALL SELECT ledger FROM h.periods"),
 		"kept\nkept\nkept\nkept")
 }
@@ -68,7 +69,7 @@ func TestChartsLeaveOutTheLedgersThatAnswer(t *testing.T) {
 	for except, want := range map[string]int{"another ledger": 1, about.ID: 0} {
 		got, err := s.Periods(t.Context(), ledger.HistoryFilter{Step: ledger.Hour, Since: time.Now().Add(-4 * day)}, []string{except})
 		check(t, err)
-		same(t, "the periods except those of "+except, len(got), want)
+		checktest.Prints(t, "the periods except those of "+except, len(got), want)
 	}
 }
 
@@ -78,7 +79,7 @@ func TestTouchesNothingInTheTablesOfANewerHost(t *testing.T) {
 	s := storeAt(t, server.URL, day)
 	applied, err := s.Migrate(t.Context())
 	check(t, errors.Join(err, s.Check(t.Context())))
-	same(t, "the first migration is applied", applied, true)
+	checktest.Prints(t, "the first migration is applied", applied, true)
 	server.Exec("UPDATE h.format SET version = 2")
 	errorOf := func(_ any, err error) error { return err }
 	for call, err := range map[string]error{
@@ -109,7 +110,7 @@ func TestRolesAndDatabases(t *testing.T) {
 	} {
 		isSame, reads, err := s.CompareRole(t.Context(), pghistory.Options{URL: url})
 		check(t, err)
-		same(t, "the same role, and whether it reads the runs, for "+url, fmt.Sprint(isSame, reads), want)
+		checktest.Prints(t, "the same role, and whether it reads the runs, for "+url, fmt.Sprint(isSame, reads), want)
 	}
 	_, _, err := s.CompareRole(t.Context(), pghistory.Options{URL: server.As("nobody", "x")})
 	failsWith(t, "an unknown role", err, "; check the user and the password")
@@ -129,7 +130,7 @@ func TestSameLogin(t *testing.T) {
 		"postgres://app@127.0.0.1:5432/app":  false,
 		"postgres://past@127.0.0.2:5432/app": false, "postgres://past@127.0.0.1:5433/app": false, "postgres://%": false} {
 		a, b := pghistory.Options{URL: own}, pghistory.Options{URL: other}
-		same(t, "the same login as "+other, []bool{pghistory.SameLogin(a, b), pghistory.SameLogin(b, a)}, []bool{want, want})
+		checktest.Prints(t, "the same login as "+other, []bool{pghistory.SameLogin(a, b), pghistory.SameLogin(b, a)}, []bool{want, want})
 	}
 }
 
@@ -137,9 +138,9 @@ func TestWhichErrorsPass(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[string]bool{"55P03": true, "40P01": true, "42P01": true, "3F000": true, "57014": true, "42501": false,
 		"53100": false} {
-		same(t, "an error with the code "+code+" passes", pghistory.Passing(fmt.Errorf("wrapped: %w", &pgconn.PgError{Code: code})), want)
+		checktest.Prints(t, "an error with the code "+code+" passes", pghistory.Passing(fmt.Errorf("wrapped: %w", &pgconn.PgError{Code: code})), want)
 	}
-	same(t, "a lost connection passes", pghistory.Passing(pghistory.ErrUnreachable), true)
+	checktest.Prints(t, "a lost connection passes", pghistory.Passing(pghistory.ErrUnreachable), true)
 }
 
 func TestReadersDoNotWaitAgainForADatabaseThatHangs(t *testing.T) {
@@ -153,14 +154,14 @@ func TestReadersDoNotWaitAgainForADatabaseThatHangs(t *testing.T) {
 	_, own := s.Ledgers(impatient)
 	began := time.Now()
 	_, first := s.Ledgers(t.Context())
-	same(t, "a reader waits although an earlier one has given up", time.Since(began) > time.Second, true)
+	checktest.Prints(t, "a reader waits although an earlier one has given up", time.Since(began) > time.Second, true)
 	cancelled, stop := context.WithCancel(t.Context())
 	stop()
 	_, second := s.Ledgers(cancelled)
-	same(t, "the error of the next reader", second, first)
+	checktest.Prints(t, "the error of the next reader", second, first)
 	for _, err := range []error{own, first} {
 		failsWith(t, "a database that hangs", err, "the database does not answer: ")
-		same(t, "the error is ErrUnreachable", errors.Is(err, pghistory.ErrUnreachable), true)
+		checktest.Prints(t, "the error is ErrUnreachable", errors.Is(err, pghistory.ErrUnreachable), true)
 	}
 	failsWith(t, "a wrong parameter", storeAt(t, "postgres://past@127.0.0.1/app?pool_max_conns=x", day).Check(t.Context()),
 		"a wrong parameter of pgx")

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 var errAway = errors.New("no answer")
@@ -71,8 +71,8 @@ func (s *spy) put(ctx context.Context, p part, data []byte) error {
 
 func (s *spy) tidy(context.Context, time.Time) error { return s.note("tidy") }
 
-func logged(b *Book) *stagetest.Log {
-	log := &stagetest.Log{}
+func logged(b *Book) *checktest.Log {
+	log := &checktest.Log{}
 	b.o.Logger = log.Logger()
 	return log
 }
@@ -88,7 +88,7 @@ func TestRoundWritesChangedPagesAndThenTheHead(t *testing.T) {
 			if len(got) > 0 {
 				slices.Sort(got[:len(got)-1])
 			}
-			stagetest.Equal(t, "the calls of a round", got, want)
+			checktest.Equal(t, "the calls of a round", got, want)
 		}
 		round()
 		for i := range pageLines {
@@ -104,14 +104,14 @@ func TestRoundWritesChangedPagesAndThenTheHead(t *testing.T) {
 		b.ran("mail", "next", 1)
 		round("get head", "put 01-0", "put day-1", "put head")
 		r := b.draft.record
-		stagetest.Equal(t, "the head", stagetest.Must(readHead(t.Context(), store, r))(t),
+		checktest.Equal(t, "the head", checktest.Must(readHead(t.Context(), store, r))(t),
 			head{Process: "a", Host: "a", Writes: 4, Written: time.Now().UTC(), Pages: map[string]int{"day": 2, "00": 2, "01": 1}})
-		stagetest.Equal(t, "the store has gone back", b.restored.Load(), false)
+		checktest.Equal(t, "the store has gone back", b.restored.Load(), false)
 		expect(t, Query{By: "job"}, "mail 1003 1003", store)
 		expect(t, Query{By: "job", Since: "2000-01-01", Until: "2000-01-01T01:00:00Z"}, "mail 1002 1002", store)
 		time.Sleep(day)
 		round("get head", "put head")
-		stagetest.Equal(t, "the head is final after its day", stagetest.Must(readHead(t.Context(), store, r))(t).Final, true)
+		checktest.Equal(t, "the head is final after its day", checktest.Must(readHead(t.Context(), store, r))(t).Final, true)
 		round()
 	})
 }
@@ -132,13 +132,13 @@ func TestFailedWritesAreLoggedOnceAndRepeated(t *testing.T) {
 				t.Errorf("Write() = %v, want %v with the broker's name", err, step.err)
 			}
 			log.Expect(t, step.logs)
-			stagetest.Equal(t, "the store has gone back", b.restored.Load(), false)
+			checktest.Equal(t, "the store has gone back", b.restored.Load(), false)
 		}
 		expect(t, Query{}, "mail 7 7", store)
 		must(t, store.Bucket.Delete(t.Context(), b.draft.record.head().key()))
 		b.ran("mail", "", 1)
 		must(t, b.Write(t.Context()))
-		stagetest.Equal(t, "the store has gone back after it has lost the head", b.restored.Load(), true)
+		checktest.Equal(t, "the store has gone back after it has lost the head", b.restored.Load(), true)
 	})
 }
 
@@ -168,7 +168,7 @@ func TestSendersCannotNameCustomersWithoutEnd(t *testing.T) {
 	owner := entry{Account: Account{"q", "mail", "owner", ""}}
 	b.add(owner, Use{Runs: 1})
 	runs := func(customer string) int64 { return b.recent[entry{Account{"q", "mail", customer, ""}, true}].Runs }
-	stagetest.Equal(t, "the runs of the others, of a known customer and of an owner",
+	checktest.Equal(t, "the runs of the others, of a known customer and of an owner",
 		[]int64{runs(Others), runs("0"), b.recent[owner].Runs},
 		[]int64{2, 2, 1})
 
@@ -176,7 +176,7 @@ func TestSendersCannotNameCustomersWithoutEnd(t *testing.T) {
 	for _, job := range []string{"a", "b"} {
 		d.add(entry{Account{"q", job, "acme", ""}, true}, Use{Runs: 1})
 	}
-	stagetest.Equal(t, "the lines of a full day", d.totals[wholeDay].lines,
+	checktest.Equal(t, "the lines of a full day", d.totals[wholeDay].lines,
 		[]line{{Account{"q", "a", "acme", ""}, Use{Runs: 1}}, {Account{"q", "b", Others, ""}, Use{Runs: 1}}})
 }
 
@@ -192,7 +192,7 @@ func TestWhatAHostCopiesToAStore(t *testing.T) {
 	unlist := func(s scene) { must(s.T, s.store.Bucket.Delete(s.Context(), dayKey(s.r.day))) }
 	headWith := func(writes int) func(scene) {
 		return func(s scene) {
-			must(s.T, s.store.put(s.Context(), s.r.head(), stagetest.Must(encode(head{Writes: writes}))(s.T)))
+			must(s.T, s.store.put(s.Context(), s.r.head(), checktest.Must(encode(head{Writes: writes}))(s.T)))
 		}
 	}
 	damage := func(name string) func(scene) {
@@ -238,7 +238,7 @@ func TestWhatAHostCopiesToAStore(t *testing.T) {
 				if err := b.catchUp(t.Context(), to); (err != nil) != c.fails {
 					t.Errorf("catchUp() = %v, want an error: %v", err, c.fails)
 				}
-				stagetest.Equal(t, "the writes", slices.Sorted(slices.Values(to.took("put"))), c.want)
+				checktest.Equal(t, "the writes", slices.Sorted(slices.Values(to.took("put"))), c.want)
 			})
 		})
 	}
@@ -264,10 +264,10 @@ func TestHostTendsItsStorages(t *testing.T) {
 			t.Helper()
 			time.Sleep(d)
 			synctest.Wait()
-			stagetest.Equal(t, fmt.Sprint("the comparisons with the store after ", d), len(s.took("records")), lists)
+			checktest.Equal(t, fmt.Sprint("the comparisons with the store after ", d), len(s.took("records")), lists)
 		}
 		pass(0, works, 1)
-		stagetest.Equal(t, "an old file is there after the start", isThere(), false)
+		checktest.Equal(t, "an old file is there after the start", isThere(), false)
 		must(t, dir.put(t.Context(), old, nil))
 		pass(catchUpEvery-1, works, 0)
 		pass(1, works, 1)
@@ -276,9 +276,9 @@ func TestHostTendsItsStorages(t *testing.T) {
 		for range 22 {
 			pass(time.Hour, works, 1)
 		}
-		stagetest.Equal(t, "an old file is there within a day", isThere(), true)
+		checktest.Equal(t, "an old file is there within a day", isThere(), true)
 		pass(time.Hour, works, 1)
-		stagetest.Equal(t, "an old file is there after a day", isThere(), false)
+		checktest.Equal(t, "an old file is there after a day", isThere(), false)
 		log.Expect(t, "")
 
 		b = newBook("b", string(dir), fails)
@@ -286,7 +286,7 @@ func TestHostTendsItsStorages(t *testing.T) {
 		go b.tend(t.Context())
 		pass(2*time.Minute, fails, 3)
 		for _, warning := range []string{"could not keep room", "could not copy earlier usage"} {
-			stagetest.Equal(t, "the warnings "+warning, strings.Count(log.String(), warning), 3)
+			checktest.Equal(t, "the warnings "+warning, strings.Count(log.String(), warning), 3)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -63,17 +64,17 @@ func TestWhatAnAttemptCosts(t *testing.T) {
 	Stage(m).Run(func(*stage.Attempt, *plugindir.Plugin) {})(a, a.Plugin)
 	Stage(m).Settled(attempt("basic", "acme"))
 	Stage(m).Settled(&stage.Attempt{Result: engine.Result{CPU: time.Second}})
-	stagetest.Equal(t, "the use without a run or a handler", m.recent(), map[entry]Use{})
+	checktest.Equal(t, "the use without a run or a handler", m.recent(), map[entry]Use{})
 	m.run(a, time.Second)
 	a.Result.CPU += time.Second
 	Stage(m).Settled(a)
-	stagetest.Equal(t, "the use of the operator's handler", m.recent(), map[entry]Use{{acme, true}: {Runs: 1, CPU: time.Second}})
+	checktest.Equal(t, "the use of the operator's handler", m.recent(), map[entry]Use{{acme, true}: {Runs: 1, CPU: time.Second}})
 
 	m, a = newMeter(nil, nil), attempt("basic", "acme")
 	a.Result.CPU, acme.Plan = 1, "basic"
 	Stage(m).Discard(a)
 	Stage(m).Settled(a)
-	stagetest.Equal(t, "the use of a customer's handler without a run", m.recent(), map[entry]Use{{acme, false}: {CPU: 1}})
+	checktest.Equal(t, "the use of a customer's handler without a run", m.recent(), map[entry]Use{{acme, false}: {CPU: 1}})
 }
 
 func TestRunIsChargedToTheBudgetThatHasAdmittedIt(t *testing.T) {
@@ -84,7 +85,7 @@ func TestRunIsChargedToTheBudgetThatHasAdmittedIt(t *testing.T) {
 			l, a := newLimiter(), site.Attempt(drivers.Delivery{})
 			a.Tentative, a.Handler.Limits = canary, oneMinute
 			newMeter(nil, map[string]*limit.Limiter{"q": l}).run(a, 2*time.Minute)
-			stagetest.Equal(t, "the serving version's and the run's own budget are used up",
+			checktest.Equal(t, "the serving version's and the run's own budget are used up",
 				[]bool{isOver(t, l, serving), isOver(t, l, oneMinute)},
 				[]bool{canary, !canary})
 		}
@@ -99,11 +100,11 @@ func TestTimeOutsideOfRunsIsChargedOnceWhereTheJobMayRun(t *testing.T) {
 		m := newMeter(c, map[string]*limit.Limiter{"a": shared, "b": shared, "serves": serves, "other": other})
 		for _, want := range []bool{false, true} {
 			m.Outside(&config.Handler{Job: "job", Customer: "acme", Limits: tenSeconds}, 6*time.Second)
-			stagetest.Equal(t, "the budgets are used up",
+			checktest.Equal(t, "the budgets are used up",
 				[]bool{isOver(t, shared, tenSeconds), isOver(t, serves, tenSeconds), isOver(t, other, tenSeconds)},
 				[]bool{want, want, false})
 		}
-		stagetest.Equal(t, "the use", m.recent(), map[entry]Use{{Account: Account{Job: "job", Customer: "acme"}}: {CPU: 12 * time.Second}})
+		checktest.Equal(t, "the use", m.recent(), map[entry]Use{{Account: Account{Job: "job", Customer: "acme"}}: {CPU: 12 * time.Second}})
 	})
 }
 
@@ -120,7 +121,7 @@ func TestWorkBetweenMessagesIsChargedToTheLatestBudget(t *testing.T) {
 			a.Handler.Instances, a.Handler.Limits = c.ran, oneMinute
 			m.run(a, 1)
 			m.Outside(&config.Handler{Job: "job", Instances: c.works, Limits: tenSeconds}, 2*time.Minute)
-			stagetest.Equal(t, "the latest and the instance's budget are used up",
+			checktest.Equal(t, "the latest and the instance's budget are used up",
 				[]bool{isOver(t, l, oneMinute), isOver(t, l, tenSeconds)},
 				[]bool{c.latest, !c.latest})
 		}
@@ -130,7 +131,7 @@ func TestWorkBetweenMessagesIsChargedToTheLatestBudget(t *testing.T) {
 func TestStartsAddToTheMetric(t *testing.T) {
 	m := newMeter(nil, nil)
 	m.Loaded(&config.Handler{Job: "sync", Plan: "basic", Customer: "acme"}, time.Second)
-	stagetest.Equal(t, "the use", m.recent(), map[entry]Use{{Account: Account{Job: "sync", Customer: "acme", Plan: "basic"}}: {HostStarts: time.Second}})
+	checktest.Equal(t, "the use", m.recent(), map[entry]Use{{Account: Account{Job: "sync", Customer: "acme", Plan: "basic"}}: {HostStarts: time.Second}})
 	m.Outside(&config.Handler{Job: "named"}, time.Second)
 	m.Handlers = func() int { return metrics.MaxJobs + 1 }
 	m.Outside(&config.Handler{Job: "named"}, time.Second)

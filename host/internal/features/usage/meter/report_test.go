@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 // shelve stores a record of today with one page.
@@ -17,7 +17,7 @@ func shelve(t *testing.T, s Storage, id string, h head, lines ...line) {
 	r := record{dayOf(time.Now()), id}
 	h.Pages = map[string]int{wholeDay: 1}
 	must(t, putAll(t.Context(), s,
-		map[part][]byte{r.head(): stagetest.Must(encode(h))(t), r.page(wholeDay, 0): stagetest.Must(encode(page{lines}))(t)}))
+		map[part][]byte{r.head(): checktest.Must(encode(h))(t), r.page(wholeDay, 0): checktest.Must(encode(page{lines}))(t)}))
 }
 
 func oneRun(queue, job, customer string, ms time.Duration) line {
@@ -30,13 +30,13 @@ func TestReportSelectsGroupsAndSorts(t *testing.T) {
 			oneRun("q", "pdf", "acme", 1),
 			oneRun("q", "mail", "acme", 1), oneRun("q", "zip", "zoo", 2))
 		const all = "q zip zoo 1 2, q mail acme 1 1, r mail acme 1 1, q mail eve 1 1, q pdf acme 1 1"
-		stagetest.Equal(t, "More", expect(t, Query{By: "customer, job,queue", Top: "5"}, all, store).More, 0)
-		stagetest.Equal(t, "More", expect(t, Query{By: "customer,job,queue", Top: "2"}, "q zip zoo 1 2, q mail acme 1 1", store).More, 3)
+		checktest.Equal(t, "More", expect(t, Query{By: "customer, job,queue", Top: "5"}, all, store).More, 0)
+		checktest.Equal(t, "More", expect(t, Query{By: "customer,job,queue", Top: "2"}, "q zip zoo 1 2, q mail acme 1 1", store).More, 3)
 		expect(t, Query{Queue: "r"}, "mail acme 1 1", store)
 		expect(t, Query{Job: "mail", Customer: "acme"}, "mail acme 2 2", store)
 		r := expect(t, Query{Visible: func(a Account) bool { return a.Customer == "eve" }}, "mail eve 1 1", store)
-		stagetest.Equal(t, "the total of what is visible", r.Total, Sum{Runs: 1, CPUMS: 1})
-		stagetest.Equal(t, "the columns", [][]string{Query{By: "customer,day"}.Groupings(), Query{}.Groupings()},
+		checktest.Equal(t, "the total of what is visible", r.Total, Sum{Runs: 1, CPUMS: 1})
+		checktest.Equal(t, "the columns", [][]string{Query{By: "customer,day"}.Groupings(), Query{}.Groupings()},
 			[][]string{{"day", "customer"}, {"job", "customer"}})
 	})
 }
@@ -46,7 +46,7 @@ func TestReportTellsStartsFromRuns(t *testing.T) {
 		start := line{Account{Job: "mail"}, Use{CPU: 2500 * time.Microsecond, HostStarts: 4 * time.Millisecond}}
 		shelve(t, store, "1", head{Writes: 1, Final: true}, oneRun("q", "mail", "", 1), start, start)
 		sum := Sum{Runs: 1, CPUMS: 6, OutsideMS: 5, HostStartsMS: 8}
-		stagetest.Equal(t, "the report", expect(t, Query{}, "mail 1 6", store),
+		checktest.Equal(t, "the report", expect(t, Query{}, "mail 1 6", store),
 			Report{Since: dayOf(time.Now()), Until: dayOf(time.Now()).AddDate(0, 1, 0),
 				Items: []Item{{Group{Account: Account{Job: "mail"}}, sum}}, Total: sum})
 	})
@@ -61,9 +61,9 @@ func TestReportNamesHostsThatWereCutShort(t *testing.T) {
 			shelve(t, store, name, h)
 		}
 		from := Sources{Storages: []Storage{store}, Running: []string{"process runs"}, Silent: []string{"z", "a"}}
-		r := stagetest.Must(Read(t.Context(), from, Query{Since: "2000-01-01", Until: "2000-01-01T04:00:00Z"}))(t)
-		stagetest.Equal(t, "CutShort", r.CutShort, []CutShort{{"first", at(1)}, {"second", at(2)}, {"third", at(3)}})
-		stagetest.Equal(t, "Silent", r.Silent, []string{"a", "z"})
+		r := checktest.Must(Read(t.Context(), from, Query{Since: "2000-01-01", Until: "2000-01-01T04:00:00Z"}))(t)
+		checktest.Equal(t, "CutShort", r.CutShort, []CutShort{{"first", at(1)}, {"second", at(2)}, {"third", at(3)}})
+		checktest.Equal(t, "Silent", r.Silent, []string{"a", "z"})
 	})
 }
 
@@ -83,7 +83,7 @@ func TestReportAsksAFailedStorageNoFurther(t *testing.T) {
 		dir, away := Dir(t.TempDir()), spyOn(store, "records")
 		shelve(t, dir, "1", head{Writes: 1}, oneRun("q", "mail", "", 1))
 		time.Sleep(30 * day)
-		stagetest.Equal(t, "Silent", expect(t, Query{}, "mail 1 1", away, dir).Silent, []string{"broker b (no answer)"})
+		checktest.Equal(t, "Silent", expect(t, Query{}, "mail 1 1", away, dir).Silent, []string{"broker b (no answer)"})
 		if asked := len(away.took("records")); asked > daysAtOnce {
 			t.Errorf("a storage that fails was asked for %d days, want at most %d", asked, daysAtOnce)
 		}
@@ -100,7 +100,7 @@ func TestReportReadsTomorrowForAClockThatIsAhead(t *testing.T) {
 			time.Sleep(c.wait)
 			storage := spyOn(store)
 			expect(t, c.q, "", storage)
-			stagetest.Equal(t, fmt.Sprintf("the days of %+v", c), len(storage.took("records")), c.days)
+			checktest.Equal(t, fmt.Sprintf("the days of %+v", c), len(storage.took("records")), c.days)
 		}
 	})
 }
@@ -140,9 +140,9 @@ func TestBoundsOfAPeriod(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
-		stagetest.Equal(t, "the period of "+c.q.Values().Encode(), got[:min(len(got), len(c.want))], c.want)
+		checktest.Equal(t, "the period of "+c.q.Values().Encode(), got[:min(len(got), len(c.want))], c.want)
 	}
-	stagetest.Equal(t, "the parameters",
+	checktest.Equal(t, "the parameters",
 		Query{Month: "1", Since: "2", Until: "3", By: "4", Top: "5", Queue: "6", Job: "7"}.Values().Encode(),
 		"by=4&job=7&month=1&queue=6&since=2&top=5&until=3")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -52,14 +53,14 @@ func TestCustomerPaysForWorkAfterItsRun(t *testing.T) {
 	s.Run(func(a *stage.Attempt, _ *plugindir.Plugin) { stagetest.Ran(a, engine.Result{CPU: time.Second}) })(a, a.Plugin)
 	a.Result.CPU += time.Millisecond
 	s.Settled(a)
-	stagetest.Equal(t, "the use", *m.Book.lastSum, Use{Runs: 1, CPU: time.Second + time.Millisecond})
+	checktest.Equal(t, "the use", *m.Book.lastSum, Use{Runs: 1, CPU: time.Second + time.Millisecond})
 }
 
 // The meter has no Config and no Limits, so a charge to the handler's budget would panic.
 func TestLoadOfACustomersHandlerIsNotBilled(t *testing.T) {
 	m := &Meter{Book: NewBook(Options{}), Metrics: metrics.New("v1"), Handlers: func() int { return 1 }}
 	m.Loaded(&config.Handler{Job: "a", Plan: "basic", Limits: []limit.Limit{{CPU: time.Second, Per: time.Hour}}}, time.Second)
-	stagetest.Equal(t, "the use of a customer's handler", *m.Book.lastSum, Use{HostStarts: time.Second})
+	checktest.Equal(t, "the use of a customer's handler", *m.Book.lastSum, Use{HostStarts: time.Second})
 	m.Loaded(&config.Handler{Job: "b"}, time.Second)
-	stagetest.Equal(t, "the use of the operator's handler", *m.Book.lastSum, Use{CPU: time.Second})
+	checktest.Equal(t, "the use of the operator's handler", *m.Book.lastSum, Use{CPU: time.Second})
 }

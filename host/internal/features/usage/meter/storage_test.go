@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 )
@@ -31,12 +31,12 @@ func TestDirectoryKeepsHoursForAWeekAndDaysFor400(t *testing.T) {
 	}{{8*day - 1, "07-1 day-0 head"}, {8 * day, "day-0 head"}, {401*day - 1, "day-0 head"}, {401 * day, ""}} {
 		must(t, dir.tidy(t.Context(), r.day.Add(c.age)))
 		var names []string
-		for _, p := range stagetest.Must(dir.parts(time.Time{}))(t) {
+		for _, p := range checktest.Must(dir.parts(time.Time{}))(t) {
 			names = append(names, p.name)
 		}
-		stagetest.Equal(t, fmt.Sprint("the parts after ", c.age), strings.Join(slices.Sorted(slices.Values(names)), " "), c.want)
+		checktest.Equal(t, fmt.Sprint("the parts after ", c.age), strings.Join(slices.Sorted(slices.Values(names)), " "), c.want)
 	}
-	stagetest.Equal(t, "what is left", stagetest.Must(list(string(dir)))(t), []string{"notes"})
+	checktest.Equal(t, "what is left", checktest.Must(list(string(dir)))(t), []string{"notes"})
 }
 
 func TestStoreKeepsPartsADayLongerThanReadersExpect(t *testing.T) {
@@ -46,18 +46,18 @@ func TestStoreKeepsPartsADayLongerThanReadersExpect(t *testing.T) {
 		for _, p := range []part{r.page("07", 1), r.page(wholeDay, 0), expired.head()} {
 			must(t, store.put(t.Context(), p, []byte("x")))
 		}
-		stagetest.Equal(t, "the records before the head", stagetest.Must(store.records(t.Context(), r.day))(t), nil)
+		checktest.Equal(t, "the records before the head", checktest.Must(store.records(t.Context(), r.day))(t), nil)
 		for _, p := range []part{r.head(), r.head(), record{r.day, "NEXT"}.head()} {
 			must(t, store.put(t.Context(), p, []byte("x")))
 		}
-		stagetest.Equal(t, "the records", stagetest.Must(store.records(t.Context(), r.day))(t), []string{"ID", "NEXT"})
+		checktest.Equal(t, "the records", checktest.Must(store.records(t.Context(), r.day))(t), []string{"ID", "NEXT"})
 		want := map[string]time.Duration{"2000-01-01": 402 * day, "2000-01-01/ID/head": 402 * day, "2000-01-01/NEXT/head": 402 * day,
 			"2000-01-01/ID/day-0": 402 * day, "2000-01-01/ID/07-1": 9 * day}
 		got := map[string]time.Duration{}
 		for _, key := range store.keys(t) {
-			got[key] = stagetest.Must(store.Bucket.(drivers.Expirer).TimeLeft(t.Context(), []byte(key)))(t)
+			got[key] = checktest.Must(store.Bucket.(drivers.Expirer).TimeLeft(t.Context(), []byte(key)))(t)
 		}
-		stagetest.Equal(t, "the keys with their lives", got, want)
+		checktest.Equal(t, "the keys with their lives", got, want)
 	})
 }
 
@@ -75,7 +75,7 @@ func TestListOfADayIsBounded(t *testing.T) {
 	withStore(t, func(t *testing.T, store *flakyStore) {
 		today := dayOf(time.Now())
 		list := dayList{Records: make([]string, maxRecords-1), Dropped: true}
-		must(t, store.Bucket.Put(t.Context(), dayKey(today), stagetest.Must(encode(list))(t), 0))
+		must(t, store.Bucket.Put(t.Context(), dayKey(today), checktest.Must(encode(list))(t), 0))
 		must(t, store.put(t.Context(), record{today, "last"}.head(), nil))
 		if err := store.put(t.Context(), record{today, "one too many"}.head(), nil); !errors.Is(err, drivers.ErrQuota) {
 			t.Errorf("put() on a full day = %v, want ErrQuota", err)
@@ -147,10 +147,10 @@ func TestStoreThatStaysFullSparesTodayAndYesterday(t *testing.T) {
 		for _, age := range []time.Duration{401, 2, 2, 1, 0} {
 			r := record{dayOf(time.Now()).Add(-age * day), fmt.Sprint("R", store.puts)}
 			must(t, putAll(t.Context(), store, map[part][]byte{r.page(wholeDay, 0): nil,
-				r.head(): stagetest.Must(encode(head{Writes: 1, Pages: map[string]int{wholeDay: 1, "00": 1}}))(t)}))
+				r.head(): checktest.Must(encode(head{Writes: 1, Pages: map[string]int{wholeDay: 1, "00": 1}}))(t)}))
 		}
 		must(t, store.tidy(t.Context(), time.Now()))
-		stagetest.Equal(t, "the keys of a store with room", len(store.keys(t)), 14)
+		checktest.Equal(t, "the keys of a store with room", len(store.keys(t)), 14)
 
 		store.Existing = sized{sizedBucket: store.Existing, size: drivers.BucketSize{Keys: 32, MaxKeys: 32}}
 		// The heads come last, because only they lead to the pages.
@@ -160,13 +160,13 @@ func TestStoreThatStaysFullSparesTodayAndYesterday(t *testing.T) {
 			if err := failing.tidy(t.Context(), time.Now()); !errors.Is(err, errAway) {
 				t.Errorf("tidy() while %s cannot be changed = %v, want the store's error", suffix, err)
 			}
-			stagetest.Equal(t, "the keys after that", len(store.keys(t)), 14-min(i, 1))
+			checktest.Equal(t, "the keys after that", len(store.keys(t)), 14-min(i, 1))
 		}
 		must(t, store.tidy(t.Context(), time.Now()))
-		stagetest.Equal(t, "the keys", slices.Sorted(slices.Values(store.keys(t)))[2:], []string{"1999-12-30",
+		checktest.Equal(t, "the keys", slices.Sorted(slices.Values(store.keys(t)))[2:], []string{"1999-12-30",
 			"1999-12-31", "1999-12-31/R6/day-0", "1999-12-31/R6/head", "2000-01-01", "2000-01-01/R8/day-0", "2000-01-01/R8/head"})
-		stagetest.Equal(t, "the life of a dropped day's list",
-			stagetest.Must(store.Bucket.(drivers.Expirer).TimeLeft(t.Context(), []byte("1999-12-30")))(t), 400*day)
+		checktest.Equal(t, "the life of a dropped day's list",
+			checktest.Must(store.Bucket.(drivers.Expirer).TimeLeft(t.Context(), []byte("1999-12-30")))(t), 400*day)
 		if got := board.Problems(); len(got) != 1 || got[0].Count != 2 {
 			t.Errorf("Problems() = %+v, want the two records that were dropped early", got)
 		}

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 // Client calls the API of a host with one token.
@@ -41,18 +41,18 @@ func (c Client) Call(request string, body any, headers ...string) Answer {
 	case []byte:
 		content = body
 	default:
-		content = stagetest.Must(json.Marshal(body))(c.t)
+		content = checktest.Must(json.Marshal(body))(c.t)
 	}
 	method, path, _ := strings.Cut(request, " ")
-	r := stagetest.Must(http.NewRequestWithContext(c.t.Context(), method, "http://127.0.0.1"+path, bytes.NewReader(content)))(c.t)
+	r := checktest.Must(http.NewRequestWithContext(c.t.Context(), method, "http://127.0.0.1"+path, bytes.NewReader(content)))(c.t)
 	r.Header.Set("Authorization", "Bearer "+c.token)
 	for pair := range slices.Chunk(headers, 2) {
 		r.Header.Set(pair[0], pair[1])
 	}
 	got, err := c.http.Do(r)
-	stagetest.OK(c.t, request, err)
+	checktest.OK(c.t, request, err)
 	text, err := io.ReadAll(got.Body)
-	stagetest.OK(c.t, request, errors.Join(err, got.Body.Close()))
+	checktest.OK(c.t, request, errors.Join(err, got.Body.Close()))
 	return Answer{Status: got.StatusCode, Header: got.Header, Body: string(text), t: c.t, request: request}
 }
 
@@ -86,7 +86,7 @@ func (a Answer) Refused(status int, text string) {
 func Read[T any](a Answer) (value T) {
 	a.t.Helper()
 	a.OK()
-	stagetest.OK(a.t, "reading the answer of "+a.request, json.Unmarshal([]byte(a.Body), &value))
+	checktest.OK(a.t, "reading the answer of "+a.request, json.Unmarshal([]byte(a.Body), &value))
 	return value
 }
 

@@ -2,7 +2,7 @@ package featuretest
 
 import (
 	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
@@ -11,7 +11,7 @@ import (
 // that they log then are expected.
 func (s *Site) Backup() (restore func()) {
 	s.T.Helper()
-	b := stagetest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(s.T)
+	b := checktest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(s.T)
 	s.ExpectError("the broker has lost data", "the store had ")
 	return b.(interface{ BackupBroker() func() }).BackupBroker()
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // Call is what a host asks of a bucket.
@@ -39,13 +39,13 @@ func (s *Site) FailBucket(name string, err error) {
 // Bucket opens a bucket, so that a test can read what hosts have stored, or store what an older host would.
 func (s *Site) Bucket(name string) feature.Bucket {
 	s.T.Helper()
-	return stagetest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: name}))(s.T).(feature.Bucket)
+	return checktest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: name}))(s.T).(feature.Bucket)
 }
 
 func openBroker(t *testing.T) *memdriver.Driver {
 	t.Helper()
-	b := stagetest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
-	t.Cleanup(func() { stagetest.OK(t, "closing the broker", b.Close(context.Background())) })
+	b := checktest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
+	t.Cleanup(func() { checktest.OK(t, "closing the broker", b.Close(context.Background())) })
 	return b
 }
 

@@ -30,10 +30,10 @@ import (
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/resttest"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 // defaults is the configuration to which a test adds its own keys.
@@ -91,12 +91,12 @@ func (s *Site) config(name string, texts []string) *config.Config {
 	all := map[string]any{}
 	for _, text := range slices.Concat([]string{defaults, s.text}, texts) {
 		var keys map[string]any
-		stagetest.OK(s.T, "reading the test's configuration", toml.Unmarshal([]byte(text), &keys))
+		checktest.OK(s.T, "reading the test's configuration", toml.Unmarshal([]byte(text), &keys))
 		merge(all, keys)
 	}
 	getenv := func(name string) (string, bool) { return Env(name), true }
-	text := stagetest.Must(toml.Marshal(all))(s.T)
-	return stagetest.Must(config.Parse(filepath.Join(s.dir, name, "config.toml"), text, getenv, s.kinds(name)))(s.T)
+	text := checktest.Must(toml.Marshal(all))(s.T)
+	return checktest.Must(config.Parse(filepath.Join(s.dir, name, "config.toml"), text, getenv, s.kinds(name)))(s.T)
 }
 
 func merge(into, from map[string]any) {
@@ -120,7 +120,7 @@ func (s *Site) Command(name string, texts ...string) *host.Operations {
 	o := host.NewOperations(c, brokers, nil)
 	s.T.Cleanup(func() {
 		o.Close()
-		stagetest.OK(s.T, "closing the brokers", brokers.Close(context.Background()))
+		checktest.OK(s.T, "closing the brokers", brokers.Close(context.Background()))
 	})
 	return o
 }

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -23,13 +23,13 @@ func TestTwoHostsShareTheBroker(t *testing.T) {
 		began := time.Now()
 		a.Put(featuretest.Message("m", "acme", "trap|0"))
 		row := b.Ended("m")
-		stagetest.Equal(t, "the last run", []any{row.Outcome, row.Attempt, row.Customer}, []any{"success", 2, "acme"})
-		stagetest.Between(t, "the time until the end", time.Since(began), 4*time.Minute, 7*time.Minute)
+		checktest.Equal(t, "the last run", []any{row.Outcome, row.Attempt, row.Customer}, []any{"success", 2, "acme"})
+		checktest.Between(t, "the time until the end", time.Since(began), 4*time.Minute, 7*time.Minute)
 		var names []string
 		for _, h := range featuretest.Read[host.Gathered[host.HostStatus]](a.Call("GET /v1/hosts", nil)).Items {
 			names = append(names, h.Worker)
 		}
-		stagetest.Equal(t, "the hosts", names, []string{"a", "b"})
+		checktest.Equal(t, "the hosts", names, []string{"a", "b"})
 	})
 }
 
@@ -58,8 +58,8 @@ func TestRestartKeepsTheDataDirectory(t *testing.T) {
 		a.Put(featuretest.Message("m", "", "0"))
 		a.Ended("m")
 		a.Stop()
-		stagetest.Equal(t, "the queues of a command", len(stagetest.Must(s.Command("a").Queues(t.Context()))(t)), 1)
-		stagetest.Equal(t, "the runs after a restart", len(stagetest.Must(s.Start("a").Runs(t.Context(), ledger.Filter{}))(t)), 1)
+		checktest.Equal(t, "the queues of a command", len(checktest.Must(s.Command("a").Queues(t.Context()))(t)), 1)
+		checktest.Equal(t, "the runs after a restart", len(checktest.Must(s.Start("a").Runs(t.Context(), ledger.Filter{}))(t)), 1)
 	})
 }
 

@@ -5,7 +5,7 @@ import (
 	"mime/multipart"
 	"slices"
 
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 )
 
 // Form sends a request whose body is a form, as deploys have it. parts are names and contents in turn.
@@ -14,8 +14,8 @@ func (c Client) Form(request string, parts ...string) Answer {
 	var body bytes.Buffer
 	w := multipart.NewWriter(&body)
 	for part := range slices.Chunk(parts, 2) {
-		stagetest.OK(c.t, "writing the form", w.WriteField(part[0], part[1]))
+		checktest.OK(c.t, "writing the form", w.WriteField(part[0], part[1]))
 	}
-	stagetest.OK(c.t, "closing the form", w.Close())
+	checktest.OK(c.t, "closing the form", w.Close())
 	return c.Call(request, body.Bytes(), "Content-Type", w.FormDataContentType())
 }

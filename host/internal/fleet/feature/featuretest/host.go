@@ -18,9 +18,9 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -29,7 +29,7 @@ type Host struct {
 	*host.Host
 	// Client calls the host's API with the token of [admin].
 	Client
-	Log *stagetest.Log
+	Log *checktest.Log
 	// Stop drains and closes the host. Start with the same name then finds its data directory.
 	Stop func()
 
@@ -45,14 +45,14 @@ func (s *Site) Start(name string, texts ...string) *Host {
 	c := s.config(name, texts)
 	if _, err := os.Stat(c.Data); err != nil {
 		hosttest.ShareCache(t, c.Data)
-		stagetest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
+		checktest.OK(t, "making the plug-in directory", os.MkdirAll(c.Plugins, 0o700))
 		hosttest.Install(t, c.Plugins, "job", hosttest.Puppet(t))
 		hosttest.Install(t, c.Plugins, "effects", hosttest.Effects(t))
 	}
-	h := &Host{Log: &stagetest.Log{}, site: s, name: name}
+	h := &Host{Log: &checktest.Log{}, site: s, name: name}
 	o := host.Options{Config: c, Logger: h.Log.Logger(), Version: "test"}
 	o.Name, o.PollPlugins = name, true
-	h.Host = stagetest.Must(host.New(t.Context(), o))(t)
+	h.Host = checktest.Must(host.New(t.Context(), o))(t)
 	h.api = admin.NewServer(h.Host, c.Admin, o.Logger)
 	listener := newPipes()
 	h.Client = Client{t: t, http: listener.client(), token: Env("ADMIN")}
@@ -80,7 +80,7 @@ func (s *Site) Start(name string, texts ...string) *Host {
 // Configure reloads the host, with texts in place of the texts of Start.
 func (h *Host) Configure(texts ...string) {
 	h.t.Helper()
-	stagetest.OK(h.t, "reloading", errors.Join(h.TryConfigure(texts...)...))
+	checktest.OK(h.t, "reloading", errors.Join(h.TryConfigure(texts...)...))
 }
 
 // TryConfigure is Configure, but returns the errors of the reload.
@@ -105,7 +105,7 @@ func Message(id, customer, payload string) drivers.Message {
 func (h *Host) Put(ms ...drivers.Message) []drivers.Sent {
 	h.t.Helper()
 	sent, err := h.Send(h.t.Context(), "q", ms)
-	stagetest.OK(h.t, "sending", errors.Join(err, drivers.FirstError(sent)))
+	checktest.OK(h.t, "sending", errors.Join(err, drivers.FirstError(sent)))
 	return sent
 }
 
@@ -115,14 +115,14 @@ func (h *Host) Ended(id string) *ledger.Row {
 	ctx, cancel := context.WithTimeout(h.t.Context(), 10*time.Minute)
 	defer cancel()
 	row, err := h.End(ctx, "q", id)
-	stagetest.OK(h.t, "waiting for the end of message "+id, err)
+	checktest.OK(h.t, "waiting for the end of message "+id, err)
 	return row
 }
 
 // ProblemsOf returns the problems and notes of one kind that `status` shows.
 func (h *Host) ProblemsOf(kind problems.ProblemKind) []problems.Problem {
 	h.t.Helper()
-	all := stagetest.Must(h.Problems(h.t.Context()))(h.t)
+	all := checktest.Must(h.Problems(h.t.Context()))(h.t)
 	return slices.DeleteFunc(all, func(p problems.Problem) bool { return p.Kind != kind })
 }
 

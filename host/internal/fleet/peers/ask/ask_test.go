@@ -3,7 +3,6 @@ package ask_test
 import (
 	"context"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
@@ -72,10 +72,9 @@ func TestQueuesBelongToTheirBrokers(t *testing.T) {
 	c.Brokers["private"] = config.Broker{Kind: &drivers.Kind{Alone: func(drivers.Settings) bool { return true }}}
 	c.Queues["own"] = config.Queue{Broker: "private"}
 	p := asktest.Peers(t, c, nil)
-	got := []bool{p.Of("q") == p.Fleets["b"], p.Alone("q"), p.Alone("own"), p.Applies("b", "q"), p.Applies("b", "own"), p.Applies("", "unknown")}
-	if want := []bool{true, false, true, true, false, false}; !reflect.DeepEqual(got, want) {
-		t.Errorf("Of(q), Alone(q), Alone(own), Applies(q), Applies(own) and Applies(unknown) = %v, want %v", got, want)
-	}
+	checktest.Equal(t, "the peers",
+		[]bool{p.Of("q") == p.Fleets["b"], p.Alone("q"), p.Alone("own"), p.Applies("b", "q"), p.Applies("b", "own"), p.Applies("", "unknown")},
+		[]bool{true, false, true, true, false, false})
 }
 
 func TestHereCorrectsOnlyAClockThatIsBehind(t *testing.T) {

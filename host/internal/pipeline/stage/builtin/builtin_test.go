@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
@@ -20,7 +21,7 @@ func TestEachSettingBringsOneStage(t *testing.T) {
 	const always = 4 // follow-up messages, Celery's revocations, records, and stored values
 	site := stagetest.New(t, "", "")
 	stages := builtin.New(builtin.Stores{Celery: celeryresults.New(nil), Merges: func(string) *merge.Store { return nil }}).With()
-	stagetest.Equal(t, "the stages of an ordinary message", stagetest.Needed(site.Attempt(drivers.Delivery{}), stages...), always)
+	checktest.Equal(t, "the stages of an ordinary message", stagetest.Needed(site.Attempt(drivers.Delivery{}), stages...), always)
 	for setting, set := range map[string]func(*stage.Attempt){
 		"durable":  func(a *stage.Attempt) { a.Handler.Durable = &config.Durable{} },
 		"unique":   func(a *stage.Attempt) { a.Handler.Unique = &config.Merge{} },
@@ -32,6 +33,6 @@ func TestEachSettingBringsOneStage(t *testing.T) {
 		a.Handler = new(*a.Handler)
 		site.Config.Ledger.Payloads = 0
 		set(a)
-		stagetest.Equal(t, "the stages with "+setting, stagetest.Needed(a, stages...), always+1)
+		checktest.Equal(t, "the stages with "+setting, stagetest.Needed(a, stages...), always+1)
 	}
 }

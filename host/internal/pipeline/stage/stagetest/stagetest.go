@@ -4,13 +4,10 @@ package stagetest
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
@@ -34,7 +32,7 @@ type Site struct {
 	Host   *stage.Host
 	Broker *memdriver.Driver
 	Queues map[string]drivers.Queue
-	Log    *Log
+	Log    *checktest.Log
 }
 
 // New returns a site with the broker "b", the queue "q" and the handler "job". top has keys of the configuration's top level,
@@ -46,11 +44,11 @@ func New(t *testing.T, top, queue string) *Site {
 	if !strings.Contains(queue, "retry") {
 		text += "\nretry = { max_attempts = 3, backoff = \"fixed\", delay = \"1m\" }"
 	}
-	c := Must(config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}))(t)
-	s := &Site{T: t, Config: c, Queues: map[string]drivers.Queue{}, Log: &Log{}}
+	c := checktest.Must(config.Parse(filepath.Join(dir, "config.toml"), []byte(text), os.LookupEnv, []*drivers.Kind{&memdriver.Kind}))(t)
+	s := &Site{T: t, Config: c, Queues: map[string]drivers.Queue{}, Log: &checktest.Log{}}
 	s.Host = &stage.Host{Name: "tester", Config: func() *config.Config { return s.Config }, Queues: map[string]*stage.Queue{}}
-	s.Broker = Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
-	t.Cleanup(func() { OK(t, "closing the broker", s.Broker.Close(context.Background())) })
+	s.Broker = checktest.Must(memdriver.Open(t.Context(), memdriver.Options{Logger: slog.New(slog.DiscardHandler)}))(t)
+	t.Cleanup(func() { checktest.OK(t, "closing the broker", s.Broker.Close(context.Background())) })
 	for name := range c.Queues {
 		s.openQueue(name)
 	}
@@ -59,7 +57,7 @@ func New(t *testing.T, top, queue string) *Site {
 }
 
 func (s *Site) openQueue(name string) {
-	q := Must(s.Broker.OpenQueue(s.T.Context(), drivers.QueueOptions{Name: name, Create: true}))(s.T)
+	q := checktest.Must(s.Broker.OpenQueue(s.T.Context(), drivers.QueueOptions{Name: name, Create: true}))(s.T)
 	log := s.Log.Logger()
 	s.Queues[name] = q
 	s.Host.Queues[name] = &stage.Queue{Host: s.Host, Name: name, Info: q.Info(), Send: q.Send, Log: log,
@@ -71,17 +69,17 @@ func (s *Site) openQueue(name string) {
 func (s *Site) loadHandlers(dir string) {
 	t := s.T
 	quiet := slog.New(slog.DiscardHandler)
-	e := Must(engine.New(engine.Options{Logger: quiet}))(t)
-	t.Cleanup(func() { OK(t, "closing the engine", e.Close(context.Background())) })
-	OK(t, "making the plug-in directory", os.MkdirAll(s.Config.Plugins, 0o700))
+	e := checktest.Must(engine.New(engine.Options{Logger: quiet}))(t)
+	t.Cleanup(func() { checktest.OK(t, "closing the engine", e.Close(context.Background())) })
+	checktest.OK(t, "making the plug-in directory", os.MkdirAll(s.Config.Plugins, 0o700))
 	hosttest.Install(t, s.Config.Plugins, "job", hosttest.Puppet(t))
 	for job := range s.Config.Handlers {
 		hosttest.Install(t, s.Config.Plugins, job, hosttest.Puppet(t))
 	}
-	s.Host.Plugins = Must(plugindir.Open(plugindir.Options{Dir: s.Config.Plugins, Engine: e, Config: s.Host.Config, Logger: quiet,
+	s.Host.Plugins = checktest.Must(plugindir.Open(plugindir.Options{Dir: s.Config.Plugins, Engine: e, Config: s.Host.Config, Logger: quiet,
 		Kept: filepath.Join(dir, "modules")}))(t)
 	t.Cleanup(s.Host.Plugins.Close)
-	OK(t, "loading the handlers", s.Host.Plugins.Load(t.Context()))
+	checktest.OK(t, "loading the handlers", s.Host.Plugins.Load(t.Context()))
 }
 
 // Attempt returns the attempt of a delivery from the queue "q", as it is before Stage.BeforeRun. Its Handler is a copy, which
@@ -120,7 +118,7 @@ func (s *Site) Receive(queue string, n int) (all []*drivers.Delivery) {
 	ctx, cancel := context.WithTimeout(s.T.Context(), time.Minute)
 	defer cancel()
 	for len(all) < n {
-		all = append(all, Must(s.Queues[queue].Receive(ctx, n-len(all)))(s.T)...)
+		all = append(all, checktest.Must(s.Queues[queue].Receive(ctx, n-len(all)))(s.T)...)
 	}
 	return all
 }
@@ -137,41 +135,6 @@ func (l *Lease) Lasts(time.Time) bool { return !l.IsLost }
 // Cancelled implements stage.Lease.
 func (l *Lease) Cancelled() bool { return l.IsCancelled }
 
-// Log collects log lines.
-type Log struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-// Logger returns a logger that writes lines of all levels to the Log.
-func (l *Log) Logger() *slog.Logger {
-	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
-}
-
-func (l *Log) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(line)
-}
-
-func (l *Log) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
-// Expect checks that the lines since the last call contain a text. If the text is "", there must be no such line.
-func (l *Log) Expect(t *testing.T, text string) {
-	t.Helper()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	got := l.text.String()
-	l.text.Reset()
-	if !strings.Contains(got, text) || (text == "" && got != "") {
-		t.Errorf("the log has %q, want %q", got, text)
-	}
-}
-
 // Bucket is a bucket of the memory broker that can be made to fail.
 type Bucket struct {
 	drivers.Bucket
@@ -181,7 +144,7 @@ type Bucket struct {
 // Bucket opens a bucket of the site's broker.
 func (s *Site) Bucket(name string) *Bucket {
 	s.T.Helper()
-	return &Bucket{Bucket: Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: name}))(s.T)}
+	return &Bucket{Bucket: checktest.Must(s.Broker.OpenBucket(s.T.Context(), drivers.BucketOptions{Name: name}))(s.T)}
 }
 
 // Fail makes each Get, Put, Create and Replace return err. With nil, they work again.
@@ -219,39 +182,6 @@ func (b *Bucket) Replace(ctx context.Context, key, old, value []byte, ttl time.D
 	return b.unlessFailing(func() error { return b.Bucket.(drivers.Replacer).Replace(ctx, key, old, value, ttl) })
 }
 
-// Must returns a function that returns the value, or ends the test if there is an error.
-func Must[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		OK(t, fmt.Sprintf("getting a %T", value), err)
-		return value
-	}
-}
-
-// OK ends the test if an action has failed.
-func OK(t *testing.T, action string, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatalf("%s: %v", action, err)
-	}
-}
-
-// Equal checks that a value is the wanted one.
-func Equal[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s = %+v, want %+v", what, got, want)
-	}
-}
-
-// Between checks that a duration is within a range.
-func Between(t *testing.T, what string, got, minimum, maximum time.Duration) {
-	t.Helper()
-	if got < minimum || got > maximum {
-		t.Errorf("%s = %s, want %s to %s", what, got, minimum, maximum)
-	}
-}
-
 // GoesOn checks that a stage has given no answer.
 func GoesOn(t *testing.T, what string, got *stage.Answer) {
 	t.Helper()
@@ -266,7 +196,7 @@ func PutsBack(t *testing.T, what string, got *stage.Answer, minimum, maximum tim
 	if got == nil || got.End != nil {
 		t.Fatalf("%s = %+v, want that the message is put back", what, got)
 	}
-	Between(t, "the delay of "+what, got.Delay, minimum, maximum)
+	checktest.Between(t, "the delay of "+what, got.Delay, minimum, maximum)
 }
 
 // Returned returns the end of a run whose handler has returned an outcome of this kind.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
@@ -54,8 +55,8 @@ func newRig(t *testing.T) *rig {
 // receive sends messages with these ids and one payload, and returns their attempts.
 func (r *rig) receive(job, payload string, ids ...string) (all []*stage.Attempt) {
 	for _, id := range ids {
-		m := stagetest.Must(resultstore.Stamp(drivers.Message{ID: id, Job: job, Payload: []byte(payload)}))(r.T)
-		stagetest.OK(r.T, "Send", r.Queues["q"].Send(r.T.Context(), []drivers.Message{m})[0].Err)
+		m := checktest.Must(resultstore.Stamp(drivers.Message{ID: id, Job: job, Payload: []byte(payload)}))(r.T)
+		checktest.OK(r.T, "Send", r.Queues["q"].Send(r.T.Context(), []drivers.Message{m})[0].Err)
 	}
 	for _, d := range r.Receive("q", len(ids)) {
 		all = append(all, r.Attempt(*d))
@@ -80,14 +81,14 @@ func (r *rig) ask(rule stage.Rule, a *stage.Attempt) string {
 
 func (r *rig) expect(what string, rule stage.Rule, a *stage.Attempt, want string) {
 	r.T.Helper()
-	stagetest.Equal(r.T, "the answer for "+what, r.ask(rule, a), want)
+	checktest.Equal(r.T, "the answer for "+what, r.ask(rule, a), want)
 }
 
 func TestHandlerThatDoesNotMerge(t *testing.T) {
 	r := newRig(t)
 	r.bucket.Fail(errDown)
 	r.expect("a plain handler", r.stage.Rule, r.Attempt(drivers.Delivery{}), "run")
-	stagetest.Equal(t, "a host without a store has a rule", mergestage.Stage(nil, nil, nil).Rule != nil, false)
+	checktest.Equal(t, "a host without a store has a rule", mergestage.Stage(nil, nil, nil).Rule != nil, false)
 	r.expect("a message without its key", r.stage.Rule, r.Attempt(drivers.Delivery{Job: "keyed"}), "run")
 	r.Log.Expect(t, "has no value for the key")
 	a := r.Attempt(drivers.Delivery{Job: "unique"})
@@ -128,7 +129,7 @@ func TestUnique(t *testing.T) {
 		tc.change(both[1])
 		r.expect(name, r.stage.EarlyRule, both[1], tc.want)
 		if strings.HasPrefix(tc.want, "merged") {
-			stagetest.Equal(t, "the ticket that the sender waits for", both[1].NeedlessAnswer("").End.MergedTicket, both[0].Headers[abi.HeaderTicket][0])
+			checktest.Equal(t, "the ticket that the sender waits for", both[1].NeedlessAnswer("").End.MergedTicket, both[0].Headers[abi.HeaderTicket][0])
 		}
 	}
 	keyed := r.receive("keyed", "", "a", "b", "c")
@@ -185,6 +186,6 @@ func TestStoreFails(t *testing.T) {
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	_, wait := r.stage.Rule(stopped, all[2])
-	stagetest.Between(t, "the delay while the host stops", time.Until(wait.Until), -time.Minute, 4*time.Second)
+	checktest.Between(t, "the delay while the host stops", time.Until(wait.Until), -time.Minute, 4*time.Second)
 	r.Log.Expect(t, "")
 }

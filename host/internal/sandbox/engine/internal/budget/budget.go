@@ -105,8 +105,8 @@ func (b *Budget) Change(from, to uint64) {
 	b.change(from, to)
 }
 
-// Lend keeps new reservations out of the memory that another process will take, until the returned function is called. left is
-// how much of the machine's free memory that process leaves. As with the default limit, a quarter stays free.
+// Lend lowers the limit while another process, such as a compiler, needs memory, until the returned function is called. left is the
+// machine's free memory after that process has taken its part. Instances may take three quarters of it, as with the default limit.
 func (b *Budget) Lend(left uint64) (end func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

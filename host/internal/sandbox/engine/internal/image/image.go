@@ -24,7 +24,7 @@ type Image struct {
 	blank []bool // marks the system's pages that hold only zeros
 	kept  int    // the number of pages that are not blank
 
-	maximum     uint64 // the size to which an instance's memory may grow
+	maximum  uint64 // the size to which an instance's memory may grow
 	unshared error
 	borrowed *borrowing // nil unless the image is a layer
 }
@@ -54,8 +54,8 @@ func New(memory []byte, maximum uint64) (*Image, error) {
 	return newImage(memory, maximum, writtenPages)
 }
 
-// Derive makes a new image of an instance that began with this image. Where this image has data, it copies the page even if the
-// instance has never written it.
+// Derive is New for the memory of an instance that began with this image. It also copies the pages that the instance has not written,
+// if this image has data there.
 func (i *Image) Derive(memory []byte) (*Image, error) {
 	return newImage(memory, i.maximum, func(memory []byte) []span {
 		used := writtenPages(memory)
