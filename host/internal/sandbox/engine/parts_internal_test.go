@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/guesthand/guesthand/abi"
-	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
@@ -84,14 +83,14 @@ func TestWhyInstancesStart(t *testing.T) {
 			t.Errorf("whyInstancesStart(%t) = %q, want %q", sharesMemory, got, want)
 		}
 	}
-	checktest.Same(false, "its image cannot be used (the log says why)")
+	want(false, "its image cannot be used (the log says why)")
 	r.updateInfo(func(info *ModuleInfo) { info.NoImage = "it reads the clock" })
-	checktest.Same(false, "it has no image (it reads the clock)")
-	checktest.Same(true, "its instances are replaced (the log and the failed runs say why, unless recycle is low)")
+	want(false, "it has no image (it reads the clock)")
+	want(true, "its instances are replaced (the log and the failed runs say why, unless recycle is low)")
 	r.instanceReplaced("a timer")
-	checktest.Same(true, "its instances are replaced (a timer)")
+	want(true, "its instances are replaced (a timer)")
 	r.workerLost("a trap")
-	checktest.Same(true, "its instances are replaced (a trap)")
+	want(true, "its instances are replaced (a trap)")
 }
 
 func TestLambdaVariables(t *testing.T) {
