@@ -63,17 +63,32 @@ func embeddedBy(file string, state trackedFile) (patterns []string, _ error) {
 // other than docs may belong to a sample, so it is not prose.
 func (in *inputs) isOptional(file string) bool {
 	isProse := path.Ext(file) == ".md" && (strings.HasPrefix(file, "docs/") || strings.Count(file, "/") <= 1)
-	if (!isProse && !isTestFile(file)) || strings.Contains("/"+file, "/testdata/") {
-		return false
+	return (isProse || isTestFile(file)) && !in.isData(file)
+}
+
+// isData reports whether a file is a sample, is embedded, or is the target of a link.
+func (in *inputs) isData(file string) bool {
+	if strings.Contains("/"+file, "/testdata/") {
+		return true
 	}
 	for name := file; name != "."; name = path.Dir(name) {
 		for _, pattern := range in.embedded {
 			if matches, err := path.Match(pattern, name); matches || err != nil {
-				return false
+				return true
 			}
 		}
 	}
-	return true
+	return false
+}
+
+// leftOver matches what builds, hosts and editors leave in the tree, and hidden files and notes, which no compiler looks for.
+var leftOver = regexp.MustCompile(`^(bin|dist|data|\.idea|\.vscode)/|^plugins/(\.|[^/]+\.wasm$)|^coverage\.\w+$|^\.make/test\.json$|` +
+	`(^|/)\.[^/]+$|(\.test|\.prof|\.md|~)$`)
+
+// usableIgnored returns the files that Git ignores, but that could get into a build. Another clone would not have them.
+func (in *inputs) usableIgnored(t tree) []string {
+	isUnused := func(file string) bool { return leftOver.MatchString(file) && !in.isData(file) }
+	return slices.DeleteFunc(slices.Clone(t.ignored), isUnused)
 }
 
 func isTestFile(file string) bool { return strings.HasSuffix(file, "_test.go") }

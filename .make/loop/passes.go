@@ -49,6 +49,9 @@ func openPasses(ctx context.Context, dir string, o options, out io.Writer) (p *p
 	if p.inputs, err = findInputs(p.tree); err != nil {
 		return nil, err
 	}
+	if ignored := p.inputs.usableIgnored(p.tree); len(ignored) > 0 {
+		return nil, fmt.Errorf("the tree has files that Git ignores but that a build could use, such as %s", ignored[0])
+	}
 	machine, err := output(command(ctx, "bash", append([]string{"-c", describeMachine, "bash"}, programs...)...))
 	if err = errors.Join(err, p.dropOld()); err != nil {
 		return nil, err
@@ -118,7 +121,7 @@ func (p *passes) record(ctx context.Context, earned ...pass) {
 		fmt.Fprintf(p.out, "== could not record any pass: %v\n", err)
 		return
 	}
-	touched := now.touchedSince(p.tree)
+	touched := append(now.touchedSince(p.tree), p.inputs.usableIgnored(now)...)
 	for _, one := range earned {
 		if at := slices.IndexFunc(touched, one.sees); at >= 0 {
 			err = fmt.Errorf("%s was changed during the run", touched[at])

@@ -38,6 +38,7 @@ tests = { a = ["TestShared"], c = ["*"] }
 	"docs/brokers/nats.md":   "",
 	"docs/brokers/redis.md":  "",
 	"README.md":              "",
+	".gitignore":             "/bin/\n/data/\n/plugins/*.wasm\nnode_modules/\n*.test\n.env\nlocal.go\ngo.work\n",
 }
 
 const allPackages = "one/a one/b two/a two/c"
@@ -131,6 +132,29 @@ func TestAChangeRepeatsThePackagesThatCanSeeIt(t *testing.T) {
 	expect("the list of pages", "one/b")
 }
 
+func TestIgnoredFilesThatABuildCouldUseRuleOutPasses(t *testing.T) {
+	p := newProject(t, twoParts)
+	r := p.runner()
+	p.due(r, func() {})
+	for _, file := range []string{"bin/guesthand", "data/ledger.db", "plugins/orders.wasm", ".env", "a/a.test"} {
+		p.change(file)
+	}
+	if got := p.due(r, func() {}); got != "" {
+		t.Errorf("with ignored files that no build uses, these packages run: %q, want none", got)
+	}
+	for _, file := range []string{
+		"lib/sdk/node_modules/index.js", "lib/sdk/sdk.test", "lib/sdk/.env", // embedded
+		"a/testdata/.env", "samples/node_modules/index.js", "lib/local.go", "go.work",
+	} {
+		p.change(file)
+		_, err := openPasses(t.Context(), p.outside+"/passes", options{}, io.Discard)
+		if err == nil || !strings.Contains(err.Error(), file) {
+			t.Errorf("with the ignored file %s, openPasses() = %v, want an error that names it", file, err)
+		}
+		p.must(os.Remove(file))
+	}
+}
+
 func TestAnEditDuringARunSpoilsThePassesThatCanSeeIt(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
@@ -139,6 +163,8 @@ func TestAnEditDuringARunSpoilsThePassesThatCanSeeIt(t *testing.T) {
 	}{
 		{"an edit that is taken back", func(p project) { p.must(os.Chtimes("data.txt", time.Time{}, time.Unix(1, 0))) }, allPackages},
 		{"a new file", func(p project) { p.change("b/new_test.go") }, "one/b"},
+		{"a new file that Git ignores", func(p project) { p.change("lib/sdk/node_modules/index.js") }, allPackages},
+		{"a build's output", func(p project) { p.change("bin/guesthand") }, ""},
 		{"a commit of prose", func(p project) {
 			p.change("docs/tutorial.md")
 			p.change("docs/brokers/postgresql.md")
@@ -155,7 +181,7 @@ func TestAnEditDuringARunSpoilsThePassesThatCanSeeIt(t *testing.T) {
 			p.git("tag", "before")
 			p.due(r, func() { tt.meanwhile(p) })
 			p.git("reset", "--quiet", "--hard", "before")
-			p.git("clean", "--quiet", "--force")
+			p.git("clean", "--quiet", "--force", "-x")
 			if got := p.due(r, func() {}); got != tt.want {
 				t.Errorf("these packages have no pass: %q, want %q", got, tt.want)
 			}

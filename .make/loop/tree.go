@@ -13,6 +13,7 @@ import (
 type tree struct {
 	files       map[string]trackedFile // by the path from the repository's root
 	uncommitted []string               // the changed and the new files
+	ignored     []string               // the files that Git ignores
 }
 
 type trackedFile struct {
@@ -27,10 +28,11 @@ func readTree(ctx context.Context) (tree, error) {
 	status, statusErr := output(command(ctx, "git", "--no-optional-locks", "status", "--porcelain", "-z", "--no-renames",
 		"--untracked-files=all"))
 	index, indexErr := output(command(ctx, "git", "ls-files", "-z", "-v", "--stage"))
-	if err := errors.Join(statusErr, indexErr); err != nil {
+	ignored, ignoredErr := output(command(ctx, "git", "ls-files", "-z", "--others", "--ignored", "--exclude-standard"))
+	if err := errors.Join(statusErr, indexErr, ignoredErr); err != nil {
 		return tree{}, err
 	}
-	t := tree{files: map[string]trackedFile{}}
+	t := tree{files: map[string]trackedFile{}, ignored: splitAtNull(ignored)}
 	for _, entry := range splitAtNull(status) {
 		t.uncommitted = append(t.uncommitted, entry[len("XY "):])
 	}
