@@ -124,6 +124,20 @@ func TestAFaultLeavesOnlyThePassesOfOthers(t *testing.T) {
 	p.run("the second run", onlyMore, false, "exits fails fails prepare skips stale", "reused: 1 of 6 packages", "failed: broken")
 }
 
+func TestASkipForAMissingToolPassesButLeavesNoPass(t *testing.T) {
+	for kind, keys := range map[string]string{"an ordinary part": "", "a part like race": "beside = true\npackages = \"echo ./soak\"\n"} {
+		t.Run(kind, func(t *testing.T) {
+			p := newProject(t, map[string]string{
+				tableFile:        tableWith(`soak = ["*"], tool = ["*"]`) + keys,
+				"soak/a_test.go": testFile("soak", "t.Run(`long`, func(t *testing.T) { t.Skip(`make soak runs it`) })"),
+				"tool/a_test.go": testFile("tool", "t.Run(`text`, func(t *testing.T) { t.Skip(`No wat2wasm`) })"),
+			})
+			p.run("the first run", onlyMore, true, "prepare soak tool", "no pass for more tool, which has skipped TestIt/text: No wat2wasm")
+			p.run("the second run", onlyMore, true, "prepare tool", "reused: 1 of 2 packages")
+		})
+	}
+}
+
 func TestAnEntryWithoutAPackageFailsBesidePasses(t *testing.T) {
 	p := newProject(t, map[string]string{tableFile: tableWith(`b = ["*"], gone = ["*"]`), "b/b_test.go": testFile("b", "")})
 	p.run("the first run", onlyMore, false, "b prepare", "lists gone *")

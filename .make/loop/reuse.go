@@ -53,7 +53,8 @@ func (u *reuse) divide(r *runner, chosen []chosenPackage) (due []chosenPackage, 
 	return due, reused
 }
 
-// record leaves a pass for each package of a group that has run to its end without a fault.
+// record leaves a pass for each package of a group that has run to its end without a fault. A skip that is not
+// known to be harmless may be for a missing tool, so it leaves no pass either.
 func (u *reuse) record(ctx context.Context, group []chosenPackage, ended *endWatcher, results []summary.Result) {
 	if u == nil {
 		return
@@ -61,9 +62,14 @@ func (u *reuse) record(ctx context.Context, group []chosenPackage, ended *endWat
 	var earned []pass
 	for _, c := range group {
 		own := slices.DeleteFunc(slices.Clone(results), func(t summary.Result) bool { return t.Package != c.ImportPath })
-		if ended.wasOK(c.ImportPath) && faultless(u.part, c.folder, own) {
-			earned = append(earned, u.due[c.folder])
+		if !ended.wasOK(c.ImportPath) || !faultless(u.part, c.folder, own) {
+			continue
 		}
+		if at := slices.IndexFunc(own, summary.Result.IsUnusualSkip); at >= 0 {
+			fmt.Fprintf(u.passes.out, "== no pass for %s, which has skipped %s: %s\n", u.due[c.folder].name, own[at].Test, own[at].Reason)
+			continue
+		}
+		earned = append(earned, u.due[c.folder])
 	}
 	u.passes.record(ctx, earned...)
 }

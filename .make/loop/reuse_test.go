@@ -181,7 +181,7 @@ func TestAnEditDuringARunSpoilsThePassesThatCanSeeIt(t *testing.T) {
 			p.git("tag", "before")
 			p.due(r, func() { tt.meanwhile(p) })
 			p.git("reset", "--quiet", "--hard", "before")
-			p.git("clean", "--quiet", "--force", "-x")
+			p.git("clean", "--quiet", "--force", "-dx")
 			if got := p.due(r, func() {}); got != tt.want {
 				t.Errorf("these packages have no pass: %q, want %q", got, tt.want)
 			}

@@ -51,17 +51,28 @@ func (e Ending) Print(out io.Writer) bool {
 	return passed
 }
 
-// usualSkips are the kinds of skips that every machine has. Each kind gets one line, whatever its reasons are.
+// usualSkips are the kinds of skips that no installed tool would prevent. Each kind gets one line, whatever its reasons are.
+// CI reuses the pass of a package with such skips, so an expression must never match the reason for a missing tool.
 var usualSkips = []struct {
 	reasons *regexp.Regexp
 	line    string
 }{
 	{regexp.MustCompile(`\b(Caps|Kind|Harness|Info|drivers)\.[A-Z]|only come from Send|^the broker |` +
-		`drops dead letters by age|^does not apply:`),
+		`drops dead letters by age|^does not apply:|^only (Linux|root) |^this user may read everything$`),
 		"they do not apply to their broker, case or system"},
-	{regexp.MustCompile(`make (test-(?:[b-z]|a[^l])|soak|bench)|\.make/bench|_SOAK|\bsoak\b`),
+	{regexp.MustCompile(`make (test-(arm64|go|large|mongodb|native|npm|pip|python)\b|soak|bench)|\.make/bench|_SOAK|\bsoak\b`),
 		"they are soaks, benchmarks or large suites; make help-all lists their targets"},
-	{regexp.MustCompile(`^-short\b`), "-short leaves them out"},
+	{regexp.MustCompile(`^-short\b|^it compiles Python's interpreter$`), "-short leaves them out"},
+}
+
+// IsUnusualSkip reports whether a test was skipped for a reason that is not known to be harmless, such as a missing tool.
+func (r Result) IsUnusualSkip() bool {
+	for _, kind := range usualSkips {
+		if kind.reasons.MatchString(r.Reason) {
+			return false
+		}
+	}
+	return r.Outcome == Skip
 }
 
 // skipLines returns a line for each reason, the most frequent first, and then those of usualSkips. There are at most most lines.

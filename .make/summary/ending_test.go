@@ -38,6 +38,26 @@ func TestSkipsFitTheScreen(t *testing.T) {
 	}
 }
 
+func TestOnlyKnownReasonsMakeASkipUsual(t *testing.T) {
+	for reason, want := range map[string]bool{
+		"No wat2wasm":                               true,
+		"no reason given":                           true,
+		"no Chromium; make test-all sets it":        true,
+		"no C compiler, which make test-race needs": true,
+		"not Caps.Priorities":                       false,
+		"does not apply: it reads /proc":            false,
+		"only Linux has images":                     false,
+		"this user may read everything":             false,
+		"make soak-swarm runs this":                 false,
+		"takes minutes: make test-native":           false,
+		"-short: it only computes":                  false,
+	} {
+		if got := (Result{Outcome: Skip, Reason: reason}).IsUnusualSkip(); got != want {
+			t.Errorf("IsUnusualSkip() of %q = %t, want %t", reason, got, want)
+		}
+	}
+}
+
 func TestARunWithoutATestFailsUnlessItIsVouchedFor(t *testing.T) {
 	for _, tc := range []struct {
 		ending Ending
