@@ -46,6 +46,28 @@ func TestManualStaysShort(t *testing.T) {
 	}
 }
 
+var (
+	sectionHeading = regexp.MustCompile(`(?m)^###? (.*)$`)
+	localLink      = regexp.MustCompile(`\[[^\]]+\]\(#[^)]+\)`)
+)
+
+// Each reference page by area begins with links to all its groups and sections, in their order.
+func TestContentsListEverySection(t *testing.T) {
+	for _, area := range []string{"handlers", "languages", "messages", "operating", "shipping"} {
+		doc := "docs/reference/" + area + ".md"
+		text := fence.ReplaceAllString(read(t, doc), "")
+		contents, _, _ := strings.Cut(text, "\n## ")
+		got := localLink.FindAllString(contents, -1)
+		var want []string
+		for _, m := range sectionHeading.FindAllStringSubmatch(text, -1) {
+			want = append(want, "["+m[1]+"](#"+anchors(m[0])[0]+")")
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("the contents of %s are\n%s\nwant\n%s", doc, strings.Join(got, ", "), strings.Join(want, ", "))
+		}
+	}
+}
+
 func TestOlderHostsHaveOnePage(t *testing.T) {
 	older := regexp.MustCompile(`(?i)older\s+(host|guesthand)|hosts?\s+of\s+(0\.\d|an\s+older|the\s+previous)`)
 	for _, doc := range taskPages(t) {
