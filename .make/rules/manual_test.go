@@ -7,8 +7,12 @@ import (
 	"testing"
 )
 
-// maxWords bounds the pages that a user reads through, which are those outside docs/reference.
-const maxWords = 50_000
+const (
+	// maxWords bounds the whole manual, so that no page stays short by moving its text into the reference.
+	maxWords = 103_000
+	// maxTaskWords bounds the pages that a user reads through, which are those outside docs/reference.
+	maxTaskWords = 50_000
+)
 
 // taskPages returns the pages of the manual outside the reference.
 func taskPages(t *testing.T) []string {
@@ -41,8 +45,16 @@ func TestManualStaysShort(t *testing.T) {
 			t.Errorf("%s goes on after its rare cases", doc)
 		}
 	}
+	if words > maxTaskWords {
+		t.Errorf("the pages outside docs/reference have %d words, want at most %d", words, maxTaskWords)
+	}
+	for _, doc := range markdown(t) {
+		if strings.HasPrefix(doc, "docs/reference/") {
+			words += len(strings.Fields(read(t, doc)))
+		}
+	}
 	if words > maxWords {
-		t.Errorf("the pages outside docs/reference have %d words, want at most %d", words, maxWords)
+		t.Errorf("the pages in docs have %d words with the reference, want at most %d", words, maxWords)
 	}
 }
 
