@@ -33,8 +33,9 @@ help-all: ## list all targets
 run: plugins ## build, start the host on its embedded broker with ./config.toml, send sample work
 	@.make/run
 
+# The compiler takes about a fifth less time if it collects its garbage less often.
 build: ## build bin/guesthand
-	go build -ldflags '-s -w' -o bin/guesthand ./cmd/guesthand
+	GOGC=$${GOGC:-400} go build -ldflags '-s -w' -o bin/guesthand ./cmd/guesthand
 
 plugins: build ## build the sample handlers into plugins/
 	@.make/plugins

@@ -24,7 +24,7 @@ type OpenOptions = drivers.OpenOptions
 //
 // Deprecated: Read runs through a Service, or use ledger.Open.
 func OpenLedger(ctx context.Context, c *config.Config, log *slog.Logger) (*ledger.Ledger, error) {
-	return openLedger(ctx, c, ledger.Options{Logger: log})
+	return openLedger(ctx, c, log, nil)
 }
 
 // Limits compares the broker's own limits for a queue with the policies and timeouts of its handlers.

@@ -104,7 +104,7 @@ const (
 	fetchesPart  = 32 // what the requests of all queues bring at once, if their messages are larger than expected
 	cachePart    = 4  // what an embedded broker has read of its store
 	ledgerPart   = 16 // rows that wait for the ledger
-	minFetch   = 256 << 10
+	minFetch     = 256 << 10
 )
 
 // WorkerName names this process in dead letters, ledger and logs.
@@ -168,7 +168,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	if h.tracer, err = openTracer(ctx, c, h.status.Version, h.name, h.log); err != nil {
 		return err
 	}
-	if h.ops.Ledger, err = openLedger(ctx, c, h.ledgerOptions(c)); err != nil {
+	if h.ops.Ledger, err = openLedger(ctx, c, h.log, h.ledgerOptions(c)); err != nil {
 		return err
 	}
 	if h.status.Resources, err = resources.OpenAll(c, h.log); err != nil {
@@ -306,12 +306,11 @@ func CacheDir(c *config.Config) string { return filepath.Join(c.Data, "cache") }
 func ledgerRoom(memory uint64) int { return min(sysmem.Part(memory, ledgerPart), 64<<20) }
 
 // openLedger opens the configured ledger. For "none" it returns nil, which records nothing.
-func openLedger(ctx context.Context, c *config.Config, o ledger.Options) (*ledger.Ledger, error) {
+func openLedger(ctx context.Context, c *config.Config, log *slog.Logger, forHost *ledger.HostOptions) (*ledger.Ledger, error) {
 	if c.Ledger.Driver == "none" {
 		return nil, nil
 	}
-	o.Path, o.Keep, o.MaxBytes = c.Ledger.Path, c.Ledger.Keep, c.Ledger.Max
-	l, err := ledger.Open(ctx, o)
+	l, err := ledger.Open(ctx, ledger.Options{Path: c.Ledger.Path, Keep: c.Ledger.Keep, MaxBytes: c.Ledger.Max, Logger: log, Host: forHost})
 	if err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // ledgerOptions returns the options of the ledger that only a running host has.
-func (h *Host) ledgerOptions(c *config.Config) ledger.Options {
-	o := ledger.Options{Logger: h.log, HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(h.memory)}
+func (h *Host) ledgerOptions(c *config.Config) *ledger.HostOptions {
+	o := &ledger.HostOptions{HasPlans: func() bool { return len(h.Config().Plans) > 0 }, MaxWaiting: ledgerRoom(h.memory)}
 	if c.Ledger.Driver != "none" {
 		o.Probe = h.ops.Stores.Probe(fill.Store{Name: "ledger"})
 	}

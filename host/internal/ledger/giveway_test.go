@@ -27,7 +27,8 @@ func TestLargestHolderLosesItsOldestRuns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const limit = 2 << 20
 			path, p := filepath.Join(t.TempDir(), "ledger.db"), &fill.Probe{}
-			o := ledger.Options{Path: path, MaxBytes: limit, Logger: slog.New(slog.DiscardHandler), Probe: p, HasPlans: func() bool { return true }}
+			o := ledger.Options{Path: path, MaxBytes: limit, Logger: slog.New(slog.DiscardHandler),
+				Host: &ledger.HostOptions{Probe: p, HasPlans: func() bool { return true }}}
 			l, err := ledger.Open(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)

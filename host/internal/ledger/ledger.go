@@ -25,6 +25,12 @@ type Options struct {
 	Logger   *slog.Logger  // default: slog.Default()
 	// ReadOnly opens an existing file for reading. A host may write to it at the same time.
 	ReadOnly bool
+	// Host is nil unless a running host opens the ledger. It is a pointer, because Options must stay comparable.
+	Host *HostOptions
+}
+
+// HostOptions has the options that only a running host sets.
+type HostOptions struct {
 	// While HasPlans returns true, the ledger deletes no run for room before SetOwners was called. It may be nil.
 	HasPlans func() bool
 	// MaxWaiting bounds the bytes of all rows that are not in the file yet. One larger row is taken beside few others. So that a tight
@@ -38,7 +44,7 @@ type Options struct {
 const (
 	maxSuccesses     = 32 << 10
 	maxOthers        = 128 << 10
-	defaultWaiting   = 128 << 20              // bytes; see Options.MaxWaiting
+	defaultWaiting   = 128 << 20              // bytes; see HostOptions.MaxWaiting
 	roomWait         = 2 * time.Second        // the longest time that Record waits for the writer
 	batchRows        = 4096                   // write at once if this many rows are waiting
 	batchBytes       = 4 << 20                // or this many bytes
@@ -107,10 +113,11 @@ func Open(ctx context.Context, o Options) (*Ledger, error) {
 		return nil, fmt.Errorf("open ledger: %w", err)
 	}
 	o.Path = path
+	o.Host = cmp.Or(o.Host, &HostOptions{})
 	l := &Ledger{
 		o:       o,
 		log:     o.Logger,
-		holders: holders{exist: o.HasPlans},
+		holders: holders{exist: o.Host.HasPlans},
 		wake:    make(chan struct{}, 1),
 		full:    make(chan struct{}, 1),
 		flushes: make(chan chan error),
@@ -150,7 +157,7 @@ func (l *Ledger) setAside(damage error) error {
 	return nil
 }
 
-// Record queues a row for writing. It does no I/O, and never waits unless Options says so. The caller must not change
+// Record queues a row for writing. It does no I/O, and never waits unless HostOptions says so. The caller must not change
 // r.Result, r.Message or r.Links afterwards.
 func (l *Ledger) Record(r Row) { l.RecordCopy(&r) }
 
@@ -189,7 +196,7 @@ const yieldRows = 128
 
 // room returns how many bytes all unwritten rows may have with a further one. Successes leave a quarter to the other rows.
 func (l *Ledger) room(success bool) int {
-	all := cmp.Or(l.o.MaxWaiting, defaultWaiting)
+	all := cmp.Or(l.o.Host.MaxWaiting, defaultWaiting)
 	if success {
 		return all / 4 * 3
 	}
@@ -201,7 +208,7 @@ func (l *Ledger) held() int { return l.taken + l.waiting.bytes() }
 
 // mayWait reports whether Record waits for room. A disk that fails or is slow must not hold up messages. The caller holds mu.
 func (l *Ledger) mayWait() bool {
-	return l.o.MaxWaiting > 0 && !l.closed && !l.slow && l.trouble.Err == nil
+	return l.o.Host.MaxWaiting > 0 && !l.closed && !l.slow && l.trouble.Err == nil
 }
 
 // awaitRoom reports whether a row fits, if possible after it has waited for the writer. The caller holds mu, which is released meanwhile.

@@ -38,7 +38,7 @@ func TestFullLedgerDeletesByAge(t *testing.T) {
 			var dropped atomic.Int64
 			p := &fill.Probe{OnDropped: func(n int) { dropped.Add(int64(n)) }}
 			l := opened(t, func(o *ledger.Options) {
-				o.MaxBytes, o.Keep, o.Logger, o.Probe = limit, c.keep, slog.New(slog.DiscardHandler), p
+				o.MaxBytes, o.Keep, o.Logger, o.Host = limit, c.keep, slog.New(slog.DiscardHandler), &ledger.HostOptions{Probe: p}
 			})
 			total := 0
 			for _, b := range c.batches {

@@ -19,7 +19,7 @@ func openTight(t *testing.T) (l *ledger.Ledger, path string, log *logBuffer) {
 	t.Helper()
 	path, log = filepath.Join(t.TempDir(), "ledger.db"), &logBuffer{}
 	l, err := ledger.Open(t.Context(), ledger.Options{Path: path, Logger: log.logger(),
-		MaxWaiting: tightRoom, HasPlans: func() bool { return true }})
+		Host: &ledger.HostOptions{MaxWaiting: tightRoom, HasPlans: func() bool { return true }}})
 	if err != nil {
 		t.Fatal(err)
 	}

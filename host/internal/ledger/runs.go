@@ -168,7 +168,7 @@ func conditions(f Filter) (where string, args []any) {
 		index = "queue"
 	}
 	var parts []string
-	if f.OrAlias {
+	if f.OrAlias && f.ID != "" {
 		parts = append(parts, "(id = ? OR (alias = ? AND alias != ''))")
 		args = append(args, f.ID, f.ID)
 		f.ID = ""

@@ -96,7 +96,7 @@ func (h *History) close(ctx context.Context) error {
 
 // Runs returns the newest runs of a filter, whose ID may be Celery's.
 func (h *History) Runs(ctx context.Context, f ledger.Filter) (ask.Gathered[ledger.Row], error) {
-	f.OrAlias = f.ID != ""
+	f.OrAlias = true
 	if f.ID == "" {
 		f.MaxResult = peers.MaxListedResult
 	}

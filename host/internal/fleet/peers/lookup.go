@@ -45,9 +45,7 @@ func (l Lookup) Answer(ctx context.Context, q ask.Question) (any, error) {
 	case q.Runs != nil:
 		f := *q.Runs
 		f.Since = q.Here(f.Since)
-		if q.OrAlias {
-			f.OrAlias = f.ID != ""
-		}
+		f.OrAlias = q.OrAlias
 		answer, err = l.Runs(ctx, f)
 	case q.Waiting != nil:
 		answer, err = l.known(ctx, *q.Waiting)

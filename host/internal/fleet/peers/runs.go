@@ -50,7 +50,7 @@ func (l Lookup) RunsOfHosts(ctx context.Context, f ledger.Filter) (all ask.Gathe
 	var ownErr error
 	var reading sync.WaitGroup // a search can take a second on each host
 	reading.Go(func() { own, ownErr = l.Runs(ctx, f) })
-	all, asked, err = ask.GatherFrom[ledger.Row](ctx, l.Peers, ask.Question{Runs: &f, OrAlias: f.OrAlias})
+	all, asked, err = ask.GatherFrom[ledger.Row](ctx, l.Peers, ask.Question{Runs: &f, OrAlias: f.OrAlias && f.ID != ""})
 	reading.Wait()
 	if err != nil {
 		return all, asked, err

@@ -195,7 +195,7 @@ func candidates(f ledger.Filter, selection *ledger.Selection) (q conditions) {
 	q.equal("customer", f.Customer)
 	q.equal("outcome", Text(f.Outcome))
 	q.equal("tree", Text(f.Tree))
-	if f.OrAlias {
+	if f.OrAlias && f.ID != "" {
 		q.where("id = ? OR (alias = ? AND alias <> '')", f.ID, f.ID)
 	} else {
 		q.equal("id", f.ID)
