@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
@@ -159,12 +160,13 @@ func TestTreesAndAliases(t *testing.T) {
 		if got := runs(t, l, ledger.Filter{Tree: "oak", Limit: 10}); !reflect.DeepEqual(got, []ledger.Row{second, first}) {
 			t.Errorf("the tree among %d runs has %+v", n, got)
 		}
-		for _, f := range []ledger.Filter{ledger.Filter{ID: "zz-task", OrAlias: true}, ledger.Filter{ID: first.ID, OrAlias: true},
+		for _, f := range []ledger.Filter{{ID: "zz-task", OrAlias: true}, {ID: first.ID, OrAlias: true},
 			{Text: "ZZ-task"}, {Text: "zz-task", Deep: true}} {
 			if got := runs(t, l, f); len(got) != 1 || got[0].ID != first.ID {
 				t.Errorf("%+v finds %d of %d runs, want the task", f, len(got), n)
 			}
 		}
+		checktest.Equal(t, "the runs of OrAlias without an id", runs(t, l, ledger.Filter{OrAlias: true}), runs(t, l, ledger.Filter{}))
 		if got := runs(t, l, ledger.Filter{ID: "zz-task"}); len(got) > 0 {
 			t.Errorf("a plain id finds the alias among %d runs", n)
 		}

@@ -38,7 +38,7 @@ func TestAnswersSayThatRunsHaveLostTheirTexts(t *testing.T) {
 	command := s.command(nil)
 	for f, want := range map[ledger.Filter]bool{
 		{ID: "cut"}: true, {}: true, {Logged: true}: true, {Text: "x", Deep: true}: true, {Text: "x", Deep: true, Customer: "eve"}: true,
-		{ID: "kept"}: false, {ID: "quiet"}: false, {Limit: 2}: false, {Text: "x", Deep: true, Customer: "bob"}: false, ledger.Filter{Tree: "oak", Limit: 9}: false,
+		{ID: "kept"}: false, {ID: "quiet"}: false, {Limit: 2}: false, {Text: "x", Deep: true, Customer: "bob"}: false, {Tree: "oak", Limit: 9}: false,
 		{ID: "cut", Logged: true}: true, {ID: "kept", Logged: true}: false,
 		{Logged: true, Since: at.Add(2 * time.Minute)}: false, {Logged: true, Before: at.Add(time.Second)}: false,
 	} {

@@ -17,8 +17,8 @@ import (
 // connections is a pool that is made when it is first needed, because its URL may name files that are not there yet.
 type connections struct {
 	maximum int32
-	mu   sync.Mutex
-	pool *pgxpool.Pool
+	mu      sync.Mutex
+	pool    *pgxpool.Pool
 }
 
 // crowdedTime is how long a server may have no room for another connection.

@@ -109,7 +109,7 @@ func TestAnswersAsALedger(t *testing.T) {
 	filters := []ledger.Filter{{}, {Limit: 7}, {ID: "m8"}, {ID: "m9", MaxResult: 1}, {Queue: "mail", Job: "a"}, {JobPrefix: "a", MaxResult: 4096},
 		{Customer: "Müller"}, {Outcome: "retry"}, {Failed: true, Limit: 5}, {Dead: true}, {Logged: true, Limit: 20}, {Logged: true, Level: "WARN"},
 		{Since: rows[300].Finished, Before: rows[310].Finished}, {Since: rows[300].Finished.Add(1), Before: rows[310].Finished.Add(1)},
-		{Text: "SAID 503"}, {Text: "müller", Limit: 3}, ledger.Filter{Tree: "oak", Limit: 1000}, ledger.Filter{ID: "m20", OrAlias: true}}
+		{Text: "SAID 503"}, {Text: "müller", Limit: 3}, {Tree: "oak", Limit: 1000}, {ID: "m20", OrAlias: true}, {OrAlias: true}}
 	for _, r := range rows {
 		if r.Alias != "" {
 			filters = append(filters, ledger.Filter{ID: r.Alias, OrAlias: true})
