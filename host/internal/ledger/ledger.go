@@ -57,10 +57,12 @@ const (
 // Ledger is an open ledger. Its methods may be called concurrently. On a nil Ledger they do
 // nothing, so a host without a ledger needs no special case.
 type Ledger struct {
-	o       Options
-	log     *slog.Logger
-	store   atomic.Pointer[store]
-	holders holders
+	o          Options
+	log        *slog.Logger
+	store      atomic.Pointer[store]
+	holders    holders
+	maxWaiting int // as in HostOptions
+	probe      *fill.Probe
 
 	mu      sync.Mutex
 	waiting batch
@@ -113,17 +115,19 @@ func Open(ctx context.Context, o Options) (*Ledger, error) {
 		return nil, fmt.Errorf("open ledger: %w", err)
 	}
 	o.Path = path
-	o.Host = cmp.Or(o.Host, &HostOptions{})
+	forHost := *cmp.Or(o.Host, &HostOptions{})
 	l := &Ledger{
-		o:       o,
-		log:     o.Logger,
-		holders: holders{exist: o.Host.HasPlans},
-		wake:    make(chan struct{}, 1),
-		full:    make(chan struct{}, 1),
-		flushes: make(chan chan error),
-		damage:  make(chan damage, 1),
-		closing: make(chan struct{}),
-		done:    make(chan struct{}),
+		o:          o,
+		log:        o.Logger,
+		holders:    holders{exist: forHost.HasPlans},
+		maxWaiting: forHost.MaxWaiting,
+		probe:      forHost.Probe,
+		wake:       make(chan struct{}, 1),
+		full:       make(chan struct{}, 1),
+		flushes:    make(chan chan error),
+		damage:     make(chan damage, 1),
+		closing:    make(chan struct{}),
+		done:       make(chan struct{}),
 	}
 	l.log = cmp.Or(l.log, slog.Default())
 	s, err := openStore(ctx, path, o.ReadOnly)
@@ -196,7 +200,7 @@ const yieldRows = 128
 
 // room returns how many bytes all unwritten rows may have with a further one. Successes leave a quarter to the other rows.
 func (l *Ledger) room(success bool) int {
-	all := cmp.Or(l.o.Host.MaxWaiting, defaultWaiting)
+	all := cmp.Or(l.maxWaiting, defaultWaiting)
 	if success {
 		return all / 4 * 3
 	}
@@ -208,7 +212,7 @@ func (l *Ledger) held() int { return l.taken + l.waiting.bytes() }
 
 // mayWait reports whether Record waits for room. A disk that fails or is slow must not hold up messages. The caller holds mu.
 func (l *Ledger) mayWait() bool {
-	return l.o.Host.MaxWaiting > 0 && !l.closed && !l.slow && l.trouble.Err == nil
+	return l.maxWaiting > 0 && !l.closed && !l.slow && l.trouble.Err == nil
 }
 
 // awaitRoom reports whether a row fits, if possible after it has waited for the writer. The caller holds mu, which is released meanwhile.

@@ -7,7 +7,7 @@ import (
 
 func TestLargeRowDoesNotWaitForAnEmptyBuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &Ledger{o: Options{Host: &HostOptions{MaxWaiting: 1000}}, taken: 100, full: make(chan struct{}, 1)}
+		l := &Ledger{maxWaiting: 1000, taken: 100, full: make(chan struct{}, 1)}
 		go func() { // a write ends, during which other rows have come
 			<-l.full
 			l.mu.Lock()

@@ -32,7 +32,7 @@ type writing struct {
 func (l *Ledger) writer(ctx context.Context) {
 	defer close(l.done)
 	defer l.cancel()
-	w := &writing{Ledger: l, retain: retainer{probe: l.o.Host.Probe, holders: &l.holders}, dropsNotedAt: time.Now()}
+	w := &writing{Ledger: l, retain: retainer{probe: l.probe, holders: &l.holders}, dropsNotedAt: time.Now()}
 	ticker := time.NewTicker(retainEvery)
 	defer ticker.Stop()
 	due := time.After(0) // an earlier process may have left a file over its limits
