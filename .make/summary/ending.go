@@ -75,8 +75,8 @@ func (r Result) IsUnusualSkip() bool {
 	return r.Outcome == Skip
 }
 
-// skipLines returns a line for each reason, the most frequent first, and then those of usualSkips. There are at most most lines.
-func (e Ending) skipLines(most int) (lines []string) {
+// skipLines returns a line for each reason, the most frequent first, and then those of usualSkips. There are at most maximum lines.
+func (e Ending) skipLines(maximum int) (lines []string) {
 	byReason := map[string][]Result{}
 	usual := make([]int, len(usualSkips))
 skips:
@@ -103,7 +103,7 @@ skips:
 		tests := byReason[reason]
 		lines = append(lines, fmt.Sprintf("skipped %d, such as %s: %s", len(tests), tests[0].Test, reason))
 	}
-	if room := most - len(last); len(lines) > room {
+	if room := maximum - len(last); len(lines) > room {
 		shown := max(room-1, 0)
 		lines = append(lines[:shown], fmt.Sprintf("skipped for %d more reasons: see %s", len(lines)-shown, e.Details))
 	}

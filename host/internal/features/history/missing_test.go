@@ -127,7 +127,7 @@ func TestWhenAnAnswerMayLackRuns(t *testing.T) {
 		"the member of a cohort": {tree, []ledger.Row{run(1, "", &ledger.Links{Cohort: "c"})}, question{tree: true}, true},
 	} {
 		got, incomplete := questionOf(c.f, c.rows)
-		checktest.Equal(t, "the question and the doubt for "+name, []any{got, incomplete}, []any{c.want, c.incomplete})
+		checktest.Equal(t, "the question for "+name, []any{got, incomplete}, []any{c.want, c.incomplete})
 	}
 }
 

@@ -79,8 +79,8 @@ func TestClaimOutlastsAChangeOfTheState(t *testing.T) {
 
 func TestUnlikelyMarksLeaveRoom(t *testing.T) {
 	var s State
-	add := func(i int, doubtful bool) error {
-		return s.Cancel("q", worker.Mark{Target: worker.Target{ID: strconv.Itoa(i)}, At: time.Now()}, Terms{Unlikely: doubtful})
+	add := func(i int, unlikely bool) error {
+		return s.Cancel("q", worker.Mark{Target: worker.Target{ID: strconv.Itoa(i)}, At: time.Now()}, Terms{Unlikely: unlikely})
 	}
 	for i := range maxUnlikely {
 		if err := add(i, true); err != nil {
@@ -88,10 +88,10 @@ func TestUnlikelyMarksLeaveRoom(t *testing.T) {
 		}
 	}
 	if place := s.Cancelled[0].Place; place == "q" {
-		t.Errorf("a doubtful mark is for %q, which older hosts read", place)
+		t.Errorf("a unlikely mark is for %q, which older hosts read", place)
 	}
 	if err := add(-1, true); !errors.Is(err, drivers.ErrQuota) {
-		t.Errorf("one more doubtful mark: %v, want %v", err, drivers.ErrQuota)
+		t.Errorf("one more unlikely mark: %v, want %v", err, drivers.ErrQuota)
 	}
 	if err := add(-1, false); err != nil {
 		t.Errorf("a sure mark: %v, want room for it", err)

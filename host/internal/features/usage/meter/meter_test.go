@@ -167,7 +167,7 @@ func TestRunningHostRefillsAnEmptiedStore(t *testing.T) {
 			}
 		}
 		expect(t, Query{}, "", store)
-		b.ran("later", "", 3) // its round writes the head again, but not the sheet of the hour before
+		b.ran("later", "", 3) // its round writes the head again, but not the totals of the hour before
 		time.Sleep(catchUpEvery)
 		expect(t, Query{}, "later 1 3, earlier 1 2, yesterday 1 1", store)
 		expect(t, Query{Since: "2000-01-02", Until: "2000-01-02T01:00:00Z"}, "earlier 1 2", store)
@@ -249,7 +249,7 @@ func TestCustomersAndWritesAreBounded(t *testing.T) {
 		b.ran("flood", "known", 1)
 		must(t, b.Write(t.Context()))
 		if store.puts != 3 {
-			t.Errorf("an idle round and one run have caused %d writes, want 3: the head and a page of each sheet", store.puts)
+			t.Errorf("an idle round and one run have caused %d writes, want 3: the head and a page of the day and of the hour", store.puts)
 		}
 		b.ran("mail", "acme", 1)
 		b.add(entry{Account: Account{"q", "flood", "owner", ""}}, Use{Runs: 1, CPU: time.Millisecond})
