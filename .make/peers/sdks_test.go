@@ -28,10 +28,10 @@ const (
 	sdkModule       = "plugins/job.wasm"
 
 	// A round ends after maxSDKCalls, or after sdkRound and minSDKCalls.
-	sdkRound                    = time.Second
+	sdkRound                 = time.Second
 	minSDKCalls, maxSDKCalls = 20, 600
-	sdkWarmUpRounds             = 1
-	nodeWarmUpCalls             = 3000 // until then Node compiles hot code
+	sdkWarmUpRounds          = 1
+	nodeWarmUpCalls          = 3000 // until then Node compiles hot code
 )
 
 // sdkJobs are files in testdata/sdks.

@@ -18,7 +18,7 @@ const (
 // start is what a driver knows about the first value of a message's attempts. It is 1 in Cloudflare's documentation,
 // but the service has been seen to start at 0.
 type start struct {
-	zero   atomic.Bool
+	zero    atomic.Bool
 	lookups atomic.Int64 // how often the store was asked
 }
 

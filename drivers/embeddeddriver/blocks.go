@@ -39,7 +39,7 @@ const maxCollections = 4
 
 // blockBudget bounds the bytes of the buffers of some pools.
 type blockBudget struct {
-	maximum        atomic.Int64 // 0: no bound
+	maximum     atomic.Int64 // 0: no bound
 	used        atomic.Int64 // by the buffers that the garbage collector has not freed
 	collections atomic.Int32 // since a pool last had a buffer
 }

@@ -15,7 +15,7 @@ const (
 	// New messages leave one keptShare of the disk free, at most maxKept. The server needs a few blocks of 8 MiB to
 	// reclaim the space of finished messages.
 	keptShare = 8
-	maxKept  = 64 << 20
+	maxKept   = 64 << 20
 	// measureEvery is how long a measurement of the disk is used.
 	measureEvery = 100 * time.Millisecond
 	// storeCost is about what the store adds to a message.

@@ -17,7 +17,7 @@ import (
 const (
 	// maxRestart is the longest break between two restarts. The break doubles from restartFirst while they do not help.
 	restartFirst = 250 * time.Millisecond
-	maxRestart  = time.Minute
+	maxRestart   = time.Minute
 )
 
 // running is the server of a store. A server keeps a stream's first failure to write for ever, even that of a disk

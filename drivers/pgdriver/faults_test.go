@@ -541,7 +541,7 @@ func TestFullBucket(t *testing.T) {
 	for _, tc := range []struct {
 		name              string
 		expired, maxBytes int
-		answer, maxRead  int
+		answer, maxRead   int
 	}{
 		{name: "nothing has expired", answer: -1, maxRead: 10},
 		{name: "all have expired", expired: 5000, answer: 1, maxRead: 600},

@@ -10,7 +10,7 @@ import (
 
 const (
 	replyKeep = 10 * time.Minute // how long an unread answer is kept
-	maxReply = 100              // how many answers are kept for one address
+	maxReply  = 100              // how many answers are kept for one address
 	// maxAddress is the longest address, in bytes. It must fit into a notification.
 	maxAddress = 1000
 )

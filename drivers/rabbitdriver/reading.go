@@ -53,14 +53,14 @@ func (l *letter) tags() []uint64 { return append([]uint64{l.m.DeliveryTag}, l.tw
 
 // reading has dead letters out of their queue, on a channel of its own. It implements sampling.Reading.
 type reading struct {
-	dl     *deadLetters
-	s      *session
-	ch     *amqp.Channel // nil if the queue was empty
-	spool  *sampling.Spool
-	began  time.Time
-	ready  int // how many messages waited in the queue
-	maximum   int // how many of them Next takes; 0 after it has
-	counts int // the part of dl.lettersOut that is this reading's
+	dl      *deadLetters
+	s       *session
+	ch      *amqp.Channel // nil if the queue was empty
+	spool   *sampling.Spool
+	began   time.Time
+	ready   int // how many messages waited in the queue
+	maximum int // how many of them Next takes; 0 after it has
+	counts  int // the part of dl.lettersOut that is this reading's
 
 	consumers map[uint64]string // by delivery tag, of all messages that the consumers got
 	unproven  int               // commands for the queue since the last catchUp

@@ -35,10 +35,10 @@ const notGivenBack = "could not give back messages, they come again after their 
 // request asks the server for messages. Repeated with the same number, it returns the same
 // messages.
 type request struct {
-	number int64
-	maximum   int
-	again  bool
-	quiet  *outlook // that of the request before, if this one is only a poll of a queue that had no messages
+	number  int64
+	maximum int
+	again   bool
+	quiet   *outlook // that of the request before, if this one is only a poll of a queue that had no messages
 
 	done  chan struct{} // closed when the request has ended
 	ds    []*drivers.Delivery

@@ -17,7 +17,7 @@ import (
 const (
 	// replyKeep is how long an answer is kept, and maxReply how many are kept under one key.
 	replyKeep = 10 * time.Minute
-	maxReply = 100
+	maxReply  = 100
 )
 
 // replyJSON is an answer as it is stored.

@@ -25,9 +25,9 @@ type limitListener struct {
 	closing sync.Once
 	closed  chan struct{}
 
-	mu   sync.Mutex
+	mu      sync.Mutex
 	maximum int
-	open map[*limitedConn]bool
+	open    map[*limitedConn]bool
 	// freed is when a stranger's idle connection was last closed for another client.
 	freed time.Time
 	// parked is how many of them wait for the end of a message. They have their own limit, and do not count here.

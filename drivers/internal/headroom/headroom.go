@@ -11,7 +11,7 @@ import (
 // Writes leave one keptShare of the capacity free, but at most maxKept bytes.
 const (
 	keptShare = 16
-	maxKept  = 64 << 20
+	maxKept   = 64 << 20
 )
 
 // Guard admits the writes of one bucket. Its zero value is ready, and Write may be called concurrently.

@@ -37,16 +37,16 @@ type Server struct {
 	addr string
 	http *http.Server
 
-	mu     sync.Mutex
-	queues map[string]*queue // by URL
-	serial int
-	faults func(action string, n int) *Fault
-	calls  map[string]int
-	wait   int           // seconds that the latest poll asked for
-	ended  chan struct{} // of this life
-	wake   chan struct{} // closed and replaced at each change
-	second time.Duration
-	maximum   time.Duration
+	mu      sync.Mutex
+	queues  map[string]*queue // by URL
+	serial  int
+	faults  func(action string, n int) *Fault
+	calls   map[string]int
+	wait    int           // seconds that the latest poll asked for
+	ended   chan struct{} // of this life
+	wake    chan struct{} // closed and replaced at each change
+	second  time.Duration
+	maximum time.Duration
 }
 
 // Start runs a server until the test ends.

@@ -168,7 +168,7 @@ const followTick = 500 * time.Millisecond
 // newest.
 const (
 	FollowPage = 1000
-	maxFollow = 100_000
+	maxFollow  = 100_000
 )
 
 // shownRun identifies a run that was printed.

@@ -23,7 +23,7 @@ const additionsHeading = "the program needs these lines in the configuration:\n"
 // A worker instance may start a second server or its scheduler after its first server. So the check waits until the instance has
 // declared nothing new for quietTime, but at most for maxQuietTimes of these periods.
 const (
-	quietTime      = time.Second
+	quietTime     = time.Second
 	maxQuietTimes = 10
 )
 

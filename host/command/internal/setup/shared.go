@@ -22,7 +22,7 @@ type pgUser struct {
 	url, user, password string
 	// most returns how many connections it may open, and key says how to lower that.
 	maximum func(pool.Limits) int
-	key  string
+	key     string
 	// longest is the longest timeout of the handlers that use it.
 	longest time.Duration
 }

@@ -11,7 +11,7 @@ import (
 
 // First use is worth the author's attention from this time and this share of a run on.
 const (
-	Noticeable   = 3 * time.Millisecond
+	Noticeable = 3 * time.Millisecond
 	minPercent = 25
 )
 

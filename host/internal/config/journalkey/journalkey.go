@@ -26,8 +26,8 @@ const (
 	// keyFormat is the format of journal.key. In format 1, all bytes of the file are the secret.
 	keyFormat = 1
 	// A key that a host makes has ownKeySize of keyLetters. One that a person wrote needs minKeySize bytes of any kind.
-	ownKeySize   = 52
-	keyLetters   = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+	ownKeySize = 52
+	keyLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 	minKeySize = 16
 	// acceptExt names the file with which an operator accepts a damaged key. Earlier versions used such a key, so there
 	// may be journals that need it.

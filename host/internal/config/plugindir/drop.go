@@ -20,7 +20,7 @@ const (
 	many = 1000
 	// A module is dropped after minPatience without a message, plus patienceFactor times as long as it takes to load. So
 	// loading a handler again and again takes at most a thousandth of a processor.
-	minPatience  = time.Minute
+	minPatience    = time.Minute
 	patienceFactor = 1000
 	// firstUse is how long a module that was just loaded is safe, so that the message which has asked for it finds it.
 	firstUse = time.Second

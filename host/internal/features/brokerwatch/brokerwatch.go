@@ -29,7 +29,7 @@ const (
 
 type watch struct {
 	site      *feature.Site
-	counters    map[string]*beater   // by broker
+	counters  map[string]*beater   // by broker
 	evictions map[string]*eviction // by broker
 	dead      map[string]*letters  // by queue
 }

@@ -36,7 +36,7 @@ var Feature = feature.Feature{Open: open, Routes: []api.Route{
 const (
 	// The most drafts that a host runs at once.
 	maxOfCustomer, maxInAll = 2, 8
-	maxAnswers                = 1000
+	maxAnswers              = 1000
 	// A draft has a place while its module arrives, and while it waits for the handler's limits.
 	uploadBudget, limitsBudget = time.Minute, 2 * time.Second
 	// sizeShare is how much larger compile_memory must be than a module, as in the plug-in directory.

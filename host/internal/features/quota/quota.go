@@ -32,7 +32,7 @@ var Feature = feature.Feature{Stores: stores, Open: open, Errors: []api.Error{{E
 
 // Without the setting waiting, a customer may have one part in brokerShare of the smallest broker, and at most maxByDefault bytes.
 const (
-	brokerShare   = 16
+	brokerShare  = 16
 	maxByDefault = 256 << 20
 )
 

@@ -25,7 +25,7 @@ type Results struct {
 	site   *feature.Site
 	file   *resultstore.File
 	stores map[string]*resultstore.Store // by broker
-	older  map[string]*olderHosts // by broker
+	older  map[string]*olderHosts        // by broker
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {

@@ -23,7 +23,7 @@ const (
 	searchTime  = 5 * time.Second
 	dropAtOnce  = 8
 	searchAgain = 10 * time.Minute
-	minLife   = 30 * 24 * time.Hour
+	minLife     = 30 * 24 * time.Hour
 )
 
 // add stores a cancellation at each broker, and applies it here.

@@ -23,14 +23,14 @@ const (
 
 // arrival is a body on its way. It keeps only its size if it is over maximum, or if the disk fails.
 type arrival struct {
-	proof      *proof
-	spare      *semaphore.Weighted
-	held       int64 // of spare
-	dir        string
+	proof         *proof
+	spare         *semaphore.Weighted
+	held          int64 // of spare
+	dir           string
 	maximum, size int64
-	small      []byte
-	file       *scratch.File
-	failure    error // of the disk
+	small         []byte
+	file          *scratch.File
+	failure       error // of the disk
 }
 
 // readFrom returns only the errors of the client.

@@ -54,8 +54,8 @@ type events struct {
 	// records and counters have the buckets by broker. Each is opened when it is first used.
 	records, counters map[string]feature.Bucket
 	unwritten         chan sentEvent
-	restoreCounters         map[string]*restoreCounter // by queue; only write uses them
-	failed            sync.Map            // of the time.Time at which a store has last failed, by its broker
+	restoreCounters   map[string]*restoreCounter // by queue; only write uses them
+	failed            sync.Map                   // of the time.Time at which a store has last failed, by its broker
 	warnings          rate.Sometimes
 }
 

@@ -40,7 +40,7 @@ type Site struct {
 // the next one asks for twice as many, up to maxDead.
 const (
 	deadChunk = 8
-	maxDead  = 256
+	maxDead   = 256
 	smallDead = 64 << 10 // less than the least drivers.QueueOptions.FetchBytes of a host
 	largeDead = 8 << 20
 )

@@ -12,7 +12,7 @@ import (
 const (
 	// A host has one turn for each memoryPerTurn of its memory, and at least minTurns.
 	memoryPerTurn = 256 << 20
-	minTurns    = 2
+	minTurns      = 2
 	// turnPatience is when a turn ends at the latest, so that a slow client or a broker that hangs does not stop all other readers.
 	turnPatience = 2 * time.Second
 )

@@ -21,7 +21,9 @@ import (
 // This file has what a restore, an import and a new key do to the host's own stores.
 
 // readLists makes the shared lists write back what they have lost.
-func readLists(ctx context.Context, s *feature.Site, _ restores.Gap) error { return s.Lists.Refresh(ctx) }
+func readLists(ctx context.Context, s *feature.Site, _ restores.Gap) error {
+	return s.Lists.Refresh(ctx)
+}
 
 func boardIn(b cas.ReadBucket) sharedlist.Place { return peers.NewPlace(membership.Options{Bucket: b}) }
 

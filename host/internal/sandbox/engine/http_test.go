@@ -98,7 +98,7 @@ func TestHTTPRetryAfter(t *testing.T) {
 	m := load(t, newEngine(t, engine.Options{}), wat(t, "http"), engine.Config{HTTP: w})
 	in := func(d time.Duration) string { return time.Now().Add(d).UTC().Format(http.TimeFormat) }
 	for _, tt := range []struct {
-		value, date string
+		value, date      string
 		minimum, maximum int
 	}{
 		{"120", "", 120, 120},

@@ -23,11 +23,11 @@ import (
 
 // Keys in those files.
 const (
-	partKey    = "738e33ecbe86c96e9a7411388f7c7830-0"
-	tombstoneKey   = "708699805e2cdd986c25c8d9f1ffb4ec"
-	noteKey    = "a011896ac199c71240e02b1cf3a52dfb"
-	waitersKey = "signal-819d6d7faa6bb6e2bbbab7291ac38204-1" // of "later"
-	signalKey  = "signal-c8abecda55b6d4fee7a0a082268e3b97-0" // of "sent"
+	partKey      = "738e33ecbe86c96e9a7411388f7c7830-0"
+	tombstoneKey = "708699805e2cdd986c25c8d9f1ffb4ec"
+	noteKey      = "a011896ac199c71240e02b1cf3a52dfb"
+	waitersKey   = "signal-819d6d7faa6bb6e2bbbab7291ac38204-1" // of "later"
+	signalKey    = "signal-c8abecda55b6d4fee7a0a082268e3b97-0" // of "sent"
 )
 
 var storedTally = drivers.Tally{Failures: 1, Delays: 2, Stalls: 3, Interruptions: 4}

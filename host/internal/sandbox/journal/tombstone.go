@@ -26,8 +26,8 @@ const (
 	maxEarlier = 10_000
 )
 
-func tombstoneOf(m *Message) []byte   { return []byte(nameOf("dead", m, 0)) }
-func earlierOf(m *Message) []byte { return []byte(nameOf("dead before", m, 0)) }
+func tombstoneOf(m *Message) []byte { return []byte(nameOf("dead", m, 0)) }
+func earlierOf(m *Message) []byte   { return []byte(nameOf("dead before", m, 0)) }
 
 // earlier names the journals that have had a tombstone before the latest one, the oldest first.
 type earlier struct {

@@ -29,8 +29,8 @@ type fleet struct {
 	*testing.T
 	broker *memdriver.Driver
 	// at counts the runs of each group, as the server would that all handlers call.
-	mu   sync.Mutex
-	at   map[string]int
+	mu      sync.Mutex
+	at      map[string]int
 	maximum map[string]int
 }
 

@@ -30,10 +30,10 @@ func has(set uint64, n int) bool { return set&(1<<n) != 0 }
 
 // field describes one of the five fields.
 type field struct {
-	name        string
+	name             string
 	minimum, maximum int
-	names       []string // of the values from minimum on
-	unit, cycle string   // such as minutes and hour
+	names            []string // of the values from minimum on
+	unit, cycle      string   // such as minutes and hour
 }
 
 var (

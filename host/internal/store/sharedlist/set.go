@@ -27,8 +27,8 @@ type Set struct {
 	Bucket func(broker string, existing bool) cas.ReadBucket
 	// RestoreCounter returns nil if no other process changes the lists at a broker while this one runs. RestoreCounter itself is nil for a command.
 	RestoreCounter func(broker string) *restores.Counter
-	Data  string // the data directory
-	Log   *slog.Logger
+	Data           string // the data directory
+	Log            *slog.Logger
 
 	lists []member
 }
@@ -42,13 +42,13 @@ type refresher interface{ Refresh(context.Context) error }
 
 // base is the part of a List that does not depend on its type.
 type base struct {
-	name, broker string
-	log          *slog.Logger
-	restoreCounter        *restores.Counter // may be nil
-	file         string       // "" if the list needs no copy on the disk
-	polls        bool
-	wake         chan struct{}
-	failure      atomic.Pointer[Failure] // of the last reading
+	name, broker   string
+	log            *slog.Logger
+	restoreCounter *restores.Counter // may be nil
+	file           string            // "" if the list needs no copy on the disk
+	polls          bool
+	wake           chan struct{}
+	failure        atomic.Pointer[Failure] // of the last reading
 }
 
 func (s *Set) keyed(broker, key string) Keyed {

@@ -35,7 +35,7 @@ listen = "none"
 	p := s.Start()
 	for _, tt := range []struct {
 		job, payload, out, stderr string
-		status                  int
+		status                    int
 	}{
 		{"letters", "upper\nhello", "HELLO", "", 0},
 		{"letters", "config\ncolor", "blue", "", 0},

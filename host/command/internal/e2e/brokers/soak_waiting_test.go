@@ -35,8 +35,8 @@ listen = "none"
 
 // slowService answers after a while, and counts how often it got each text.
 type slowService struct {
-	mu         sync.Mutex
-	got        map[string]int
+	mu            sync.Mutex
+	got           map[string]int
 	open, maximum int
 }
 

@@ -63,7 +63,7 @@ func TestSendWaits(t *testing.T) {
 		s.Start()
 		for _, tt := range []struct {
 			payload, out, stderr string
-			status             int
+			status               int
 		}{
 			{"0", "attempt 1", "", 0},
 			{"1|0", "attempt 2", "", 0},
@@ -94,7 +94,7 @@ func TestSendWaitsForACancelledMessage(t *testing.T) {
 		s.Start()
 		type end struct {
 			out, stderr string
-			status    int
+			status      int
 		}
 		ended := make(chan end, 1)
 		go func() {

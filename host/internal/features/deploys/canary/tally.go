@@ -11,7 +11,7 @@ import (
 
 const (
 	// A run hangs if it takes hangFactor times as long as the serving version's slow runs, and at least minPatience.
-	hangFactor    = 5
+	hangFactor  = 5
 	minPatience = 10 * time.Second
 	// newPatience is the least time for a message that the serving version may not know, and may therefore be no measure of.
 	newPatience = time.Minute

@@ -33,12 +33,12 @@ func (c *Catalog) ReportLoss(ctx context.Context) error { return c.bump(ctx, los
 
 // poller remembers what a host has read.
 type poller struct {
-	counters changeCounters                // nil until all shards were read
-	text    []byte              // of counters
-	watched map[shard]time.Time // until when
-	sums    map[shard][sha256.Size]byte
-	swept   shard
-	sweptAt time.Time
+	counters changeCounters      // nil until all shards were read
+	text     []byte              // of counters
+	watched  map[shard]time.Time // until when
+	sums     map[shard][sha256.Size]byte
+	swept    shard
+	sweptAt  time.Time
 	// otherKeyLives is the answer of Options.OtherKeyLives at askedAt.
 	otherKeyLives bool
 	askedAt       time.Time

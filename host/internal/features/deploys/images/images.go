@@ -32,7 +32,7 @@ const (
 	largestShare = 4
 	// The images leave a tenth of the disk free, or maxReserve if that is less. Messages and the ledger need that room more.
 	maxReserve = 2 << 30
-	sweepEvery  = 15 * time.Second
+	sweepEvery = 15 * time.Second
 )
 
 // Options configures a Store.

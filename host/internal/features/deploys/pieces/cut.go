@@ -11,7 +11,7 @@ import (
 // grain says how large pieces become. A piece ends after minimum bytes, at the first place whose rolling hash has no bit of mask.
 type grain struct {
 	minimum, maximum int
-	mask        uint64
+	mask             uint64
 }
 
 // maxPiece is the size of the largest piece. NATS accepts values of 1 MiB by default.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shippingtest"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
 )
 
 func TestDurableMessagesKeepTheirVersions(t *testing.T) {

@@ -56,8 +56,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/canary"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/seal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 	"github.com/guesthand/guesthand/host/internal/store/filebucket"
@@ -129,24 +129,24 @@ type Shipper struct {
 	// canaries has the versions of running canaries, and trials has versions for as long as it takes to start them once.
 	canaries, trials *plugindir.Directory
 
-	gauges    gauges
-	names     names
-	claims    claims
-	uploads   uploads
-	store     *store // nil without [store] handlers
-	history   history
-	contents  *contents
-	records   records
-	publisher publisher
-	counts    counting
-	jobs      following
-	files     pluginFiles
-	hosts     reporter
+	gauges     gauges
+	names      names
+	claims     claims
+	uploads    uploads
+	store      *store // nil without [store] handlers
+	history    history
+	contents   *contents
+	records    records
+	publisher  publisher
+	counts     counting
+	jobs       following
+	files      pluginFiles
+	hosts      reporter
 	planKeeper planKeeper
-	allowance allowance
-	judge     judge
-	watcher   watcher
-	chores    chores
+	allowance  allowance
+	judge      judge
+	watcher    watcher
+	chores     chores
 }
 
 // Dir returns where a host keeps versions.

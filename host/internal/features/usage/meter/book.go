@@ -66,7 +66,7 @@ type entry struct {
 
 // outlet has the parts that a storage has not got yet.
 type outlet struct {
-	storage   Storage
+	storage Storage
 	owed    map[part][]byte
 	failing bool // the log has a warning
 

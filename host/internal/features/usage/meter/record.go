@@ -41,7 +41,7 @@ type part struct {
 	name string
 }
 
-func (r record) head() part                    { return part{r, headPart} }
+func (r record) head() part                   { return part{r, headPart} }
 func (r record) page(name string, n int) part { return part{r, fmt.Sprintf("%s-%d", name, n)} }
 
 // keep returns how long the part is kept after the end of its day.
@@ -98,8 +98,8 @@ type draft struct {
 	head      head
 	hour      string
 	totals    map[string]*totals // of the day, and of hour
-	customers map[string]int    // how many lines with a sender's customer the day has, by job
-	named     int               // the same for all jobs
+	customers map[string]int     // how many lines with a sender's customer the day has, by job
+	named     int                // the same for all jobs
 }
 
 // setHour begins the totals of a later hour. The changes of the previous hour must have been taken.

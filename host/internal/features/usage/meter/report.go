@@ -139,7 +139,7 @@ func Read(ctx context.Context, from Sources, q Query) (Report, error) {
 // recordCopy is a record in one storage.
 type recordCopy struct {
 	storage Storage
-	head  head
+	head    head
 }
 
 func (r *reading) readDay(ctx context.Context, date time.Time) {

@@ -60,10 +60,10 @@ type Grant struct {
 }
 
 type session struct {
-	kind   *capability.Kind
-	run    capability.Run
-	maximum   int64
-	warned bool
+	kind    *capability.Kind
+	run     capability.Run
+	maximum int64
+	warned  bool
 	// planned counts the changes that follow the verdict, and held is the memory that they take.
 	planned, held int
 	mayPlan       int

@@ -113,9 +113,9 @@ func TestComponentRefusals(t *testing.T) {
 
 // bounded returns components with n of each thing that has a bound.
 var bounded = []struct {
-	name string
+	name    string
 	maximum int
-	make func(n int) []byte
+	make    func(n int) []byte
 }{
 	{"core modules", 1000, func(n int) []byte {
 		return componentOf(exporting("wasi:cli/run@0.2.0", runs), bytes.Repeat(part(1, runs), n-1))

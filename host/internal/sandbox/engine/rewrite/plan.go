@@ -42,7 +42,7 @@ type shape struct {
 	bulk     bool     // has bulk instructions
 	// switches is true if the function has a br_table as large as that of an interpreter. Only then it has pathCosts.
 	switches   bool
-	pathCosts      []pathCost
+	pathCosts  []pathCost
 	remainders bool // has rem_s or rem_u
 }
 

@@ -27,7 +27,7 @@ type Limits struct {
 type Limit struct {
 	server  string
 	Setting string
-	Max    int
+	Max     int
 }
 
 // Superusers may use the reserved connections, and are free of the limits of roles and databases.

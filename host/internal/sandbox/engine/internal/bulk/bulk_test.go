@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(loopbacktest.Confine(m)) }
 
 type counting struct {
 	yields, held, maximum int
-	aside              time.Duration
+	aside                 time.Duration
 }
 
 func (c *counting) Aside(wait func() time.Duration) { c.aside += wait() }

@@ -20,7 +20,7 @@ type compiler struct {
 	in     io.WriteCloser
 	orders *gob.Encoder // writes to in
 	out    io.Reader
-	stderr   firstBytes
+	stderr firstBytes
 	dir    string      // where the process leaves compiled code; "" if the cache cannot be written to
 	idle   *time.Timer // ends the process if no other module comes; nil before the first module is done
 

@@ -20,7 +20,7 @@ type Trace struct {
 	// Stack returns the script's calls in progress, innermost first. It is nil unless the caller wants the places of differences.
 	Stack func() []profile.Frame
 
-	effects   []effect
+	effects []effect
 	size    int
 	sites   map[string]drawn
 	excused int // the part of Drawn that is Shared

@@ -13,7 +13,7 @@ type Space interface {
 // page does not copy its memory each time.
 type heap struct {
 	maximum uint64
-	b    []byte
+	b       []byte
 }
 
 func (h *heap) Resize(size uint64) []byte {
