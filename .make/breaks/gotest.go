@@ -66,24 +66,38 @@ func (s *suite) run(ctx context.Context, c *condition) (_ result, err error) {
 		return result{}, err
 	}
 	defer cmd.Process.Release()
-	kill := func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the group may have ended
-	defer context.AfterFunc(ctx, kill)()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
 	read := make(chan result)
-	go func() { read <- readEvents(events, s.hang, kill) }()
-
-	// This waits for any child, because a test that has killed an orphan may wait until that is gone.
-	for {
-		if pid, err := syscall.Wait4(-1, nil, 0, nil); pid == cmd.Process.Pid || err != nil && err != syscall.EINTR {
-			break
-		}
+	go func() { read <- readEvents(events, s.hang, stop) }()
+	for running.Err() == nil && reap() != cmd.Process.Pid {
 	}
-	kill() // after a panic or a hang, the tests have not stopped their servers
-	killOrphans()
+	endGroup(cmd.Process.Pid)
 	return <-read, context.Cause(ctx)
 }
 
-// readEvents reads the output of go test -json to its end. It calls kill if the tests hang. Compiling may take any time.
-func readEvents(events io.Reader, hang time.Duration, kill func()) (r result) {
+// reap returns the id of a child that has ended, or pauses. It takes any child, because a test that has killed an orphan may wait
+// until that is gone.
+func reap() int {
+	pid, _ := syscall.Wait4(-1, nil, syscall.WNOHANG, nil) // there may be no child
+	if pid <= 0 {
+		time.Sleep(20 * time.Millisecond)
+	}
+	return pid
+}
+
+// endGroup ends what a hang or a panic has left running. It asks first, because a killed PostgreSQL leaves its shared memory behind.
+func endGroup(leader int) {
+	_ = syscall.Kill(-leader, syscall.SIGINT) // usually the group has ended
+	for asked := time.Now(); syscall.Kill(-leader, 0) == nil && time.Since(asked) < 5*time.Second; {
+		reap()
+	}
+	_ = syscall.Kill(-leader, syscall.SIGKILL)
+	killOrphans()
+}
+
+// readEvents reads the output of go test -json to its end. It calls stop if the tests hang. Compiling may take any time.
+func readEvents(events io.Reader, hang time.Duration, stop func()) (r result) {
 	var silence *time.Timer
 	var failedTest, complaint string
 	passed, hung := false, false
@@ -102,7 +116,7 @@ func readEvents(events io.Reader, hang time.Duration, kill func()) (r result) {
 				complaint = strings.TrimSpace(e.Output)
 			}
 		case e.Action == "start":
-			r.built, silence = true, time.AfterFunc(hang, kill)
+			r.built, silence = true, time.AfterFunc(hang, stop)
 		case e.FailedBuild != "":
 			r.built = false
 		case e.Test == "":
