@@ -40,8 +40,25 @@ var allFeatures = []func(*world) feature{
 const fixedSeeds = 40
 
 func TestFixedSeeds(t *testing.T) {
-	for seed := range uint64(fixedSeeds) {
-		runSeed(t, "memory", seed+1)
+	ran, reached := 0, map[string][]uint64{}
+	for seed := uint64(1); seed <= fixedSeeds; seed++ {
+		runSeed(t, "memory", seed, func(w *world) {
+			ran++
+			for _, f := range w.on {
+				if f.reached != nil && f.reached() {
+					reached[f.name] = append(reached[f.name], seed)
+				}
+			}
+		})
+	}
+	t.Logf("the seeds that reach the rare promises: %v", reached)
+	if ran < fixedSeeds { // -run has chosen some, or a failure has cut one short
+		return
+	}
+	for _, with := range allFeatures {
+		if f := with(&world{}); f.reached != nil && len(reached[f.name]) == 0 {
+			t.Errorf("no fixed seed reaches the promises of %s; give its acts more weight", f.name)
+		}
 	}
 }
 
@@ -59,15 +76,20 @@ func TestNewSeeds(t *testing.T) {
 			}
 			for again := true; again; again = time.Now().Before(end) {
 				seed := cmp.Or(chosen, fmt.Sprint(rand.Uint32()))
-				runSeed(t, name, checktest.Must(strconv.ParseUint(seed, 10, 64))(t))
+				runSeed(t, name, checktest.Must(strconv.ParseUint(seed, 10, 64))(t), func(*world) {})
 			}
 		})
 	}
 }
 
-func runSeed(t *testing.T, broker string, seed uint64) {
+// runSeed gives the world to ended, unless the seed stops early.
+func runSeed(t *testing.T, broker string, seed uint64, ended func(*world)) {
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {
-		run := func(t *testing.T) { newWorld(t, broker, seed).run() }
+		run := func(t *testing.T) {
+			w := newWorld(t, broker, seed)
+			w.run()
+			ended(w)
+		}
 		if broker != "memory" {
 			run(t)
 			return

@@ -29,6 +29,8 @@ type feature struct {
 	windDown func()
 	// promises call world.broken. They only read, because they are asked again while a view may be catching up.
 	promises []func()
+	// reached reports whether the seed has put the promises to the test. It is for those that hold for nothing in most seeds.
+	reached func() bool
 }
 
 // act is something that the operator does. The weight is its share of the steps.
