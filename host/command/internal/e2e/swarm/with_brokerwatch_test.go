@@ -36,8 +36,8 @@ func withRestores(w *world) feature {
 		w.awaitQuiet()
 		time.Sleep(twoBeats)
 		w.note("the broker is restored to %s", w.clock(backedUp))
-		for _, b := range where(w.bans, func(b *ban) bool { return b.why == cancellation }) {
-			b.lift() // a message that was dropped at the broker has left no mark
+		for _, b := range where(w.bans, func(b *ban) bool { return b.why == cancellation || b.why == spentBudget }) {
+			b.lift() // a message that was dropped at the broker has left no mark, and budgets are as in the backup
 		}
 		if w.broker.outage {
 			for _, m := range w.hosts {

@@ -84,7 +84,7 @@ type run struct{ ID, Job, Outcome, Settlement, Result, Error string }
 
 // runs asks for each job apart, because an answer has at most 1,000 runs.
 func (w *world) runs(query string) (all list[run]) {
-	for _, job := range append([]string{jobOf("acme"), jobOf("globex")}, ownJobs...) {
+	for _, job := range append([]string{jobOf("acme"), jobOf("globex"), jobOf(spender)}, ownJobs...) {
 		some := read[list[run]](w.call("GET /v1/runs?limit=1000&job="+job+"&"+query, nil))
 		all.Items, all.Missing = append(all.Items, some.Items...), append(all.Missing, some.Missing...)
 	}

@@ -36,6 +36,11 @@ func (w *world) deployPlan(customer string) {
 	w.awaitHosts(job)
 }
 
+func (w *world) movePlan(customer, plan string) {
+	w.change("PUT /v1/customers/"+customer+"/plans/"+plan, nil).must()
+	w.awaitHosts(jobOf(customer))
+}
+
 // secretChange is the reason of a ban, and the customer follows it.
 const secretChange = "a new secret of "
 
@@ -63,8 +68,7 @@ func withPlans(w *world) feature {
 	// The other promises show that a move costs no message, and keeps the pause, the secret and the values.
 	move := func() {
 		customer, plan := pick(w, customerNames...), pick(w, "basic", "pro")
-		w.change("PUT /v1/customers/"+customer+"/plans/"+plan, nil).must()
-		w.awaitHosts(jobOf(customer))
+		w.movePlan(customer, plan)
 		type view struct{ Plan, Incomplete string }
 		var got view
 		w.until("a host reads the plan of "+customer+" from the store", func() bool { // any other shows its last copy
