@@ -22,6 +22,7 @@ type link struct {
 	mu       sync.Mutex
 	random   *rand.Rand
 	lifeLeft int // the number of the call at which the process is killed, or 0
+	cutAt    time.Time
 	storm    span
 	loss     float64 // the share of the calls in a storm that fail
 	deaf     span    // in which no send arrives, although other calls do
@@ -58,6 +59,7 @@ func (l *link) lives() bool {
 	l.mu.Lock()
 	dies := l.lifeLeft == 1
 	if l.lifeLeft = max(0, l.lifeLeft-1); dies {
+		l.cutAt = time.Now()
 		close(l.cut)
 	}
 	l.mu.Unlock()
@@ -80,6 +82,9 @@ func (l *link) isCut() bool {
 		return false
 	}
 }
+
+// cutBy reports whether the process was killed at some time, or earlier.
+func (l *link) cutBy(t time.Time) bool { return l.isCut() && !l.cutAt.After(t) }
 
 // killAt kills the process at a later moment, just before or after a call.
 func (l *link) killAt(moment int) {

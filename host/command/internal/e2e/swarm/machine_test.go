@@ -36,7 +36,7 @@ func actor(version string) []byte {
 }
 
 // ownJobs are in the plug-in directory of each host.
-var ownJobs = []string{"work", "other", "durable", "unique", "debounced", "limited"}
+var ownJobs = []string{"work", "other", "durable", "unique", "debounced", "limited", "bury"}
 
 // No run takes as long as the drain, so a clean stop interrupts none.
 const baseSettings = `

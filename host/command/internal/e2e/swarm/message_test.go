@@ -164,7 +164,7 @@ func (w *world) lost(s span) bool {
 
 // event is a line that the actor has logged.
 type event struct {
-	what    string // began, unsignalled, or the run's end: succeeded, failed, delayed, dead or refused
+	what    string // began, unsignalled, buried, or the run's end: succeeded, failed, delayed, dead or refused
 	name    string
 	id      string
 	version string

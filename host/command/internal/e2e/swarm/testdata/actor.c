@@ -2,7 +2,7 @@
 // each run without asking the host. `make guests` builds it.
 //
 // A step is a letter, a number, the lengths of two texts, a line feed, and the texts: "s0 6 2\nq workhi". message_test.go makes them.
-// The custom section "version" names the module's version. The version "bad" fails each run.
+// The custom section "version" names the module's version. The version "bad" fails each run. A payload in JSON is a letter for on_dead.
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,16 +37,17 @@ static char *attribute(const char *which) {
 
 static char *join(const char *a, const char *b) { return strcat(strcpy(malloc(strlen(a) + strlen(b) + 1), a), b); }
 
-// tell logs an event for parseEvent. The host would hide the secret, so the line has a letter for each of its bytes.
-static void tell(const char *what) {
+// tell_of logs an event for parseEvent. The host would hide the secret, so the line has a letter for each of its bytes.
+static void tell_of(const char *what, const char *id, const char *replays) {
 	char *secret = attribute("secret.TOKEN");
 	memset(secret, 'x', strlen(secret));
-	const char *fields[] = {what, name, attribute("id"), attribute("section.version"), attribute("header.Guesthand-Replays"),
-		attribute("header.Schedule-Time"), secret};
+	const char *fields[] = {what, name, id, attribute("section.version"), replays, attribute("header.Schedule-Time"), secret};
 	char *line = "actor";
 	for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) line = join(join(line, "|"), fields[i]);
 	log_write(0, TEXT(line));
 }
+
+static void tell(const char *what) { tell_of(what, attribute("id"), attribute("header.Guesthand-Replays")); }
 
 static int64_t end(const char *what, int64_t outcome) {
 	tell(what);
@@ -61,9 +62,26 @@ static char *take(char **at, size_t len) {
 	return text;
 }
 
+// between returns the text after the first opening, up to one of the characters in ends.
+static char *between(const char *text, const char *opening, const char *ends) {
+	char *at = strstr(text, opening);
+	if (!at) abort();
+	at += strlen(opening);
+	return take(&at, strcspn(at, ends));
+}
+
+// bury logs a letter as an event of the message that has died. That message's first step has its name.
+static int64_t bury(const char *letter) {
+	char *payload = between(letter, "\"payload\":\"n0 ", "\""), *replays = between(letter, "\"replays\":", ","), *at = strstr(payload, "\\n") + 2;
+	name = take(&at, atol(payload));
+	tell_of("buried", between(letter, "\"id\":\"", "\""), atol(replays) ? replays : "");
+	return SUCCESS;
+}
+
 __attribute__((export_name("handle"))) int64_t handle(void) {
 	char *at = calloc(payload_size() + 1, 1), *cohort = calloc(LINE, 1);
 	payload_read(at, payload_size(), 0);
+	if (*at == '{') return bury(at);
 	while (*at) {
 		char letter = *at++;
 		long n = strtol(at, &at, 10), a_len = strtol(at, &at, 10), b_len = strtol(at, &at, 10);
