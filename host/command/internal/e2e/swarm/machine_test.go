@@ -38,10 +38,11 @@ func actor(version string) []byte {
 // ownJobs are in the plug-in directory of each host.
 var ownJobs = []string{"work", "other", "durable", "unique", "debounced", "limited", "bury"}
 
-// No run takes as long as the drain, so a clean stop interrupts none.
+// No run takes as long as the drain, so a clean stop interrupts none. By default, memory would follow what other programs leave free.
 const baseSettings = `
 customer = "header:Customer"
 drain = "20s"
+memory = "8GiB"
 admin = { listen = "127.0.0.1:7070", token = "env:ADMIN", deploy = true }
 store.broker = "b"
 store.handlers = true
