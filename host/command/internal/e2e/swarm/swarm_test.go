@@ -32,7 +32,7 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 var allFeatures = []func(*world) feature{
 	withMessages, withPlans, withSignals, withMerges, withLimits, withFairness, withRetries, withFollowUps, withDeadLetters,
 	withHosts, withKills, withLostAnswers, withRestores,
-	withPauses, withCancels, withCustomers, withQuota, withDeadRoom, withDeploys, withDrafts, withHistory, withKeys, withPending,
+	withPauses, withCancels, withCustomers, withQuota, withDeadQuota, withDeploys, withDrafts, withHistory, withKeys, withPending,
 	withResults, withSchedules, withTrees, withUsage, withWebhooks, withCohorts, withBudgets, withOnDead,
 }
 

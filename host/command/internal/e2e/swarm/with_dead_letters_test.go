@@ -64,7 +64,7 @@ func (w *world) lettersAreTheDead() {
 		switch {
 		case len(own) > 0 && m.deaths == 0:
 			w.broken("%s is a dead letter, although its handler has not asked for that: %s", m, own[0].Reason)
-		case len(own) == 0 && m.deaths > 0 && !succeeded && !m.dropped && !(w.has("deadroom") && m.queue == "q"):
+		case len(own) == 0 && m.deaths > 0 && !succeeded && !m.dropped && !(w.has("deadquota") && m.queue == "q"):
 			w.broken("%s has neither succeeded nor left a dead letter", m)
 		case w.calm() && (len(own) > 1 || (len(own) == 1 && succeeded)):
 			w.broken("%s has %d dead letters, and has succeeded: %t", m, len(own), succeeded)

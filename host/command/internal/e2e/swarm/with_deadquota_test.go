@@ -2,11 +2,11 @@ package swarm_test
 
 import "fmt"
 
-// maxLetters is dead.max with the feature deadroom.
+// maxLetters is dead.max with the feature deadquota.
 const maxLetters = 3
 
-// withDeadRoom lets one customer fill the small room for dead letters.
-func withDeadRoom(w *world) feature {
+// withDeadQuota lets one customer fill the small room for dead letters.
+func withDeadQuota(w *world) feature {
 	flood := func() {
 		for range maxLetters {
 			w.send(w.newMessage(nil, plain, func(m *message) {
@@ -20,6 +20,6 @@ func withDeadRoom(w *world) feature {
 			w.broken("queue q has %d dead letters, but dead.max is %d", n, maxLetters)
 		}
 	}
-	return feature{name: "deadroom", needs: []string{"plans", "dead-letters"}, acts: []act{{1, flood}}, promises: []func(){bounded},
+	return feature{name: "deadquota", needs: []string{"plans", "dead-letters"}, acts: []act{{1, flood}}, promises: []func(){bounded},
 		settings: func() string { return fmt.Sprint("queues.q.dead.max = ", maxLetters) }}
 }
