@@ -31,6 +31,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/sandbox/egress"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
+	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
 // The bounds of a Report.
@@ -151,7 +152,10 @@ func (t *trial) checkBudget(ctx context.Context) error {
 	if limiter == nil || len(h.Limits) == 0 {
 		return nil
 	}
-	if _, until := limiter.OverBudget(ctx, h.Job, h.Limits, t.delivery()); !until.IsZero() {
+	switch group, until := limiter.OverBudget(ctx, h.Job, h.Limits, t.delivery()); {
+	case group.Unknown:
+		return limit.ErrUnknown
+	case !until.IsZero():
 		return later("the processor time of %s is spent; try again at %s", h.Customer, until.UTC().Add(time.Second).Format(time.RFC3339))
 	}
 	return nil

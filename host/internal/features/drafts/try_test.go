@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -145,5 +146,13 @@ func TestADraftKeepsToTheLimitsOfItsCustomer(t *testing.T) {
 		for range 2 { // the first gives its place back
 			draft(t, a.Client, drafts.Message{Text: "0"}, "", puppet).OK()
 		}
+	})
+}
+
+func TestAFailingStoreIsNoSpentBudget(t *testing.T) {
+	featuretest.Run(t, plans+`customer.limits = [{ cpu = "1h/h" }]`, func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		s.FailBucket("guesthand.limits", errors.New("the store is away"))
+		draft(t, a.Client, drafts.Message{Text: "0"}, "", hosttest.Puppet(t)).Refused(http.StatusBadGateway, "the store does not say")
 	})
 }

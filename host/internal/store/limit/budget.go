@@ -2,6 +2,7 @@ package limit
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -28,6 +29,9 @@ const (
 	// maxDebt is how far beyond the current period an overdrawn budget can make messages wait.
 	maxDebt = 31 * 24 * time.Hour
 )
+
+// ErrUnknown is for a caller that cannot wait until the bucket answers. See Group.Unknown.
+var ErrUnknown = errors.New("the store does not say how much of a budget is spent")
 
 // periodOf returns the beginning of the budget's period that contains a time. Both are in Unix ns.
 func (l Limit) periodOf(t int64) int64 { return t - t%int64(l.Per) }
@@ -123,8 +127,8 @@ func (l *Limiter) OverBudget(ctx context.Context, job string, limits []Limit, d 
 			continue
 		}
 		name := accountName(job, budget, budget.Key.Of(d.Headers, d.Payload))
-		if opens := l.opens(ctx, name, budget); opens.After(until) {
-			g = Group{Name: name, Limit: budget}
+		if opens, unknown := l.opens(ctx, name, budget); opens.After(until) {
+			g = Group{Name: name, Limit: budget, Unknown: unknown}
 			until = opens
 		}
 	}
@@ -132,7 +136,7 @@ func (l *Limiter) OverBudget(ctx context.Context, job string, limits []Limit, d 
 }
 
 // opens returns when a group has some of its budget again, or the zero time if it has some now.
-func (l *Limiter) opens(ctx context.Context, name string, budget Limit) time.Time {
+func (l *Limiter) opens(ctx context.Context, name string, budget Limit) (at time.Time, unknown bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.account(name, budget)
@@ -143,11 +147,11 @@ func (l *Limiter) opens(ctx context.Context, name string, budget Limit) time.Tim
 	period := budget.periodOf(budget.advance(budget.advance(a.mark, a.sending), a.unsent))
 	switch {
 	case period > now.UnixNano():
-		return time.Unix(0, period)
+		return time.Unix(0, period), false
 	case a.failed || a.asked.IsZero():
-		return now.Add(longestPause)
+		return now.Add(longestPause), true
 	}
-	return time.Time{}
+	return time.Time{}, false
 }
 
 // exchange reads an account's mark, and if write is true, adds this host's charges to it. If a request is in flight, exchange

@@ -2,7 +2,6 @@ package limit
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 )
@@ -45,7 +44,7 @@ func (l *Limiter) spent(ctx context.Context, job string, budget Limit) (time.Dur
 	defer l.mu.Unlock()
 	a := l.account(accountName(job, budget, ""), budget)
 	if l.exchange(ctx, a, true); a.failed || a.asked.IsZero() {
-		return 0, errors.New("the store does not say how much of a budget is spent")
+		return 0, ErrUnknown
 	}
 	used := budget.advance(budget.advance(a.mark, a.sending), a.unsent) - budget.periodOf(time.Now().UnixNano())
 	return time.Duration(float64(max(0, used)) * float64(budget.CPU) / float64(budget.Per)), nil

@@ -79,6 +79,8 @@ type Group struct {
 	Limit   Limit
 	Waiting int // other messages of the same priority that wait for it in this host
 	Slots   int // that this host has
+	// Unknown is true for a budget that is not known to be spent, because the bucket does not answer.
+	Unknown bool
 }
 
 // Claim returns the claim of a message. lost is called if another host may have taken over the message's slot, because
@@ -184,7 +186,7 @@ func (c *Claim) Group(i int) Group {
 	if _, there := slices.BinarySearchFunc(g.line, c, older); there {
 		others--
 	}
-	return Group{g.name, g.limit, others, g.slots}
+	return Group{Name: g.name, Limit: g.limit, Waiting: others, Slots: g.slots}
 }
 
 // Wait returns true when there may be room in a group, so that it is worth calling Enter again. It returns false when

@@ -33,7 +33,10 @@ type allowance struct {
 // enter refuses the trial of a version if its customer needs the allowance, and has spent it. Otherwise the caller must call charge
 // after the trial.
 func (a *allowance) enter(ctx context.Context, job string, o ownership.Owner) (charge func(started bool), err error) {
-	why := a.neededFor(ctx, job, o)
+	why, err := a.neededFor(ctx, job, o)
+	if err != nil {
+		return nil, err
+	}
 	if why == "" {
 		return func(bool) {}, nil
 	}
@@ -48,8 +51,11 @@ func (a *allowance) enter(ctx context.Context, job string, o ownership.Owner) (c
 			return nil, ctx.Err()
 		}
 	}
-	if _, until := a.limiter().OverBudget(ctx, job, limits, &drivers.Delivery{}); !until.IsZero() {
+	if group, until := a.limiter().OverBudget(ctx, job, limits, &drivers.Delivery{}); !until.IsZero() {
 		claim.Undo()
+		if group.Unknown {
+			return nil, limit.ErrUnknown
+		}
 		return nil, fail(ErrLater, "the customer %s %s, so the starts for its deploys and secrets may use %s of processor time an hour, "+
 			"which is spent; try again at %s", o.Customer, why, config.FormatDuration(startsInAnHour), until.UTC().Add(time.Second).Format(time.RFC3339))
 	}
@@ -67,17 +73,20 @@ func (a *allowance) enter(ctx context.Context, job string, o ownership.Owner) (c
 }
 
 // neededFor returns "" if a job's starts need no allowance.
-func (a *allowance) neededFor(ctx context.Context, job string, o ownership.Owner) string {
+func (a *allowance) neededFor(ctx context.Context, job string, o ownership.Owner) (string, error) {
 	if !o.Exists() || a.limiter() == nil {
-		return ""
+		return "", nil
 	}
 	if a.customers.PausedAnywhere(o.Customer, o.Plan, job) {
-		return "is paused"
+		return "is paused", nil
 	}
-	if _, until := a.limiter().OverBudget(ctx, job, slices.Concat(limitsInPlan(a.config(), job, o)), &drivers.Delivery{}); !until.IsZero() {
-		return "has spent a budget"
+	switch group, until := a.limiter().OverBudget(ctx, job, slices.Concat(limitsInPlan(a.config(), job, o)), &drivers.Delivery{}); {
+	case group.Unknown:
+		return "", limit.ErrUnknown
+	case !until.IsZero():
+		return "has spent a budget", nil
 	}
-	return ""
+	return "", nil
 }
 
 // count is called with the processor time of each trial.

@@ -1,10 +1,12 @@
 package shipping
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +21,33 @@ import (
 type pausedCustomer struct{ noCustomers }
 
 func (pausedCustomer) PausedAnywhere(customer, _, _ string) bool { return customer == "paused" }
+
+// withoutBudgets fails each reading of a budget, but still gives out slots.
+type withoutBudgets struct{ limit.Bucket }
+
+func (b withoutBudgets) Get(ctx context.Context, key []byte) ([]byte, error) {
+	if strings.Contains(string(key), "cpu") {
+		return nil, errors.New("the store is away")
+	}
+	return b.Bucket.Get(ctx, key)
+}
+
+func TestAFailingStoreIsNoSpentAllowance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		plan := config.Plan{Customer: config.CustomerLimits{Limits: []limit.Limit{{CPU: time.Hour, Per: time.Hour}}}}
+		c := &config.Config{Plans: map[string]config.Plan{"basic": plan}}
+		l := limit.New(limit.Options{Bucket: withoutBudgets{limit.Alone()}, Lease: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+		var running sync.WaitGroup
+		running.Go(func() { l.Run(t.Context()) })
+		t.Cleanup(running.Wait)
+		a := &allowance{config: func() *config.Config { return c }, limiter: func() *limit.Limiter { return l }, customers: pausedCustomer{}}
+		for _, customer := range []string{"free", "paused"} {
+			if _, err := a.enter(t.Context(), "job", ownership.Owner{ID: "id", Plan: "basic", Customer: customer}); !errors.Is(err, limit.ErrUnknown) {
+				t.Errorf("the trial of the customer %s = %v, want %v", customer, err, limit.ErrUnknown)
+			}
+		}
+	})
+}
 
 func TestAllowanceBoundsStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
