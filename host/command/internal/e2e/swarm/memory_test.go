@@ -29,7 +29,7 @@ func memoryBroker(t *testing.T) broker {
 		b := checktest.Must(shared.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(t)
 		return b.(interface{ BackupBroker() func() }).BackupBroker()
 	}
-	return broker{connect: connect, backUp: backUp}
+	return broker{connect: connect, backUp: backUp, simulated: true}
 }
 
 // through makes a call of the broker, unless the link fails. The call may take effect although its caller gets an error.

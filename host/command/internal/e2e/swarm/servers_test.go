@@ -35,6 +35,8 @@ type broker struct {
 	backUp func() (restore func())
 	// outage is true if a restore breaks the connections.
 	outage bool
+	// simulated is true in a bubble, whose clock stands still while a host computes.
+	simulated bool
 	// database is the URL of a database for the history, or "".
 	database string
 }

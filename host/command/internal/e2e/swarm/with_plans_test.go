@@ -56,8 +56,8 @@ func withPlans(w *world) feature {
 		customer, secret := pick(w, customerNames...), "later-secret-"+strings.Repeat("s", w.IntN(50))
 		w.liftSecret(customer)
 		a := w.change("POST /v1/handlers/"+jobOf(customer)+"/secrets", object{"set": object{"TOKEN": secret}})
-		if a.status == http.StatusTooManyRequests && strings.Contains(a.body, customer+" is paused") {
-			return // it has spent its allowance for starts
+		if !w.broker.simulated && a.status == http.StatusTooManyRequests && strings.Contains(a.body, customer+" is paused") {
+			return // it has spent its allowance for starts, which cost nothing in simulated time
 		}
 		a.must()
 		w.awaitHosts(jobOf(customer))

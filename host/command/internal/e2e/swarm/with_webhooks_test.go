@@ -61,7 +61,7 @@ func withWebhooks(w *world) feature {
 	}
 	return feature{name: "webhooks", settings: func() string { return webhookSettings }, acts: []act{{2, deliver}, {1, mistake}},
 		windDown: func() {
-			if len(delivered) > 0 && !w.broker.outage && w.broker.backUp != nil { // only simulated time is free
+			if len(delivered) > 0 && w.broker.simulated { // only simulated time is free
 				time.Sleep(keyWindow)
 			}
 			for _, m := range delivered {
