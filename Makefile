@@ -8,7 +8,7 @@ SHELL       := /bin/bash
 export CGO_ENABLED = 0
 
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-PACKAGES    := ./... ./.make/summary ./.make/loop ./.make/compat ./.make/compute ./.make/packages ./.make/portable ./.make/rules ./.make/standards
+PACKAGES    := ./... ./.make/summary ./.make/loop ./.make/breaks ./.make/compat ./.make/compute ./.make/packages ./.make/portable ./.make/rules ./.make/standards
 E2E         := ./host/command/internal/e2e
 WASI        := GOOS=wasip1 GOARCH=wasm
 TEST        := .make/test $(if $(COSTS),-costs)
@@ -21,7 +21,7 @@ WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '
 .PHONY: $(shell grep -oE '^[a-z][a-z-]*' Makefile)
 
 # What a new contributor needs, in that order.
-FIRST := run build quick test test-all check test-race test-compat test-long bench release clean clean-caches
+FIRST := run build quick test test-breaks test-all check test-race test-compat test-long bench release clean clean-caches
 
 help: ## list the main targets
 	@for target in $(FIRST); do grep "^$$target:.*## " Makefile; done | $(DESCRIBE)
@@ -48,6 +48,9 @@ quick: ## test the changed packages and their importers, in about a minute; BASE
 
 test: ## test the host, the drivers on NATS, Redis and PostgreSQL, and each command and language; COSTS=1 shows the CPU time
 	@$(TEST)
+
+test-breaks: ## break N=20 conditions that have changed since BASE=COMMIT, and list those that their package's tests miss; SEED repeats a run
+	@go run ./.make/breaks $(if $(BASE),-base '$(BASE)') $(if $(N),-n '$(N)') $(if $(SEED),-seed '$(SEED)')
 
 test-all: ## also test the other brokers, the page, libraries, toolchains and long combinations; PART=NAME runs one part alone
 	@$(TEST) $(or $(PART),all)
