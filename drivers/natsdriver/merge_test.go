@@ -1,6 +1,8 @@
 package natsdriver_test
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 
@@ -39,5 +41,18 @@ func TestMoveMerges(t *testing.T) {
 		if got, err := b.Get(ctx, key); err != nil || string(got) != want {
 			t.Errorf("the value is %q, %v; want %q", got, err, want)
 		}
+	}
+}
+
+// The host brings its pauses and erasures over in AfterValues. A message that moved without them could run.
+func TestNoMessageMovesUnlessAfterValuesSucceeds(t *testing.T) {
+	t.Parallel()
+	o, refusal := newShop(t, streamConfig{}), errors.New("the pauses cannot be read")
+	o.check(o.js.Publish(t.Context(), paid, nil))
+	to := openURL(t, natsdriver.Options{URL: natstest.Start(t).URL,
+		AfterValues: func(context.Context, drivers.KeyValue, drivers.KeyValue) error { return refusal }})
+	err := openURL(t, natsdriver.Options{URL: o.server.URL}).Move(t.Context(), to, func(m natsdriver.Moved) { t.Errorf("moved %+v", m) })
+	if !errors.Is(err, refusal) {
+		t.Errorf("Move() = %v, want %v", err, refusal)
 	}
 }

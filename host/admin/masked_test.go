@@ -104,3 +104,23 @@ func TestCustomersFailuresHaveASummary(t *testing.T) {
 		})
 	})
 }
+
+// Without the key, a customer could find a host's name by trying likely ones.
+func TestAliasesOfHostsDependOnTheKey(t *testing.T) {
+	aliases := map[string]bool{}
+	for _, key := range []string{"ONE_KEY", "OTHER_KEY"} {
+		featuretest.Run(t, customerTokens+"store.key = 'env:"+key+"'", func(t *testing.T, s *featuretest.Site) {
+			a := s.Start("web-12")
+			a.DeployFor("basic", "acme", "sync", hosttest.Puppet(t))
+			a.Put(drivers.Message{ID: "m", Job: "sync", Payload: []byte("0")})
+			s.Until("the ledger has the run", func() bool {
+				runs := featuretest.Read[api.List[ledger.Row]](a.As("ACME").Call("GET /v1/runs", nil)).Items
+				for _, r := range runs {
+					aliases[r.Worker] = true
+				}
+				return len(runs) > 0
+			})
+		})
+	}
+	checktest.Equal(t, fmt.Sprint("the number of aliases in ", aliases), len(aliases), 2)
+}
