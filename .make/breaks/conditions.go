@@ -40,7 +40,7 @@ func baseCommit(ctx context.Context, base string) (string, error) {
 	}
 	commit, err := output(ctx, nil, "git", "rev-parse", "--verify", "--end-of-options", base+"^{commit}")
 	if err != nil {
-		return "", fmt.Errorf("BASE %q is no commit of this repository; name one that git log shows (%w)", base, err)
+		return "", fmt.Errorf("BASE %q is not a commit of this repository; name one that git log shows (%w)", base, err)
 	}
 	return commit, nil
 }
@@ -124,7 +124,7 @@ func changedLines(ctx context.Context, base string) (map[string]map[int]bool, er
 		{"git", "read-tree", "HEAD"},
 		{"git", "add", "--intent-to-add", "."},
 		// A file that has moved and left aliases under its old name is a copy to Git. -l0 lifts the limit on the number of moves.
-		// The other options overrule the user's settings, and keep a line of code from looking like a header.
+		// The other options overrule the user's settings, and mark new lines so that none looks like a header.
 		{"git", "-c", "core.quotePath=false", "diff", "--find-copies=30%", "-l0", "--unified=0", "--inter-hunk-context=0", "--no-prefix",
 			"--no-color", "--no-ext-diff", "--no-textconv", "--diff-algorithm=myers", "--output-indicator-new=>", base, "--", "*.go"},
 	} {

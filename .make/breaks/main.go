@@ -1,5 +1,5 @@
 // Command breaks tries the tests, for make test-breaks. It makes conditions of the changed code false, one at a time and only in
-// an overlay, and lists those that the tests of their own package do not notice. It runs in the repository's root.
+// an overlay, and lists the breaks that the tests of their own package do not notice. It runs in the repository's root.
 //
 // The exit status is 0 if each break has a verdict, because not each unnoticed one deserves a test. It is 1 if some have none.
 package main

@@ -161,7 +161,7 @@ func TestBadBase(t *testing.T) {
 	project(t, nil)
 	for _, base := range []string{"nowhere", "--all", "go.mod", "HEAD:go.mod"} {
 		_, err := breaks(t.Context(), options{base: base, n: 1}, t.Output())
-		wantPrinted(t, fmt.Sprint(err), fmt.Sprintf("BASE %q is no commit", base))
+		wantPrinted(t, fmt.Sprint(err), fmt.Sprintf("BASE %q is not a commit", base))
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Each batch has a run of the quiet customer among those of the greedy one. Small batches become plain rows, and large ones blocks.
@@ -26,7 +26,7 @@ func TestLargestHolderLosesItsOldestRuns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			const limit = 2 << 20
-			path, p := filepath.Join(t.TempDir(), "ledger.db"), &fill.Probe{}
+			path, p := filepath.Join(t.TempDir(), "ledger.db"), &probe.Probe{}
 			o := ledger.Options{Path: path, MaxBytes: limit, Logger: slog.New(slog.DiscardHandler),
 				Host: &ledger.HostOptions{Probe: p, HasPlans: func() bool { return true }}}
 			l, err := ledger.Open(t.Context(), o)

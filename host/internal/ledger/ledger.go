@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/chans"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Options configures a Ledger. Path is required.
@@ -37,7 +37,7 @@ type HostOptions struct {
 	// bound costs no rows, Record then waits for a writer that works. With 0, the bound is 128 MiB, and Record never waits.
 	MaxWaiting int
 	// Probe is told how full the ledger is. It may be nil.
-	Probe *fill.Probe
+	Probe *probe.Probe
 }
 
 // Bounds for the rows that wait for the writer, and when it writes them.
@@ -62,7 +62,7 @@ type Ledger struct {
 	store      atomic.Pointer[store]
 	holders    holders
 	maxWaiting int // as in HostOptions
-	probe      *fill.Probe
+	probe      *probe.Probe
 
 	mu      sync.Mutex
 	waiting batch

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Retention works in small steps between batches, so that rows do not wait long for it.
@@ -29,7 +29,7 @@ type retainer struct {
 	next   time.Time // when to check the age again
 	shrink bool      // the file was over its size and is not yet down to limit minus slack
 	err    error     // why the last step failed
-	probe  *fill.Probe
+	probe  *probe.Probe
 
 	holders *holders
 	sweep   *sweep // nil unless one has begun

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/ledger"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Small batches become plain rows, and large ones blocks. In any mix of them, a full ledger keeps exactly its newest runs.
@@ -36,7 +36,7 @@ func TestFullLedgerDeletesByAge(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const limit = 2 << 20
 			var dropped atomic.Int64
-			p := &fill.Probe{OnDropped: func(n int) { dropped.Add(int64(n)) }}
+			p := &probe.Probe{OnDropped: func(n int) { dropped.Add(int64(n)) }}
 			l := opened(t, func(o *ledger.Options) {
 				o.MaxBytes, o.Keep, o.Logger, o.Host = limit, c.keep, slog.New(slog.DiscardHandler), &ledger.HostOptions{Probe: p}
 			})

@@ -29,7 +29,7 @@ func wrongElements(got, want any, equal func(a, b any) bool) (lines string) {
 }
 
 // writtenList returns the n elements of the argument got in the failing call, or in that of a test's own helper around it. It returns
-// nil if that argument is no literal, or if the source cannot be read. The failure is then reported without them.
+// nil if that argument is not a literal, or if the source cannot be read. The failure is then reported without them.
 func writtenList(n int) []ast.Expr {
 	const test = 4 // the frames of this function, wrongElements, compare and the check come first
 	for _, frame := range []int{test, test + 1} {

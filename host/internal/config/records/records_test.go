@@ -13,7 +13,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // The files of a job stay below their limit, the newest runs are kept, and a line that was cut by a crash is skipped.
@@ -21,7 +21,7 @@ func TestStoreIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	h := config.Handler{Job: "a", Record: &config.Record{Keep: time.Hour, Max: 80 << 10}}
 	dropped := 0
-	gauge := &fill.Probe{OnDropped: func(n int) { dropped += n }}
+	gauge := &probe.Probe{OnDropped: func(n int) { dropped += n }}
 	var taken, held atomic.Int64
 	open := func() *Store {
 		return Open(Options{Dir: dir, Handler: func(string) config.Handler { return h }, Logger: slog.New(slog.DiscardHandler), Probe: gauge,

@@ -24,7 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Run is a stored run.
@@ -66,7 +66,7 @@ type Options struct {
 	// Handler returns the settings of a job, which say for how long its runs are kept.
 	Handler func(job string) config.Handler
 	Logger  *slog.Logger
-	Probe   *fill.Probe // may be nil
+	Probe   *probe.Probe // may be nil
 	// Hold counts the bytes that wait for the disk against the host's memory for messages. A negative number gives them back. It may
 	// be nil.
 	Hold func(bytes int64)

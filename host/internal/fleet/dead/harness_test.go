@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,13 +26,6 @@ import (
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 var errBroker = errors.New("the broker is away")
-
-func equal[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s = %+v, want %+v", what, got, want)
-	}
-}
 
 // is checks an error. want may be nil.
 func is(t *testing.T, what string, err, want error) {

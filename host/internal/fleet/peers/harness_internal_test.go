@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -30,13 +29,6 @@ var (
 	quiet     = slog.New(slog.DiscardHandler)
 	errBroker = errors.New("the broker is away")
 )
-
-func equal[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s = %+v, want %+v", what, got, want)
-	}
-}
 
 // is checks an error. want may be nil.
 func is(t *testing.T, what string, err, want error) {

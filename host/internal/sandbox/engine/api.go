@@ -25,7 +25,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/startfail"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/check"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 // Options configures an Engine. The zero value is usable.
@@ -47,7 +47,7 @@ type Options struct {
 	// Profile enables Module.Profiler. It makes each call of a host function slower.
 	Profile bool
 	// CacheProbe is told how full CacheDir is. It may be nil.
-	CacheProbe *fill.Probe
+	CacheProbe *probe.Probe
 }
 
 // Dialect is the calling convention through which a module gets its message and returns its outcome.

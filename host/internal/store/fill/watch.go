@@ -7,7 +7,19 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
+
+// Probe adds a store that measures itself.
+func (b *Board) Probe(s Store) *probe.Probe {
+	p := &probe.Probe{}
+	s.Measure = func(context.Context) (size drivers.BucketSize, _ error) {
+		size.Bytes, size.MaxBytes = p.Get()
+		return size, nil
+	}
+	p.OnDropped = b.Add(s).Dropped
+	return p
+}
 
 // Watch returns a bucket that counts on the gauge each write that its quota or a full broker refuses.
 func (g *Gauge) Watch(b cas.ReadBucket) cas.ReadBucket { return watched{b, g} }

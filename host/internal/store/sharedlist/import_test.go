@@ -9,7 +9,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
 
-// An import that went on without the old list would end its pauses, and nobody would know.
+// An import that went on without the old list would end its pauses, and no error would say so.
 func TestImportFailsIfItCannotReadTheList(t *testing.T) {
 	old, next := &shippingtest.Bucket{}, &shippingtest.Bucket{}
 	place := func(b *shippingtest.Bucket) sharedlist.Place {

@@ -29,7 +29,7 @@ type feature struct {
 	windDown func()
 	// promises call world.broken. They only read, because they are asked again while a view may be catching up.
 	promises []func()
-	// reached reports whether the seed has put the promises to the test. It is for those that hold for nothing in most seeds.
+	// reached reports whether the seed has put the promises to the test. It is for promises whose case most seeds never meet.
 	reached func() bool
 }
 

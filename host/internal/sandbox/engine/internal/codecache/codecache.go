@@ -20,7 +20,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/hint"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/perms"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 const (
@@ -40,25 +40,25 @@ type Cache struct {
 
 	dir    string // "" if nothing is kept on disk
 	logger *slog.Logger
-	probe  *fill.Probe
+	probe  *probe.Probe
 	wazero wazero.CompilationCache
 	pruned time.Time
 }
 
 // Open opens the cache in a directory. If dir is "", or cannot be used, the cache keeps nothing on disk. On a full disk, Open
-// deletes the oldest entries. probe may be nil.
-func Open(dir string, logger *slog.Logger, probe *fill.Probe) *Cache {
-	c, err := open(dir, logger, probe)
+// deletes the oldest entries. gauge may be nil.
+func Open(dir string, logger *slog.Logger, gauge *probe.Probe) *Cache {
+	c, err := open(dir, logger, gauge)
 	if err != nil {
 		logger.Warn("could not open the code cache, modules are compiled again after each start",
 			"dir", dir, logkey.Error, err)
-		return &Cache{logger: logger, probe: probe, wazero: wazero.NewCompilationCache()}
+		return &Cache{logger: logger, probe: gauge, wazero: wazero.NewCompilationCache()}
 	}
 	return c
 }
 
-func open(dir string, logger *slog.Logger, probe *fill.Probe) (*Cache, error) {
-	c := &Cache{dir: dir, logger: logger, probe: probe}
+func open(dir string, logger *slog.Logger, gauge *probe.Probe) (*Cache, error) {
+	c := &Cache{dir: dir, logger: logger, probe: gauge}
 	if dir == "" {
 		c.wazero = wazero.NewCompilationCache()
 		return c, nil

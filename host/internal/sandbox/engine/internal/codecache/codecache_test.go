@@ -15,7 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/disk"
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
-	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/fill/probe"
 )
 
 func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 // Code of old versions does not fill the disk of a host that runs for a long time.
 func TestCodeCacheIsBounded(t *testing.T) {
 	dropped := 0
-	gauge := &fill.Probe{OnDropped: func(n int) { dropped += n }}
+	gauge := &probe.Probe{OnDropped: func(n int) { dropped += n }}
 	c := Open(t.TempDir(), slog.New(slog.DiscardHandler), gauge)
 	r := wazero.NewRuntimeWithConfig(t.Context(), wazero.NewRuntimeConfig().WithCompilationCache(c.Wazero()))
 	defer func() {

@@ -1,11 +1,8 @@
-package fill
+// Package probe lets a store on the host's disk tell its fill and its losses to package fill. It is a package of its own, so that the
+// engine does not depend on Prometheus.
+package probe
 
-import (
-	"context"
-	"sync"
-
-	"github.com/guesthand/guesthand/drivers"
-)
+import "sync"
 
 // Probe has what a store on the host's disk has last said about itself. Its methods may be called concurrently. On a nil Probe, Set
 // and Dropped do nothing.
@@ -15,17 +12,6 @@ type Probe struct {
 
 	mu          sync.Mutex
 	used, bound int64
-}
-
-// Probe adds a store that measures itself.
-func (b *Board) Probe(s Store) *Probe {
-	p := &Probe{}
-	s.Measure = func(context.Context) (size drivers.BucketSize, _ error) {
-		size.Bytes, size.MaxBytes = p.Get()
-		return size, nil
-	}
-	p.OnDropped = b.Add(s).Dropped
-	return p
 }
 
 // Set notes how many bytes the store uses, and how many it may use. A bound of 0 means no limit.
