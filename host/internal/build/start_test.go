@@ -22,12 +22,7 @@ func exception(text string, unset ...string) error {
 }
 
 // overLimit is the error of a start that has reached a limit.
-type overLimit struct{ cause startfail.Cause }
-
-func (e overLimit) Error() string { return "limit" }
-func (e overLimit) Unwrap() []error {
-	return []error{failed(e.cause, "limit"), exception("limit")}
-}
+func overLimit(cause startfail.Cause) error { return &engine.StartError{Text: "limit", Cause: cause} }
 
 type trialCase struct {
 	module    Module
@@ -97,9 +92,9 @@ func TestTrial(t *testing.T) {
 		generous = "start 1024MiB 5m0s"
 		withURL  = "start, diagnose, start A=https://placeholder.invalid"
 	)
-	memory := overLimit{startfail.Memory}
-	timeout := overLimit{startfail.Timeout}
-	refused := failed(startfail.InitialMemory, "refused")
+	memory := overLimit(startfail.Memory)
+	timeout := overLimit(startfail.Timeout)
+	refused := &engine.RefusedError{Reason: "refused", Cause: startfail.InitialMemory}
 	lacksA := exception("first", "A")
 	other := exception("other")
 	application := Module{IsApplication: true}
@@ -182,7 +177,7 @@ func TestStepsOfATrial(t *testing.T) {
 	progress.Step("")
 	start := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) {
 		steps = append(steps, *progress.step.Load())
-		return nil, overLimit{startfail.Memory}
+		return nil, overLimit(startfail.Memory)
 	}
 	_, err := (&trial{Request: Request{File: "h", Progress: progress}, start: start}).run(t.Context())
 	checktest.Prints(t, "run()", err, "h: limit")
@@ -202,17 +197,12 @@ func TestStoppedDryRunIsSilent(t *testing.T) {
 	checktest.Prints(t, "the log", &log, "")
 }
 
-// failed returns an error with a cause.
-func failed(cause startfail.Cause, text string) error {
-	return &engine.StartError{Text: text, Cause: cause}
-}
-
 // The dry run adds a section to the module.
 func TestDryRunAtALimit(t *testing.T) {
 	succeed := func(context.Context, []byte, engine.Config) (*engine.StartInfo, error) {
 		return &engine.StartInfo{}, nil
 	}
-	for _, limit := range []error{ErrTooSlow, overLimit{startfail.Timeout}} {
+	for _, limit := range []error{ErrTooSlow, overLimit(startfail.Timeout)} {
 		tr := &trial{builder: &fakeBuilder{dryRunErr: limit}, module: Module{NeedsDryRun: true}, start: succeed}
 		if wasm, _, err := startAndReport(t.Context(), tr, report.Report{}); wasm != nil || !AtLimit(err) {
 			t.Errorf("startAndReport() = %q, %v after a dry run with %v, want that error", wasm, err, limit)
