@@ -47,6 +47,8 @@ func TestSilentConsumerIsExplained(t *testing.T) {
 	}{
 		{"paused", "is paused until 2100", consumerConfig{PauseUntil: &later}},
 		{"narrow", "reads only", consumerConfig{FilterSubject: "narrow.other"}},
+		// Here only the stream counts the message, as it does for a moment after each send.
+		{"both", "is paused until 2100", consumerConfig{PauseUntil: &later, FilterSubject: "both.other"}},
 	} {
 		log := &queuetest.Log{}
 		o := theirs(t, js, tt.name, streamConfig{Retention: jetstream.WorkQueuePolicy}, &tt.consumer)

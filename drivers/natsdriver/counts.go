@@ -1,6 +1,7 @@
 package natsdriver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -75,10 +76,7 @@ func (ct *counter) counts(ctx context.Context) (c drivers.Counts, err error) {
 	default:
 		waiting = max(0, waiting-1)
 	}
-	text := ct.n.pauseText(info)
-	if text != "" && waiting > 0 {
-		ct.explain(text)
-	}
+	cause := ct.n.pauseText(info)
 	stored := int(s.State.Msgs) - c.InFlight
 	if anchor != nil {
 		stored--
@@ -91,7 +89,10 @@ func (ct *counter) counts(ctx context.Context) (c drivers.Counts, err error) {
 		// The consumer's filter leaves these messages out; they count as waiting, so that the host notices that they do
 		// not run.
 		waiting = stored
-		ct.explain(ct.n.filterText(info.Config))
+		cause = cmp.Or(cause, ct.n.filterText(info.Config))
+	}
+	if cause != "" && waiting > 0 {
+		ct.explain(cause)
 	}
 	c.Depth = waiting + c.InFlight
 	if c.Depth > 0 && s.Config.Retention == jetstream.WorkQueuePolicy {
