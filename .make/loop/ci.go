@@ -99,6 +99,9 @@ type checkResult struct {
 // failedTarget matches make's line for a target that has failed.
 var failedTarget = regexp.MustCompile(`(?m)^make(?:\[\d+\])?: \*\*\* \[.*: (check-[\w-]+)\]`)
 
+// uncheckedGuests matches the line with which .make/guests goes on without a compiler. The other checks fail in CI without their tools.
+var uncheckedGuests = regexp.MustCompile(`(?m)^guests: (.*); the committed modules are not compared`)
+
 // check runs make check, unless that has a pass. passes may be nil.
 func check(ctx context.Context, passes *passes, need provided) (result checkResult) {
 	fail := func(what, target string) {
@@ -129,8 +132,13 @@ func check(ctx context.Context, passes *passes, need provided) (result checkResu
 	if err != nil && len(result.failures) == 0 {
 		fail("check: "+err.Error(), "check")
 	}
-	if len(result.failures) == 0 && passes != nil {
-		passes.record(ctx, own)
+	if len(result.failures) > 0 || passes == nil {
+		return result
 	}
+	if m := uncheckedGuests.FindSubmatch(out); m != nil {
+		result.output += fmt.Sprintf("== no pass for check: %s\n", m[1])
+		return result
+	}
+	passes.record(ctx, own)
 	return result
 }

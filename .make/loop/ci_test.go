@@ -138,6 +138,18 @@ func TestASkipForAMissingToolPassesButLeavesNoPass(t *testing.T) {
 	}
 }
 
+func TestACheckWithoutACompilerPassesButLeavesNoPass(t *testing.T) {
+	p := newProject(t, map[string]string{
+		"Makefile": "check:\n\t@echo check >>$$LOG; echo 'guests: No Zig; the committed modules are not compared with their sources'\n",
+	})
+	onlyCheck := func(r *runner, ctx context.Context) bool {
+		r.only = []string{checks.Name}
+		return r.ci(ctx)
+	}
+	p.run("the first run", onlyCheck, true, "check", "no pass for check: No Zig")
+	p.run("the second run", onlyCheck, true, "check")
+}
+
 func TestAnEntryWithoutAPackageFailsBesidePasses(t *testing.T) {
 	p := newProject(t, map[string]string{tableFile: tableWith(`b = ["*"], gone = ["*"]`), "b/b_test.go": testFile("b", "")})
 	p.run("the first run", onlyMore, false, "b prepare", "lists gone *")
