@@ -99,3 +99,27 @@ CREATE TRIGGER refuse BEFORE DELETE ON guesthand.dead_letters EXECUTE FUNCTION r
 	sql(t, c, "DROP TRIGGER refuse ON guesthand.dead_letters")
 	eventually(t, "the end of the warning", func() bool { return strings.Contains(log.String(), "works again") })
 }
+
+// A driver that is closed while it deletes dead letters still logs how many they were.
+func TestCloseAwaitsDroppedLetters(t *testing.T) {
+	t.Parallel()
+	s, log := pgtest.Shared(t), &queuetest.Log{}
+	d := open(t, s, pgdriver.Options{MaintainEvery: quick.MaintainEvery, AnswerTimeout: patience, Logger: log.Logger()})
+	q := openQueue(t, d, drivers.QueueOptions{DeadKeep: time.Millisecond})
+	c := client(t, s.URL)
+	sql(t, c, `SELECT pg_advisory_lock(7);
+CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(7); RETURN OLD; END';
+CREATE TRIGGER hold BEFORE DELETE ON guesthand.dead_letters FOR EACH ROW EXECUTE FUNCTION hold()`)
+	send(t, q, drivers.Message{ID: "1"})
+	settle(t, q, drivers.Dead, receive(t, q, 1)...)
+	eventually(t, "the maintenance waits", func() bool {
+		return value[bool](t, c, "SELECT count(*) > 0 FROM pg_locks WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid))")
+	})
+	closed := make(chan error, 1)
+	go func() { closed <- d.Close(t.Context()) }()
+	eventually(t, "the worker has left", func() bool { return value[int](t, c, "SELECT count(*) FROM guesthand.workers") == 0 })
+	sql(t, c, "SELECT pg_advisory_unlock(7)")
+	if err := <-closed; err != nil || !strings.Contains(log.String(), `older than dead.keep" queue=q count=1`) {
+		t.Errorf("Close() = %v, and the log lacks the dropped letter:\n%s", err, log)
+	}
+}

@@ -29,13 +29,20 @@ type deadLetters struct {
 	*scope
 	deadLog deadlog.Log
 	buried  atomic.Bool // there are new dead letters: the maintenance must apply DeadMax and DeadKeep
+	// bounding has room for one value, and holds it while boundDead runs.
+	bounding chan struct{}
 }
 
 // boundDead deletes one step of dead letters beyond DeadMax and DeadKeep, and asks for another round if there may be
 // more. Rejected messages have the same limits.
 func (dl *deadLetters) boundDead(ctx context.Context) error {
+	dl.bounding <- struct{}{}
+	defer func() { <-dl.bounding }()
+	if dl.closing.Load() {
+		return nil
+	}
 	var dropped, expired int64
-	// Close logs what was not logged yet. Anything dropped after that must be logged at once.
+	// Close may give up waiting for this step, so a step that ends while the queue closes logs at once.
 	defer func() { dl.deadLog.Report(dl.log, dl.o.DeadMax, dropped, expired, dl.closing.Load()) }()
 	for _, state := range []string{"dead", "rejected"} {
 		if dl.o.DeadMax > 0 {
@@ -58,6 +65,17 @@ func (dl *deadLetters) boundDead(ctx context.Context) error {
 		dl.d.maintainNow()
 	}
 	return nil
+}
+
+// logDropped logs the dropped letters that were not logged yet. It waits for a running step of boundDead: the driver is about to
+// cancel that statement, and the server may have deleted the letters already.
+func (dl *deadLetters) logDropped(ctx context.Context) {
+	select {
+	case dl.bounding <- struct{}{}:
+		<-dl.bounding
+	case <-ctx.Done():
+	}
+	dl.deadLog.Report(dl.log, dl.o.DeadMax, 0, 0, true)
 }
 
 // readDead runs a statement that returns dead letters.

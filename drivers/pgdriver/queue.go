@@ -90,7 +90,7 @@ func (d *Driver) newQueue(ctx context.Context, o drivers.QueueOptions) (*queue, 
 	sc := &scope{d: d, o: o, name: name, log: d.log.With(slog.String("queue", o.Name))}
 	q := &queue{
 		scope: sc, worker: rand.Int64(), wake: make(chan struct{}, 1), done: make(chan struct{}),
-		dead: deadLetters{scope: sc}, holdings: holdings{lease: o.Lease, held: map[int64]*token{}},
+		dead: deadLetters{scope: sc, bounding: make(chan struct{}, 1)}, holdings: holdings{lease: o.Lease, held: map[int64]*token{}},
 		info: drivers.Info{Caps: Caps(), Lease: o.Lease, MaxPayload: MaxPayload, DeadMax: o.DeadMax},
 	}
 	q.intake.looked = time.Now()
@@ -224,7 +224,7 @@ func (q *queue) close(ctx context.Context) error {
 	}
 	q.settling.Lock()
 	defer q.settling.Unlock()
-	q.dead.deadLog.Report(q.log, q.o.DeadMax, 0, 0, true)
+	defer q.dead.logDropped(ctx) // last, because it may wait
 	return q.leave(ctx)
 }
 
