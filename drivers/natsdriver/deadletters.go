@@ -22,6 +22,8 @@ const (
 	scanBatch = 256
 	// scanStart is how long a cluster may need until all nodes know the consumer of a scan.
 	scanStart = 2 * time.Second
+	// scanIdle is how long a scan waits for a message before it asks whether any is left.
+	scanIdle = 100 * time.Millisecond
 )
 
 // deadLetters lists, replays and drops the dead letters of a queue.
@@ -263,8 +265,8 @@ func (d *Driver) scan(ctx context.Context, o scanOptions,
 			d.log.Debug("the consumer of a scan stays until it expires", slog.Any("error", err))
 		}
 	}()
-	for left, began := c.CachedInfo().NumPending, time.Now(); left > 0; {
-		n, more, err := scanOnce(ctx, c, min(scanBatch, int(left)), visit)
+	for read, all, began := 0, int(c.CachedInfo().NumPending), time.Now(); read < all; {
+		n, more, err := scanOnce(ctx, c, read, min(scanBatch, all-read), visit)
 		if n == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(began) < scanStart {
 			if err := pause(ctx, 10*time.Millisecond); err != nil { // this node does not know the new consumer yet
 				return err
@@ -277,12 +279,13 @@ func (d *Driver) scan(ctx context.Context, o scanOptions,
 		if n == 0 {
 			return ctx.Err()
 		}
-		left -= min(left, uint64(n))
+		read += n
 	}
 	return nil
 }
 
-func scanOnce(ctx context.Context, c jetstream.Consumer, batch int,
+// scanOnce reads one batch of a scan that has read some messages before.
+func scanOnce(ctx context.Context, c jetstream.Consumer, before, batch int,
 	visit func(jetstream.Msg, *jetstream.MsgMetadata) bool) (n int, more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, false, err
@@ -291,16 +294,30 @@ func scanOnce(ctx context.Context, c jetstream.Consumer, batch int,
 	if err != nil {
 		return 0, false, err
 	}
-	more = true
-	for m := range got.Messages() {
-		n++
-		meta, err := m.Metadata()
-		if err != nil {
-			return n, false, err
-		}
-		if more && !visit(m, meta) {
-			more = false
+	for {
+		select {
+		case m, open := <-got.Messages():
+			if !open {
+				return n, true, got.Error()
+			}
+			n++
+			meta, err := m.Metadata()
+			if err != nil || !visit(m, meta) {
+				return n, false, err
+			}
+		case <-time.After(scanIdle): // messages that were deleted during the scan never come
+			if isExhausted(ctx, c, before+n) {
+				return n, false, nil
+			}
 		}
 	}
-	return n, more, got.Error()
+}
+
+// isExhausted reports whether a consumer has no message left, and all that it has sent were read. If the server does not say so
+// at once, the scan waits until its batch expires.
+func isExhausted(ctx context.Context, c jetstream.Consumer, read int) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*scanIdle)
+	defer cancel()
+	info, err := c.Info(ctx)
+	return err == nil && info.NumPending == 0 && info.Delivered.Consumer == uint64(read)
 }
