@@ -70,7 +70,8 @@ listen = "none"
 	second.Stop()
 	seen := map[string]int{}
 	for _, id := range due() {
-		if seen[id]++; seen[id] > 1 {
+		// A message that the killed host had not acknowledged comes again, although it was sent once.
+		if seen[id]++; seen[id] > 1 && second.Count(`"msg":"stalled","queue":"q","id":"`+id) == 0 {
 			t.Errorf("%s ran %d times", id, seen[id])
 		}
 	}
