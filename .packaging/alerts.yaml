@@ -2,9 +2,29 @@
 #
 # The rules use the label handler, because job is Prometheus' own. increase() misses what happened before the first
 # scrape of a series, such as stalls right after a start. So a young series counts with its whole value.
+#
+# An alert that has a kind of problem pages exactly while `guesthand status --severity page` lists that kind. The part of its
+# rule before "unless" only adds labels, such as the queue, and serves hosts before 0.8.0, which lack guesthand_status_problems.
 groups:
   - name: guesthand
     rules:
+      - record: guesthand:pages
+        expr: max by (kind) (guesthand_status_problems{severity="page"})
+      - alert: GuesthandPage
+        expr: guesthand:pages{kind!~"broker|database|stuck|backlog|handler|disk|full|key|webhook|queue|restored"} > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "there is a problem of the kind {{ $labels.kind }}; guesthand status names the remedy"
+      - alert: GuesthandTicket
+        expr: |
+          max by (kind) (
+            guesthand_status_problems{severity="ticket", kind!~"customers|dead|failing|paused|handler|full|results|versions|eviction"}
+          ) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "there is a problem of the kind {{ $labels.kind }}; guesthand status names the remedy"
       - alert: GuesthandDown
         expr: up{job="guesthand"} == 0
         for: 2m
@@ -12,23 +32,29 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
       - alert: GuesthandBrokerAway
-        expr: guesthand_queue_up == 0
+        expr: |
+          guesthand_queue_up == 0
+            unless on () guesthand:pages{kind="broker"} == 0 or on () guesthand:pages{kind="broker"} > 0
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "the broker of queue {{ $labels.queue }} does not answer {{ $labels.instance }}"
+          summary: "{{ if $labels.queue }}the broker of queue {{ $labels.queue }} does not answer {{ $labels.instance }}{{ else }}a broker or the store does not answer; guesthand status names it{{ end }}"
       - alert: GuesthandDatabase
-        expr: guesthand_database_healthy == 0
+        expr: |
+          guesthand_database_healthy == 0
+            unless on () guesthand:pages{kind="database"} == 0 or on () guesthand:pages{kind="database"} > 0
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "database {{ $labels.database }} is lost or slow for {{ $labels.instance }}; guesthand status names the cause"
+          summary: 'database {{ or $labels.database "of handlers" }} is lost or slow for {{ or $labels.instance "a host" }}; guesthand status names the cause'
       - alert: GuesthandQueueStuck
-        expr: guesthand_queue_stuck == 1
+        expr: |
+          guesthand_queue_stuck == 1
+            unless on () guesthand:pages{kind="stuck"} == 0 or on () guesthand:pages{kind="stuck"} > 0
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "messages of queue {{ $labels.queue }} do not get on at {{ $labels.instance }}; guesthand status names the cause"
+          summary: 'messages{{ with $labels.queue }} of queue {{ . }}{{ end }} do not get on at {{ or $labels.instance "a host" }}; guesthand status names the cause'
       - alert: GuesthandQueueOld
         # More messages were ready 15 minutes ago than have run since, so some of them still wait. The age of the oldest message
         # would also count intended delays, and not every broker reports it.
@@ -36,12 +62,14 @@ groups:
           max by (queue) (guesthand_queue_depth - guesthand_queue_delayed - guesthand_queue_leased) > 0
             and max by (queue) (guesthand_queue_depth offset 15m - guesthand_queue_delayed offset 15m - guesthand_queue_leased offset 15m)
               > sum by (queue) (increase(guesthand_runs_total[15m]))
+            unless on () guesthand:pages{kind="backlog"} == 0 or on () guesthand:pages{kind="backlog"} > 0
         for: 10m
         labels: { severity: page }
         annotations:
-          summary: "messages of queue {{ $labels.queue }} have been ready for more than 15 minutes; {{ $value }} wait"
+          summary: "{{ if $labels.queue }}messages of queue {{ $labels.queue }} have been ready for more than 15 minutes; {{ $value }} wait{{ else }}a backlog has waited for 15 minutes; guesthand status names it{{ end }}"
       - alert: GuesthandPaused
-        expr: max(guesthand_problems{kind="paused"}) > 0
+        # A paused handler of a customer is not among the problems of the kind paused that status lists.
+        expr: max(guesthand_problems{kind="paused"}) > 0 unless max(guesthand_status_problems{kind="paused"}) == 0
         for: 1h
         labels: { severity: ticket }
         annotations:
@@ -96,17 +124,21 @@ groups:
         annotations:
           summary: "a new version of {{ $labels.handler }} was refused on {{ $labels.instance }}; an older one keeps serving, if there is one"
       - alert: GuesthandHandlerBroken
-        expr: guesthand_handler_info{state="broken"} == 1
+        expr: |
+          guesthand_handler_info{state="broken", handler!~"plan:.*"} == 1
+            unless on () guesthand:pages{kind="handler"} == 0 or on () guesthand:pages{kind="handler"} > 0
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.handler }} cannot be loaded on {{ $labels.instance }}; its messages wait"
+          summary: "{{ if $labels.handler }}{{ $labels.handler }} cannot be loaded on {{ $labels.instance }}; its messages wait{{ else }}a handler cannot be loaded; guesthand status names it{{ end }}"
       - alert: GuesthandDisk
-        expr: guesthand_problems{kind="disk"} > 0
+        expr: |
+          guesthand_problems{kind="disk"} > 0
+            unless on () guesthand:pages{kind="disk"} == 0 or on () guesthand:pages{kind="disk"} > 0
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full, or its ledger cannot write; guesthand status names the cause"
+          summary: 'the disk of {{ or $labels.instance "a host" }} is full, or its ledger cannot write; guesthand status names the cause'
       - alert: GuesthandLedgerDrops
         expr: increase(guesthand_ledger_dropped_total[15m]) > 0
         labels: { severity: ticket }
@@ -118,10 +150,12 @@ groups:
         annotations:
           summary: "the store of {{ $labels.store }} is full, and drops or refuses entries; guesthand status names the remedy"
       - alert: GuesthandStoreRefusing
-        expr: sum by (store, place) (increase(guesthand_store_refused_total[15m])) > 0
+        expr: |
+          sum by (store, place) (increase(guesthand_store_refused_total[15m])) > 0
+            unless on () guesthand:pages{kind="full"} == 0 or on () guesthand:pages{kind="full"} > 0
         labels: { severity: page }
         annotations:
-          summary: "the store of {{ $labels.store }} is full, and work that needs it waits or fails"
+          summary: "{{ if $labels.store }}the store of {{ $labels.store }} is full, and work that needs it waits or fails{{ else }}a store is full; guesthand status names it{{ end }}"
       - alert: GuesthandResultsUnkept
         expr: guesthand_results_unkept > 0
         for: 10m
@@ -129,11 +163,13 @@ groups:
         annotations:
           summary: "the store has not taken {{ $value }} results, so only {{ $labels.instance }} has them"
       - alert: GuesthandWrongKey
-        expr: guesthand_wrong_key == 1
+        expr: |
+          guesthand_wrong_key == 1
+            unless on () guesthand:pages{kind="key"} == 0 or on () guesthand:pages{kind="key"} > 0
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} lacks a key with which the store was written; its messages wait"
+          summary: '{{ or $labels.instance "a host" }} lacks a key with which the store was written; its messages wait'
       - alert: GuesthandVersionsDiffer
         expr: max(guesthand_versions_differ) > 0
         for: 10m
@@ -147,23 +183,29 @@ groups:
         annotations:
           summary: "the canary of {{ $labels.handler }} has run for a day"
       - alert: GuesthandWebhookRefused
-        expr: max(guesthand_problems{kind="webhook"}) > 0
+        expr: |
+          max(guesthand_problems{kind="webhook"}) > 0
+            unless on () guesthand:pages{kind="webhook"} == 0 or on () guesthand:pages{kind="webhook"} > 0
         labels: { severity: page }
         annotations:
           summary: "a webhook has refused a signed event; guesthand status names the cause"
       - alert: GuesthandQueueFault
-        expr: max(guesthand_problems{kind="queue"}) > 0
+        expr: |
+          max(guesthand_problems{kind="queue"}) > 0
+            unless on () guesthand:pages{kind="queue"} == 0 or on () guesthand:pages{kind="queue"} > 0
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "a queue must be mended at its broker; guesthand status names the remedy"
+          summary: "a queue has a fault at its broker; guesthand status names the remedy"
       - alert: GuesthandBrokerEvicts
         expr: max(guesthand_problems{kind="eviction"}) > 0
         labels: { severity: ticket }
         annotations:
           summary: "a broker is set to delete data when it is full; guesthand status names it"
       - alert: GuesthandBrokerRestored
-        expr: max(guesthand_problems{kind="restored"}) > 0
+        expr: |
+          max(guesthand_problems{kind="restored"}) > 0
+            unless on () guesthand:pages{kind="restored"} == 0 or on () guesthand:pages{kind="restored"} > 0
         labels: { severity: page }
         annotations:
           summary: "a broker has lost its latest data; guesthand status says from when"

@@ -1,5 +1,6 @@
 # promtool test rules .packaging/alerts_test.yaml
-# The series have the labels that a scrape gives them. host/alerts_test.go tries the rules on a real Prometheus.
+# The series have the labels that a scrape gives them. They lack guesthand_status_problems, as those of hosts before 0.8.0 do.
+# host/alerts_test.go tries the rules on a real Prometheus, and host/command/internal/e2e/oncall on the series of running hosts.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -138,7 +139,7 @@ tests:
         alertname: GuesthandQueueFault
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "a queue must be mended at its broker; guesthand status names the remedy" }
+            exp_annotations: { summary: "a queue has a fault at its broker; guesthand status names the remedy" }
       - eval_time: 15m
         alertname: GuesthandBrokerEvicts
         exp_alerts:

@@ -104,5 +104,10 @@ func (o *Operations) Problems(ctx context.Context) ([]Problem, error) {
 	return status.WithoutHost(ctx, o.ops)
 }
 
+// Acknowledge ends a problem that lies in the past, on all hosts, until it happens again. It returns the problem.
+func (h *Host) Acknowledge(ctx context.Context, id string) (Problem, error) {
+	return h.status.Acknowledge(ctx, id)
+}
+
 // Problems implements Service.
 func (h *Host) Problems(ctx context.Context) ([]Problem, error) { return h.status.Problems(ctx) }

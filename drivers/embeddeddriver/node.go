@@ -106,6 +106,29 @@ func reached(s *server.Server) []string {
 	return peers
 }
 
+// Absent returns the members of the cluster that this host cannot reach, and how many more the cluster can lose. Only the leader also
+// knows a member that has come back with an empty disk, and was not replaced. It asks no other host.
+func (d *Driver) Absent() (peers []string, spare int) {
+	if d.server == nil || !d.o.clustered() {
+		return nil, 0
+	}
+	s := d.server.Load()
+	there := append(reached(s), peerOf(s.Name()))
+	// The setting peers may still name a host that was replaced, so only its length is certain.
+	lost := max(0, len(d.o.Peers)-len(there))
+	if lost > 0 {
+		peers = slices.DeleteFunc(slices.Clone(d.o.Peers), func(p string) bool { return slices.Contains(there, p) })
+	} else if info, err := s.Jsz(nil); err == nil && info.Meta != nil && info.Meta.Leader == s.Name() {
+		for _, r := range info.Meta.Replicas {
+			if r.Offline {
+				peers, lost = append(peers, "the disk of "+peerOf(r.Name)), lost+1
+			}
+		}
+	}
+	slices.Sort(peers)
+	return peers, (len(d.o.Peers)-1)/2 - lost
+}
+
 // Ping implements drivers.Driver. It also fails while the store takes no messages, and in a cluster while this host and
 // those it reaches are not enough to store anything.
 func (d *Driver) Ping(ctx context.Context) error {

@@ -228,6 +228,9 @@ func (d *Driver) Ping(ctx context.Context) error {
 		if s == nil {
 			return fmt.Errorf("RabbitMQ at %s: %w: %w", d.where(), errDisconnected, err)
 		}
+		if why := s.blocked.Load(); why != nil { // the broker does not read from such a connection
+			return fmt.Errorf("RabbitMQ at %s has raised an alarm: %w: %s; rabbitmq-diagnostics alarms names the node", d.where(), errBlocked, *why)
+		}
 		ch, err := s.channel(ctx)
 		if err != nil {
 			return fmt.Errorf("RabbitMQ at %s: %w", d.where(), err)

@@ -78,6 +78,8 @@ var operations = map[string]api.Operation{
 		Parameters: "state job customer after limit", Answer: peers.Backlog{}},
 	"GET /v1/problems": {ID: "listProblems", Summary: "The problems, the most urgent first",
 		Parameters: "job customer all search after limit", Answer: listPage[host.Problem]{}},
+	"POST /v1/problems/{id}/acknowledge": {ID: "acknowledgeProblem", Summary: "End a problem that lies in the past, until it happens again",
+		Answer: host.Problem{}},
 	"GET /v1/causes": {ID: "listCauses", Summary: "The causes of dead letters",
 		Parameters: "queue job customer", Answer: api.List[causes.Cause]{}},
 	"GET /v1/queues/{queue}/dead": {ID: "listDead", Summary: "The dead letters, oldest first",

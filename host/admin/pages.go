@@ -2,10 +2,13 @@ package admin
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
@@ -93,7 +96,9 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request, sel selection)
 		return
 	}
 	all, err := s.view.Problems(r.Context())
-	all = keep(all, func(p host.Problem) bool { return s.selectsJob(sel, p.Job) })
+	all = keep(all, func(p host.Problem) bool {
+		return s.selectsJob(sel, p.Job) || p.Owner != "" && p.Owner == sel.customer && (sel.job == "" || sel.job == p.Job)
+	})
 	narrowed := sel.job != "" || sel.customer != "" || sel.search != "" || callerOf(r).Limited()
 	if !narrowed && r.URL.Query().Get("all") != "true" {
 		all = problems.WithSummary(all)
@@ -103,6 +108,18 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request, sel selection)
 	}
 	found := func(p host.Problem) bool { return sel.finds(p.Job, p.Queue, p.Text) || sel.search == string(p.Kind) }
 	respond(s, w, pageOf(sel, all, func(p host.Problem) string { return p.ID }, found), err)
+}
+
+// acknowledge handles POST /v1/problems/{id}/acknowledge.
+func (s *Server) acknowledge(w http.ResponseWriter, r *http.Request) {
+	var p host.Problem
+	err := fmt.Errorf("this program cannot acknowledge problems: %w", drivers.ErrUnsupported)
+	if h, ok := s.host.(interface {
+		Acknowledge(context.Context, string) (host.Problem, error)
+	}); ok {
+		p, err = h.Acknowledge(r.Context(), r.PathValue("id"))
+	}
+	respond(s, w, p, err)
 }
 
 // setupPage is the setup with a page of its handlers.

@@ -98,6 +98,7 @@ func (s *Server) ownRoutes() []ownRoute {
 		{"GET /v1/queues/{queue}/dead", api.Read, api.ByJob, s.inTurn(s.deadList)},
 		{"GET /v1/queues/{queue}/dead/{id}", api.Read, api.ByJob, s.inTurn(s.deadGet)},
 
+		{"POST /v1/problems/{id}/acknowledge", api.Operate, api.WholeHost, s.acknowledge},
 		{"POST /v1/reload", api.Operate, api.WholeHost, s.reload},
 		{"GET /v1/messages/{id}/calls", api.Details, api.ByJob, s.calls},
 		{"GET /v1/logs", api.Details, api.ByJob, s.logs},

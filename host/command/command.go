@@ -129,7 +129,7 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		author.NewCompare(g), scaffold.NewSDK(g))
 	group("Ship a handler", author.NewTry(g), operate.NewDeploy(g, &author.Source{}), operate.NewCanary(g), operate.NewVersions(g),
 		operate.NewRollback(g), operate.NewSidecar(g), operate.NewSecrets(g), operate.NewValues(g), operate.NewRemove(g), operate.NewCustomers(g))
-	group("See what happens", operate.NewStatus(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewLogs(g),
+	group("See what happens", operate.NewStatus(g), operate.NewAcknowledge(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewLogs(g),
 		operate.NewUsage(g), operate.NewHosts(g), operate.NewMessages(g), operate.NewSchedules(g), operate.NewCohorts(g),
 		operate.NewSignals(g))
 	group("Send and control messages", operate.NewSend(g), operate.NewResend(g), operate.NewSignal(g), operate.NewCancel(g),

@@ -64,7 +64,8 @@ const batchList = (batches) => batches.length > 0 && [heading('Replays and drops
 const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Database', stuck: 'Stuck', handler: 'Broken module', deploy: 'Deploy', versions: 'Hosts differ',
   key: 'Wrong key', journal: 'Lost journals', failing: 'Failing', 'no-handler': 'No handler',
   interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts',
-  queue: 'Queue to mend', store: 'Stores differ', lists: 'Lists unread', 'older-host': 'Older host',
+  cluster: 'Cluster', restarts: 'Restarts', backlog: 'Backlog', webhook: 'Refused events', 'webhook-id': 'Ids of events', schedule: 'Schedules', history: 'History',
+  queue: 'Faulty queue', store: 'Stores differ', lists: 'Lists unread', 'older-host': 'Older host',
   restored: 'Broker restored', eviction: 'Broker evicts', full: 'Full store', disk: 'Disk',
   package: 'Missing package', rehearsal: 'Build again',
   results: 'Results not shared', erasure: 'Not erased', dead: 'Dead letters', customers: 'Customers', paused: 'Paused'};
@@ -120,7 +121,7 @@ function problemActions(p) {
   if (p.kind === 'failing') return [link('See the failures', address('#/runs', {job: p.job, end: 'failed'})), steerJob(p.job)];
   if (['refused', 'interrupted', 'starting'].includes(p.kind)) return link('See the runs', address('#/runs', {job: p.job}));
   if (p.kind === 'deploy' || p.kind === 'versions') return p.job ? link('Versions', '#/handlers/' + q(p.job)) : link('Handlers', '#/handlers');
-  if (['queue', 'store', 'full', 'journal', 'webhook', 'schedule'].includes(p.kind)) return false;
+  if (['queue', 'store', 'full', 'journal', 'webhook', 'webhook-id', 'schedule', 'restarts'].includes(p.kind)) return false;
   if (p.kind === 'stuck') return false; // the messages are at the broker, where no list has them
   if (p.kind === 'database') return p.count > 0 && link('List', address('#/waiting', {why: 'database'}));
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
@@ -133,13 +134,15 @@ function problemActions(p) {
 }
 
 const hostsOf = (p) => p.workers && overview.hosts.length > 1 && 'on ' + (p.workers.length === overview.hosts.length ? 'all hosts' : p.workers.join(', '));
-const problemTitle = (p) => el('span', {}, badge(problemNames[p.kind] || p.kind, ['paused', 'starting'].includes(p.kind) ? 'warn' : 'bad'), ' ', el('strong', {}, where(p)));
+const problemTitle = (p) => el('span', {}, badge(problemNames[p.kind] || p.kind, {page: 'bad', ticket: 'warn'}[p.severity] || ''), ' ',
+  p.severity === 'page' && [el('strong', {class: 'bad'}, 'Act now'), ' '], el('strong', {}, where(p)));
 
 // briefItem shows a problem in two lines.
 const briefItem = (p) => el('li', {key: p.id + p.queue, class: 'brief'},
-  el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run', refused: 'run', starting: 'start', interrupted: 'message', journal: 'message', full: 'time', webhook: 'request', schedule: 'schedule'}[p.kind] || 'waiting message')),
+  el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run', refused: 'run', starting: 'start', interrupted: 'message', journal: 'message', full: 'time', restarts: 'time', webhook: 'request', 'webhook-id': 'request', schedule: 'schedule'}[p.kind] || 'waiting message')),
     known(p.first) && muted('since ', when(p.first)), hostsOf(p) && muted(hostsOf(p))), el('p', {}, p.text)),
-  el('div', {class: 'actions'}, p.kind === 'dead' ? link('Open', lettersOf(p)) : problemActions(p)));
+  el('div', {class: 'actions'}, p.kind === 'dead' ? link('Open', lettersOf(p)) : problemActions(p),
+    p.past && may('operate') && act('Acknowledge', () => api(`/v1/problems/${q(p.id)}/acknowledge`, 'POST'))));
 
 // causeItem shows a cause of dead letters in full.
 function causeItem(p) {

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/pending"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/features/readers"
+	"github.com/guesthand/guesthand/host/internal/features/restarts"
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/features/signals"
@@ -35,6 +36,7 @@ var All = feature.List{
 	deadquota.Feature,
 	brokerwatch.Feature,
 	readers.Feature,
+	restarts.Feature,
 	pending.Feature,
 	results.Feature,
 	usage.Feature,

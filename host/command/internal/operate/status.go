@@ -26,40 +26,62 @@ import (
 // NewStatus returns the command `status`.
 func NewStatus(g *cli.Globals) *cobra.Command {
 	var sel problemFilter
+	var least severityFlag
 	c := &cobra.Command{
 		Use: "status", Short: "List what is broken, since when, and what to do about it", Args: cobra.NoArgs,
-		Long: "List the problems of all hosts and of the queues: brokers and hosts that do not answer, databases that are\n" +
-			"lost or slow, modules that cannot be used, wrong records of deploys, hosts that keep serving different versions,\n" +
-			"jobs that keep failing or have no handler, runs that catch a refusal or keep being interrupted, jobs that spend\n" +
-			"most of their time starting, dead letters by their cause, and pauses without an end. A note names changed\n" +
-			"settings and secrets that still need a reload or a restart, modules to build again, and webhooks' requests with\n" +
-			"wrong signatures.\n" +
-			"The failing handlers of customers are one line, unless a flag asks for them. --json lists each beside that line.\n" +
-			"The exit status is 0 if there are no problems or only slow starts, and otherwise 1. Notes do not count.",
+		Long: "List the problems of all hosts and of the queues, the most urgent first. A page means that work stops or is lost\n" +
+			"unless a person acts now. A ticket can wait for the morning, and a note needs nothing. Tickets have no mark.\n" +
+			"The problems of customers are one line, unless a flag asks for them. --json lists each beside that line.\n" +
+			"The exit status is 1 if there is a page or a ticket, and otherwise 0.",
+		Example: `  guesthand status
+  guesthand status --severity page || notify-on-call`,
 		RunE: g.Connected(func(c *cobra.Command, _ []string, s host.Service) error {
-			problems, err := selectProblems(c.Context(), s, sel, g.JSON)
+			all, err := selectProblems(c.Context(), s, sel, g.JSON)
 			if err != nil {
 				return err
 			}
-			if g.JSON {
-				err = cli.JSONLines(c.OutOrStdout(), problems)
-			} else {
-				err = printStatus(c.OutOrStdout(), problems)
+			for i, p := range all {
+				all[i] = problems.Rated(p)
 			}
-			// A job that only starts slowly does its work, so it must not fail a health check.
-			if err == nil && slices.ContainsFunc(problems, func(p host.Problem) bool { return p.Kind != host.Starting && !isNote(p) }) {
+			listed, failing := all, problems.Ticket
+			if least != "" {
+				failing = problems.Severity(least)
+				listed = slices.DeleteFunc(slices.Clone(all), func(p host.Problem) bool { return !p.Severity.AtLeast(failing) })
+			}
+			switch {
+			case g.JSON:
+				err = cli.JSONLines(c.OutOrStdout(), listed)
+			case len(listed) == 0 && len(all) > 0:
+				_, err = fmt.Fprintf(c.OutOrStdout(), "no %ss; guesthand status lists %s\n", least, counted(len(all), "less urgent problem"))
+			default:
+				err = printStatus(c.OutOrStdout(), listed)
+			}
+			if err == nil && slices.ContainsFunc(all, func(p host.Problem) bool { return p.Severity.AtLeast(failing) }) {
 				return cli.ErrNotFine
 			}
 			return err
 		}),
 	}
+	c.Flags().Var(&least, "severity", "list only problems of at least this severity, and exit with 1 if there is one: page, ticket or note")
 	c.Flags().BoolVar(&sel.all, "all", false, "list the problems of customers' handlers one by one")
 	c.Flags().StringVar(&sel.customer, "customer", "", "only the problems of this customer's handlers")
 	c.Flags().StringVar(&sel.job, "job", "", "only the problems of this job")
 	return c
 }
 
-// problemFilter has the flags of status.
+// severityFlag implements pflag.Value.
+type severityFlag problems.Severity
+
+func (f *severityFlag) String() string { return string(*f) }
+func (*severityFlag) Type() string     { return "level" }
+
+func (f *severityFlag) Set(name string) error {
+	severity, err := problems.ParseSeverity(name)
+	*f = severityFlag(severity)
+	return err
+}
+
+// problemFilter has the flags of status that the host applies.
 type problemFilter struct {
 	job, customer string
 	all           bool
@@ -92,8 +114,9 @@ func eachProblem(ctx context.Context, client *admin.Client, sel problemFilter) (
 	return list.Items, err
 }
 
+// isNote is false for slow starts and waits, which are printed with their job and their advice.
 func isNote(p host.Problem) bool {
-	return p.Kind == problems.Pending || p.Kind == problems.Unsigned || p.Kind == problems.Excess
+	return problems.Rated(p).Severity == problems.Note && !slices.Contains([]host.ProblemKind{host.Starting, problems.Backlog, problems.Scripts}, p.Kind)
 }
 
 // printStatus prints the problems, and then the notes.
@@ -110,17 +133,17 @@ func printStatus(w io.Writer, all []host.Problem) error {
 // printedProblems is the most problems that status prints for people.
 const printedProblems = 20
 
-func printProblems(w io.Writer, problems []host.Problem) error {
-	if len(problems) == 0 {
+func printProblems(w io.Writer, all []host.Problem) error {
+	if len(all) == 0 {
 		_, err := fmt.Fprintln(w, "no problems")
 		return err
 	}
-	for i, p := range problems {
+	for i, p := range all {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
 		if i == printedProblems {
-			_, err := fmt.Fprintf(w, "and %d more; to list all: guesthand status --json\n", len(problems)-i)
+			_, err := fmt.Fprintf(w, "and %d more; to list all: guesthand status --json\n", len(all)-i)
 			return err
 		}
 		where := p.Job
@@ -130,8 +153,11 @@ func printProblems(w io.Writer, problems []host.Problem) error {
 		if where != "" {
 			where += ": "
 		}
+		if p.Severity == problems.Page || p.Severity == problems.Note {
+			where = string(p.Severity) + ": " + where
+		}
 		fmt.Fprintln(w, cli.Printable(where+p.Text))
-		for _, line := range []string{numbers(p), customersText(p.Cause), advice(p)} {
+		for _, line := range []string{numbers(p), customersText(p.Cause), advice(p), toAcknowledge(p)} {
 			if line == "" {
 				continue
 			}
@@ -158,11 +184,11 @@ func numbers(p host.Problem) string {
 		parts = append(parts, counted(p.Count, "start"))
 	case p.Kind == host.Interrupted, p.Kind == problems.LostJournal:
 		parts = append(parts, counted(p.Count, "message"))
-	case p.Kind == problems.Full:
+	case p.Kind == problems.Full, p.Kind == problems.Restarts:
 		parts = append(parts, counted(p.Count, "time"))
-	case p.Kind == "webhook", p.Kind == problems.Unsigned:
+	case p.Kind == problems.Webhook, p.Kind == problems.EventID, p.Kind == problems.Unsigned:
 		parts = append(parts, counted(p.Count, "request"))
-	case p.Kind == "schedule":
+	case p.Kind == problems.Schedule:
 		parts = append(parts, counted(p.Count, "schedule"))
 	default:
 		parts = append(parts, counted(p.Count, "message")+" waiting")
@@ -212,6 +238,8 @@ func advice(p host.Problem) string {
 		return "to try one: " + hint.Command("guesthand dead replay", p.Queue).With("--cause", p.ID).With("--limit", "1").String()
 	case host.HostAway:
 		return "to list the hosts: guesthand hosts"
+	case problems.Cluster:
+		return "to see the members: guesthand cluster status"
 	case host.Database:
 		return "to try the connection, the rights and the inbox: guesthand check"
 	case host.Deployed:

@@ -1,5 +1,5 @@
 // Package brokerwatch is the feature that notices when a broker loses data without an error: it goes back to a backup, may evict
-// keys, or drops the oldest dead letters.
+// keys, or drops the oldest dead letters. It also notices a cluster that lacks a host.
 package brokerwatch
 
 import (
@@ -31,6 +31,7 @@ type watch struct {
 	site      *feature.Site
 	counters  map[string]*beater   // by broker
 	evictions map[string]*eviction // by broker
+	clusters  map[string]*members  // by broker
 	dead      map[string]*letters  // by queue
 }
 
@@ -44,7 +45,13 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 
 func newWatch(s *feature.Site) *watch {
 	c := s.Config()
-	w := &watch{site: s, counters: map[string]*beater{}, evictions: map[string]*eviction{}, dead: map[string]*letters{}}
+	w := &watch{site: s, counters: map[string]*beater{}, evictions: map[string]*eviction{}, clusters: map[string]*members{},
+		dead: map[string]*letters{}}
+	for name, b := range c.Brokers {
+		if len(b.Settings.List("peers")) > 0 {
+			w.clusters[name] = &members{}
+		}
+	}
 	for name, q := range c.Queues {
 		w.dead[name] = newLetters(s, name)
 		store := c.BucketBroker(name)
@@ -100,6 +107,9 @@ func (w *watch) run(ctx context.Context) error {
 	for broker, e := range w.evictions {
 		repeat(askEvery, "the settings of broker "+broker, func(ctx context.Context) error { return e.ask(ctx, w.site.Host, broker) })
 	}
+	for broker, m := range w.clusters {
+		repeat(lookEvery, "the members of broker "+broker, func(ctx context.Context) error { return m.look(ctx, w.site.Host, broker) })
+	}
 	for queue, l := range w.dead {
 		repeat(time.Second, "the dead letters of queue "+queue, l.look)
 	}
@@ -107,10 +117,17 @@ func (w *watch) run(ctx context.Context) error {
 	return nil
 }
 
-func (w *watch) problems(map[string]error) (all []problems.Problem) {
+func (w *watch) problems(away map[string]error) (all []problems.Problem) {
+	for broker, m := range w.clusters {
+		if away[broker] == nil {
+			all = append(all, m.problems(broker)...)
+		}
+	}
 	for broker, p := range w.counters {
 		if g := p.Gap(); g.Recent() {
-			all = append(all, problems.New(problems.Restored, "", "", fmt.Sprintf("broker %s %s", broker, g), g.Noticed))
+			restored := problems.New(problems.Restored, "", "", fmt.Sprintf("broker %s %s", broker, g), g.Noticed)
+			restored.Past, restored.Last = true, g.Noticed
+			all = append(all, restored)
 		}
 		all = append(all, p.repairs.problems(broker)...)
 	}

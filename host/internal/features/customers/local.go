@@ -22,8 +22,6 @@ const (
 	// settleTime is how long a host waits for the erased messages that it holds. Slower messages leave nothing either.
 	settleTime = 10 * time.Second
 	pollEvery  = 50 * time.Millisecond
-	// problemKind is the kind of the feature's problems.
-	problemKind problems.ProblemKind = "erasure"
 )
 
 // local is how far a host has come with the erasures in the list.
@@ -85,7 +83,7 @@ func (l *local) problems(map[string]error) []problems.Problem {
 	if l.failure == nil {
 		return nil
 	}
-	return []problems.Problem{problems.New(problemKind, "", "", fmt.Sprintf("this host cannot erase a customer: %v", l.failure), l.since)}
+	return []problems.Problem{problems.New(problems.Erasure, "", "", fmt.Sprintf("this host cannot erase a customer: %v", l.failure), l.since)}
 }
 
 // followErasures carries out the erasures that this host has read, and repeats them after a failure.

@@ -24,7 +24,7 @@ var older = feature.Older{Says: "goes on with the messages of paused and erased 
 var stores = []feature.Store{{
 	Name: "customers", Manual: "shipping/customers.md", Bucket: membership.Bucket, Keys: []string{listKind.Key},
 	Bound: "504 KiB, or about 4,000 pauses and erasures", Full: "drops erasures that are over 30 days old, or else refuses",
-	Remedy:  "resume some customers, or wait until erasures are 30 days old",
+	Remedy: "resume some customers, or wait until erasures are 30 days old", Answered: true,
 	Erasure: feature.Erasing{Says: "the customer's pause ends, and its name stays with the time"},
 	Restore: feature.Restoring{Says: "running hosts write back the later changes, and repeat the later erasures", Repair: eraseAgain},
 	Import:  feature.Importing{Says: "join the cluster's", Join: join},

@@ -20,9 +20,9 @@ var writtenBack = feature.Restoring{
 
 var stores = []feature.Store{{
 	Name: "versions", Manual: "shipping/deploys.md", Bucket: catalog.BucketName, Files: []string{"versions"},
-	Bound:   "20 of each job; up to 1,000 for durable messages",
-	Full:    "drops the oldest that no sleeping message needs, or else refuses the deploy",
-	Remedy:  "remove jobs that are not needed, deploy durable handlers less often, or lower their durable.keep",
+	Bound:  "20 of each job; up to 1,000 for durable messages",
+	Full:   "drops the oldest that no sleeping message needs, or else refuses the deploy",
+	Remedy: "remove jobs that are not needed, deploy durable handlers less often, or lower their durable.keep", Answered: true,
 	Erasure: feature.Erasing{Says: "the customer's handlers are removed, with their secrets"},
 	Restore: writtenBack,
 	Import: feature.Importing{Says: "move, unless the cluster has the job", Join: func(ctx context.Context, m feature.Move) error {
@@ -37,7 +37,7 @@ var stores = []feature.Store{{
 }, {
 	Name: "modules", Manual: "shipping/deploys.md", Bucket: modules.BucketName,
 	Bound: "`[store] handlers_max`", Full: "refuses deploys",
-	Remedy:  "remove jobs that are not needed, raise [store] handlers_max, or give the broker more room",
+	Remedy: "remove jobs that are not needed, raise [store] handlers_max, or give the broker more room", Answered: true,
 	Erasure: feature.Erasing{Says: "go with their versions"},
 	Restore: writtenBack, Import: feature.Importing{Says: "move"}, NewKey: feature.Unencrypted, Older: feature.KnownToAll,
 }, {

@@ -27,9 +27,6 @@ const (
 	maxUntidy = 30 * time.Second
 )
 
-// problemKind is the kind of the feature's problems.
-const problemKind problems.ProblemKind = "history"
-
 // sender copies the runs of a ledger to the database. It only reads the ledger's file, so no message ever waits for it.
 type sender struct {
 	store *pghistory.Store
@@ -207,7 +204,9 @@ func (s *sender) lag() time.Duration {
 func (s *sender) problems(map[string]error) (all []problems.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	add := func(text string, since time.Time) { all = append(all, problems.New(problemKind, "", "", text, since)) }
+	add := func(text string, since time.Time) {
+		all = append(all, problems.New(problems.History, "", "", text, since))
+	}
 	switch {
 	case s.failure != nil:
 		add(fmt.Sprintf("the history takes no runs, so they wait in the ledger: %v", s.failure), s.complete)

@@ -192,33 +192,41 @@ func (s *Schedules) sendStored(ctx context.Context, e *entry, m drivers.Message,
 	return s.send(ctx, e.Queue, m, key)
 }
 
-// problems has at most one problem for each queue, because all its schedules tend to fail together.
+// problems has at most one problem for each queue, apart from those of customers, because all its schedules tend to fail together.
 func (s *Schedules) problems(away map[string]error) (all []problems.Problem) {
 	if away[s.broker] != nil {
 		return nil
 	}
-	add := func(queue, what string, cause error, count int) {
-		p := problems.New("schedule", queue, "", what, time.Time{})
-		p.Text, p.Count = fmt.Sprintf("%s: %v", what, cause), count
+	type group struct{ queue, job, owner string } // only a customer's schedules have a job
+	add := func(g group, what string, cause error, count int) {
+		p := problems.New(problems.Schedule, g.queue, g.job, what, time.Time{})
+		p.Text, p.Count, p.Owner = fmt.Sprintf("%s: %v", what, cause), count, g.owner
+		if g.queue == "" { // other hosts send them
+			p.Severity = problems.Ticket
+		}
 		all = append(all, p)
 	}
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
 	if s.store.failure != nil {
-		add("", "this host cannot follow the changes of schedules", s.store.failure, 0)
+		add(group{}, "this host cannot follow the changes of schedules", s.store.failure, 0)
 	}
 	if names := slices.Sorted(maps.Keys(s.store.unreadable)); len(names) > 0 {
-		add("", "schedules do not run here; upgrade this host, or remove them", s.store.unreadable[names[0]], len(names))
+		add(group{}, "schedules do not run here; upgrade this host, or remove them", s.store.unreadable[names[0]], len(names))
 	}
-	counts, causes := map[string]int{}, map[string]error{}
+	counts, causes := map[group]int{}, map[group]error{}
 	for name, sl := range s.store.slots {
 		if sl.failures > 1 && !errors.Is(sl.failure, quota.ErrFull) { // a customer's backlog is a problem of its own
-			counts[sl.Queue]++
-			causes[sl.Queue] = fmt.Errorf("%s: %w", name, sl.failure)
+			g := group{queue: sl.Queue, owner: s.site.Owners.Of(sl.Job, time.Time{})}
+			if g.owner != "" {
+				g.job = sl.Job
+			}
+			counts[g]++
+			causes[g] = fmt.Errorf("%s: %w", name, sl.failure)
 		}
 	}
-	for queue, n := range counts {
-		add(queue, "schedules cannot send their messages", causes[queue], n)
+	for g, n := range counts {
+		add(g, "schedules cannot send their messages", causes[g], n)
 	}
 	return all
 }

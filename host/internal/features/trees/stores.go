@@ -20,9 +20,9 @@ var older = feature.Older{Says: "goes on with cancelled trees", Lacks: feature.L
 
 var stores = []feature.Store{{
 	Name: listKind.Name, Manual: "operating/trees.md", Bucket: membership.Bucket, Keys: []string{listKind.Key},
-	Bound:   "504 KiB, or about 9,000",
-	Full:    "drops the oldest trees that have ended without dead letters, then any over 30 days old, or else refuses",
-	Remedy:  "drop the dead letters of cancelled trees, cancel messages one by one, or pause their job",
+	Bound:  "504 KiB, or about 9,000",
+	Full:   "drops the oldest trees that have ended without dead letters, then any over 30 days old, or else refuses",
+	Remedy: "drop the dead letters of cancelled trees, cancel messages one by one, or pause their job", Answered: true,
 	Erasure: feature.Erasing{Says: "nothing; it has only the ids of trees, and the limits of tokens"},
 	Restore: feature.Restoring{Says: "running hosts write back the later changes"},
 	Import:  feature.Importing{Says: "join the cluster's", Join: feature.Joining(listKind)},

@@ -36,6 +36,8 @@ type Store struct {
 	// A store with a gauge has Remedy or Cache, as in fill.Store. PLACE in Remedy stands for the gauge's place.
 	Remedy string
 	Cache  bool
+	// Answered is as in fill.Store.
+	Answered bool
 
 	Erasure Erasing
 	Restore Restoring
@@ -195,7 +197,7 @@ func (s *Site) OlderHosts(ctx context.Context) (all []problems.Problem) {
 func NewBoard(stores []Store) *fill.Board {
 	b := &fill.Board{Declared: map[string]fill.Store{}}
 	for _, s := range stores {
-		b.Declared[s.Name] = fill.Store{Remedy: s.Remedy, Cache: s.Cache}
+		b.Declared[s.Name] = fill.Store{Remedy: s.Remedy, Cache: s.Cache, Answered: s.Answered}
 	}
 	return b
 }

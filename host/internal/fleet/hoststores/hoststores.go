@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/sandbox/journal"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
@@ -50,7 +51,7 @@ var All = []feature.Store{{
 	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "is silent on questions that it does not know"},
 }, {
 	Name: "pauses", Manual: "operating/pausing-and-cancelling.md", Bucket: membership.Bucket, Keys: []string{peers.Board.Key}, Files: []string{PausesFile},
-	Bound: "1,000", Full: "`pause` fails", Remedy: "resume some queues or jobs",
+	Bound: "1,000", Full: "`pause` fails", Remedy: "resume some queues or jobs", Answered: true,
 	Erasure: feature.Erasing{Says: "those of the customer's handlers end with them"},
 	Restore: writtenBack,
 	Import:  feature.Importing{Says: "then hold for all hosts", Join: joinPauses},
@@ -58,7 +59,7 @@ var All = []feature.Store{{
 }, {
 	Name: "cancellations", Manual: "operating/pausing-and-cancelling.md", Bucket: membership.Bucket, Keys: []string{peers.Board.Key},
 	Bound: "1,000 messages", Full: "drops a cancellation that is over 30 days old, or else `cancel` fails",
-	Remedy:  "cancel works again when marked messages are delivered, or after 30 days",
+	Remedy: "cancel works again when marked messages are delivered, or after 30 days", Answered: true,
 	Erasure: feature.Erasing{Says: "nothing; it has only the ids that were cancelled"},
 	Restore: writtenBack,
 	Import:  feature.Importing{Says: "join the cluster's", Join: joinBoards},
@@ -124,6 +125,12 @@ var All = []feature.Store{{
 	Bound: "`durable.keep`", Full: "nothing; only the age bounds it",
 	Erasure: feature.Erasing{Says: "nothing; it has only your own durable handlers"},
 	Restore: feature.NotAtBroker, Import: feature.StaysOnDisk, NewKey: feature.Unencrypted, Older: feature.OwnDisk,
+}, {
+	Name: "acknowledged problems", Manual: "operating/troubleshooting.md", Files: []string{problems.AcknowledgedFile},
+	Bound: "1,000, for two days", Full: "drops the oldest, whose problem may return",
+	Erasure: feature.Erasing{Says: "nothing; it has only ids and times"},
+	Restore: feature.NotAtBroker, Import: feature.StaysOnDisk, NewKey: feature.Unencrypted,
+	Older: feature.Older{Says: "its own problems cannot be acknowledged"},
 }, {
 	Name: "compiled", Manual: "operating/one-host.md", Files: []string{"cache"},
 	Bound: "2 GiB, and at a start the disk's room", Full: "drops the oldest, which is compiled again", Cache: true,

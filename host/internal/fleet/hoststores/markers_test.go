@@ -26,6 +26,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
@@ -70,22 +71,24 @@ type row struct {
 }
 
 var rows = map[string]row{
-	"messages":        {has: shows("GET /v1/queues/q/messages?state=delayed", "waits-of-eve")},
-	"dead letters":    {has: shows("GET /v1/queues/q/dead", "died-of-eve")},
-	"hosts":           {has: inBucket(`"worker":"a"`), fates: all},
-	"pauses":          {has: shows("GET /v1/queues", "paused-job"), fates: all},
-	"cancellations":   {has: inBucket("cancelled-id"), fates: all},
-	"copies of lists": {has: onDisk("paused-job"), fates: all},
-	"journals":        {has: hasJournal, fates: moves},
-	"key of journals": {has: onDisk("key-of-before"), fates: outlastsErasure | outlastsRestore},
-	"limits":          {has: inBucket(""), fates: outlastsErasure | moves},
-	"merges":          {has: inBucket(`"`), fates: outlastsErasure | moves},
-	"trees":           {has: inBucket(""), fates: outlastsErasure | moves},
-	"inbox":           {has: inTable("guesthand.inbox"), fates: all, inDatabase: true},
-	"ledger":          {has: shows("GET /v1/runs", "ran-of-eve"), fates: outlastsRestore},
-	"records":         {has: onDisk("ran-of-eve"), fates: outlastsRestore},
-	"kept modules":    {has: onDisk(""), fates: all}, // each host keeps those of its own directory
-	"compiled":        {has: func(w *world, _ feature.Store) bool { return w.hasFiles("cache/.") }, fates: all},
+	"messages":              {has: shows("GET /v1/queues/q/messages?state=delayed", "waits-of-eve")},
+	"dead letters":          {has: shows("GET /v1/queues/q/dead", "died-of-eve")},
+	"hosts":                 {has: inBucket(`"worker":"a"`), fates: all},
+	"pauses":                {has: shows("GET /v1/queues", "paused-job"), fates: all},
+	"cancellations":         {has: inBucket("cancelled-id"), fates: all},
+	"copies of lists":       {has: onDisk("paused-job"), fates: all},
+	"journals":              {has: hasJournal, fates: moves},
+	"key of journals":       {has: onDisk("key-of-before"), fates: outlastsErasure | outlastsRestore},
+	"limits":                {has: inBucket(""), fates: outlastsErasure | moves},
+	"merges":                {has: inBucket(`"`), fates: outlastsErasure | moves},
+	"trees":                 {has: inBucket(""), fates: outlastsErasure | moves},
+	"inbox":                 {has: inTable("guesthand.inbox"), fates: all, inDatabase: true},
+	"ledger":                {has: shows("GET /v1/runs", "ran-of-eve"), fates: outlastsRestore},
+	"records":               {has: onDisk("ran-of-eve"), fates: outlastsRestore},
+	"starts":                {has: onDisk(`"running":true`), fates: all},
+	"acknowledged problems": {has: onDisk("problem-id"), fates: all},
+	"kept modules":          {has: onDisk(""), fates: all}, // each host keeps those of its own directory
+	"compiled":              {has: func(w *world, _ feature.Store) bool { return w.hasFiles("cache/.") }, fates: all},
 
 	"history":           {has: inTable("history.runs WHERE id = 'ran-of-eve'"), fates: outlastsRestore | moves, inDatabase: true},
 	"roster of ledgers": {has: inBucket(`"host":"a"`), fates: all},
@@ -128,6 +131,8 @@ func (w *world) plant() {
 	w.Pass(3 * time.Second)
 	key := filepath.Join(h.Config().Data, "journal.key") // only a host without [store] key makes one
 	checktest.OK(t, "writing "+key, os.WriteFile(key, []byte("the key-of-before, which is long enough"), 0o600))
+	acknowledged := checktest.Must(problems.ReadAcknowledged(filepath.Join(h.Config().Data, problems.AcknowledgedFile)))(t)
+	checktest.OK(t, "acknowledging", acknowledged.Add(problems.Acknowledgement{ID: "problem-id", Last: time.Now()}))
 	w.values = featuretest.Of[shipping.Shipper](h).Owners.Of("own").Bucket()
 	const never = 1000 * time.Hour
 	h.Put(message("ran-of-eve", "job", "0", 0), message("stores", "own", hosttest.Op('p', "key", 0, "value-of-eve"), 0),

@@ -47,6 +47,8 @@ type Report struct {
 	Failures map[string]worker.Failure `json:"failures,omitempty"` // the latest failure of each job
 	// Notes are apart from Problems, because an older host would count them as such.
 	Notes []problems.Problem `json:"notes,omitempty"`
+	// Acknowledged has all acknowledgements that the host knows.
+	Acknowledged []problems.Acknowledgement `json:"acknowledged,omitempty"`
 
 	behind, ahead time.Duration // how far the host's clock is at least behind, or ahead of, this host's clock
 }

@@ -47,6 +47,9 @@ func ofHandlers(wk *worker.Worker, refused func(job string) time.Time, owners ow
 			text = "its new version cannot be used, so the old one stays: " + s.Error
 		}
 		p := problems.New(problems.Broken, "", s.Job, text, refused(s.Job))
+		if s.State == plugindir.Ready {
+			p.Severity = problems.Ticket
+		}
 		if s.OwnFault {
 			p.Owner = owners(s.Job).Customer
 		}
@@ -82,7 +85,7 @@ func troubles(wk *worker.Worker, job string) (all []problems.Problem) {
 		p := problems.New(kind, "", job, t.What, t.First) // the same problem, whatever the latest cause is
 		p.Text += ": " + t.Cause
 		p.Count = t.Count
-		p.Last = t.Last
+		p.Last, p.Past = t.Last, kind == problems.Refused
 		all = append(all, p)
 	}
 	for _, d := range vet.Unscheduled(wk.Config(), plugin.Handler(), plugin.Program()) {
@@ -164,6 +167,7 @@ func unhandled(wk *worker.Worker) map[string]*problems.Problem {
 			continue
 		}
 		if p := add(w.Queue, w.Job); p != nil {
+			p.Owner = sender(wk.Config(), p, w)
 			p.Count++
 			if p.First.IsZero() || w.Since.Before(p.First) {
 				p.First = w.Since
@@ -171,4 +175,13 @@ func unhandled(wk *worker.Worker) map[string]*problems.Problem {
 		}
 	}
 	return missing
+}
+
+// sender returns the owner of a problem that gets one more message without a handler. If all these messages are of one customer, that
+// customer has no script yet. A missing handler of the operator soon has the messages of several.
+func sender(c *config.Config, p *problems.Problem, w worker.Waiting) string {
+	if len(c.Plans) == 0 || c.Queues[w.Queue].Handler != "" || p.Count > 0 && p.Owner != w.Customer {
+		return ""
+	}
+	return w.Customer
 }

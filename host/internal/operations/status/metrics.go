@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -99,7 +101,7 @@ func (s scraped) Collectors() []prometheus.Collector {
 	return append(s.Features().Metrics(), s.Stores.Collector(), problemCounts{s.Host}, peers.SplitsMetric(s.Peers, s.Report))
 }
 
-// problemCounts is a prometheus.Collector for the problems that this host knows without asking other hosts.
+// problemCounts is a prometheus.Collector for the problems.
 type problemCounts struct{ host *Host }
 
 func problemsDesc() *prometheus.Desc {
@@ -107,15 +109,51 @@ func problemsDesc() *prometheus.Desc {
 		[]string{"kind"}, nil)
 }
 
-func (problemCounts) Describe(ch chan<- *prometheus.Desc) { ch <- problemsDesc() }
+func severitiesDesc() *prometheus.Desc {
+	return prometheus.NewDesc("guesthand_status_problems", "Problems of all hosts as status lists them, by their kind and severity.",
+		[]string{"kind", "severity"}, nil)
+}
+
+func (problemCounts) Describe(ch chan<- *prometheus.Desc) {
+	ch <- problemsDesc()
+	ch <- severitiesDesc()
+}
+
+// scrapeSurveyEvery bounds what scrapes cost, because each host is scraped, and a survey asks all the others. It is longer than
+// lazy.OutdatedAfter, so the scrape waits for its survey.
+const scrapeSurveyEvery = 20 * time.Second
 
 func (c problemCounts) Collect(ch chan<- prometheus.Metric) {
-	queues, away := c.host.brokerStates(context.Background())
+	h := c.host
+	var asking sync.WaitGroup
+	if now := time.Now().UnixNano(); time.Duration(now-h.scrapeSurveyed.Load()) >= scrapeSurveyEvery {
+		h.scrapeSurveyed.Store(now)
+		asking.Go(h.surveys.Want)
+	}
+	queues, away := h.brokerStates(context.Background())
+	asking.Wait()
+	others := h.Survey()
+	collectSeverities(ch, append(problems.Fold(problems.WithSummary(h.problems(queues, away, others))), problems.ByUrgency(h.allNotes(others))...))
 	counts := map[problems.ProblemKind]int{}
-	for _, p := range append(queueProblems(queues, away, c.host.Brokers.Faults()), c.host.ownProblems(away)...) {
+	for _, p := range append(queueProblems(queues, away, h.Brokers.Faults()), h.ownProblems(away)...) {
 		counts[p.Kind]++
 	}
 	for kind, n := range counts {
 		ch <- prometheus.MustNewConstMetric(problemsDesc(), prometheus.GaugeValue, float64(n), string(kind))
+	}
+}
+
+// collectSeverities also has a 0 for each kind, by which a rule can tell this host from an older one.
+func collectSeverities(ch chan<- prometheus.Metric, all []problems.Problem) {
+	counts := map[[2]string]int{}
+	for _, k := range problems.Kinds {
+		counts[[2]string{string(k.Name), string(k.Severity)}] = 0
+	}
+	for _, p := range all {
+		counts[[2]string{string(p.Kind), string(p.Severity)}]++
+	}
+	desc := severitiesDesc()
+	for labels, n := range counts {
+		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(n), labels[:]...)
 	}
 }

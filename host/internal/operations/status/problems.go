@@ -51,9 +51,13 @@ func (h *Host) Problems(ctx context.Context) ([]problems.Problem, error) {
 	if err := h.indexDead(ctx, queues, true); err != nil {
 		return nil, err
 	}
-	list := h.problems(queues, away, others)
-	list = append(list, problems.ByUrgency(append(h.notes(), others.Notes()...))...)
+	list := append(h.problems(queues, away, others), problems.ByUrgency(h.allNotes(others))...)
 	return list, addBeginnings(ctx, h.Ledger, list)
+}
+
+// allNotes lists the notes of each host.
+func (h *Host) allNotes(others *peers.Survey) []problems.Problem {
+	return slices.DeleteFunc(append(h.notes(), others.Notes()...), h.acknowledged.Covers)
 }
 
 // takeSurvey asks the other hosts for their reports, and finds the hosts that are too old.
@@ -64,12 +68,19 @@ func (h *Host) takeSurvey(ctx context.Context) *peers.Survey {
 	s := peers.Take(ctx, h.Peers, h.Report())
 	reading.Wait()
 	s.Older = older
+	h.learnAcknowledged(s)
 	return s
 }
 
 // problems returns the problems of all hosts, and the causes of the dead letters that were read so far.
 func (h *Host) problems(queues []operations.QueueStatus, away map[string]error, others *peers.Survey) []problems.Problem {
-	list := slices.Concat(queueProblems(queues, away, h.Brokers.Faults()), h.ownProblems(away), others.Problems())
+	return problems.ByUrgency(h.ofEachHost(queues, away, others))
+}
+
+// ofEachHost is problems before those of several hosts are joined.
+func (h *Host) ofEachHost(queues []operations.QueueStatus, away map[string]error, others *peers.Survey) []problems.Problem {
+	list := slices.Concat(queueProblems(queues, away, h.Brokers.Faults()), h.ownProblems(away),
+		slices.DeleteFunc(others.Problems(), h.acknowledged.Covers))
 	for _, q := range queues {
 		if q.Dead > 0 && q.Error == "" {
 			browse := h.Worker.QueueInfo(q.Queue).Caps.BrowseDead
@@ -77,15 +88,16 @@ func (h *Host) problems(queues []operations.QueueStatus, away map[string]error, 
 		}
 	}
 	for i, p := range list {
-		if slices.Contains(ofScripts, p.Kind) {
+		if p.Owner == "" && slices.Contains(ofScripts, p.Kind) {
 			list[i].Owner = h.shipping.Owners.Of(p.Job).Customer
 		}
 	}
-	return problems.ByUrgency(list)
+	return list
 }
 
-// ofScripts are the kinds of problems that a handler causes itself. For a broken module, only the host that has tried it knows that.
-var ofScripts = []problems.ProblemKind{problems.Failing, problems.Refused, problems.Starting, problems.Lacking, problems.DeadLetter}
+// ofScripts are the kinds of problems that a job's customer can cause. For a broken module, only the host that has tried it knows that.
+var ofScripts = []problems.ProblemKind{problems.Failing, problems.Refused, problems.Starting, problems.Lacking, problems.DeadLetter,
+	problems.NoHandler, problems.Paused, problems.Stuck, problems.Unscheduled}
 
 // queueProblems lists the pauses of all hosts that have no end, and a queue of each broker that cannot count its
 // messages, unless the broker is known to be away, or the queue has vanished.
@@ -118,7 +130,7 @@ func (h *Host) ownProblems(away map[string]error) []problems.Problem {
 	stuck := slices.DeleteFunc(h.StuckProblems(away), func(p problems.Problem) bool { return known.missing(p.Queue) })
 	all := slices.Concat(known.problems(), ofHandlers(h.Worker, h.refusedAt, h.shipping.Owners.Of), stuck, ofDatabases(h.Resources),
 		h.Features().Problems(away), h.Stores.Problems(), h.Journals.Watch.Problems(), h.diskProblems())
-	all = append(all, ofBrokers(away, h.Lists.Failures())...)
+	all = append(all, ofBrokers(away, h.Lists.Failures(), h.Config().Store.Broker)...)
 	for queue := range h.Config().Queues {
 		for _, p := range h.Worker.Pauses.Of(queue) {
 			if p.Here && p.Until.IsZero() {
@@ -129,16 +141,19 @@ func (h *Host) ownProblems(away map[string]error) []problems.Problem {
 	for i := range all {
 		all[i].Workers = []string{h.Name()}
 	}
-	return all
+	return slices.DeleteFunc(all, h.acknowledged.Covers)
 }
 
-// ofBrokers lists the brokers that do not answer, and the brokers whose lists cannot be read.
-func ofBrokers(away map[string]error, unread map[string]sharedlist.Failure) (all []problems.Problem) {
+// ofBrokers lists the brokers that do not answer, and the brokers whose lists cannot be read. store is the broker of [store].
+func ofBrokers(away map[string]error, unread map[string]sharedlist.Failure, store string) (all []problems.Problem) {
 	usesCopy := func(f sharedlist.Failure) string {
 		return "the host uses its last copy of these lists: " + strings.Join(f.Lists, "; ")
 	}
 	for broker, err := range away {
 		p := problems.New(problems.BrokerAway, "", "", fmt.Sprintf("broker %s: %v", broker, err), time.Time{})
+		if broker == store {
+			p.Text += "; it is the store, so durable runs and messages with limits wait"
+		}
 		if f, failed := unread[broker]; failed {
 			p.Text += "; " + usesCopy(f)
 		}

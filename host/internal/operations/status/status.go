@@ -4,12 +4,14 @@ package status
 
 import (
 	"context"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config/events"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/resources"
@@ -21,6 +23,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/store/health"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 	"github.com/guesthand/guesthand/host/internal/store/metrics"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 // Host watches a running host. Its methods may be called concurrently.
@@ -43,6 +46,9 @@ type Host struct {
 	surveys  *lazy.Refresher           // updates surveyed
 	refused  sync.Map                  // by job, the time.Time at which its newest module was refused
 	intakes  map[string]*health.Intake // by queue
+
+	acknowledged   *problems.Acknowledged
+	scrapeSurveyed atomic.Int64 // when a scrape has last asked for a survey, in Unix nanoseconds
 }
 
 // New connects the metrics to the host, and creates the counters that need no module.
@@ -60,6 +66,10 @@ func New(o *operations.Operations, version string) *Host {
 // AddFeatures must be called when the features are open.
 func (h *Host) AddFeatures() {
 	h.shipping = feature.Of[shipping.Shipper](h.Features())
+	var err error
+	if h.acknowledged, err = problems.ReadAcknowledged(filepath.Join(h.Config().Data, problems.AcknowledgedFile)); err != nil {
+		h.Logger().Warn("could not read the acknowledged problems, so they may return", logkey.Error, err)
+	}
 	h.Metrics.Watch(scraped{h})
 }
 

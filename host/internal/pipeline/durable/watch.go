@@ -115,7 +115,7 @@ func (w *Watch) Problems() (all []problems.Problem) {
 		}
 		p := problems.New(problems.LostJournal, "", job, "messages that had waited found no journal, so they started from the beginning, "+
 			"and may have repeated requests; the store has lost data, or durable.keep is too short", l.first)
-		p.Count, p.Last = l.count, l.last
+		p.Count, p.Last, p.Past = l.count, l.last, true
 		all = append(all, p)
 	}
 	return all

@@ -32,11 +32,13 @@ type Store struct {
 	Remedy string
 	// Cache is true if the store can make again what it drops. The metrics count its losses, but status does not report them.
 	Cache bool
+	// Answered is true if only deploys and commands write to the store. Their callers get the refusal, and no work stops.
+	Answered bool
 }
 
 // Board has the stores of one host. A command has none: the methods of a nil Board and of a nil Gauge do nothing.
 type Board struct {
-	// Declared has Remedy and Cache by the name of a store, so that Add needs neither. PLACE in such a remedy stands for the place.
+	// Declared has Remedy, Cache and Answered by the name of a store, so that Add needs none. PLACE in such a remedy stands for the place.
 	Declared map[string]Store
 
 	mu     sync.Mutex
@@ -51,7 +53,7 @@ func (b *Board) Add(s Store) *Gauge {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if declared, ok := b.Declared[s.Name]; ok {
-		s.Remedy, s.Cache = strings.ReplaceAll(declared.Remedy, "PLACE", s.Place), declared.Cache
+		s.Remedy, s.Cache, s.Answered = strings.ReplaceAll(declared.Remedy, "PLACE", s.Place), declared.Cache, declared.Answered
 	}
 	key := [2]string{s.Name, s.Place}
 	if b.gauges == nil {
@@ -147,10 +149,14 @@ func (b *Board) Problems() (all []problems.Problem) {
 		if r.Place != "" {
 			name += " at " + r.Place
 		}
-		for does, l := range map[string]losses{"drops entries before their time": r.dropped, "refuses new entries": r.refused} {
+		const refuses = "refuses new entries"
+		for does, l := range map[string]losses{"drops entries before their time": r.dropped, refuses: r.refused} {
 			if l.goOn() && !r.Cache {
 				p := problems.New(problems.Full, "", "", fmt.Sprintf("the store of %s is full, and %s; %s", name, does, r.Remedy), l.first)
-				p.Count = l.recent
+				p.Count, p.Last, p.Past = l.recent, l.last.UTC(), true
+				if does != refuses || r.Answered {
+					p.Severity = problems.Ticket
+				}
 				all = append(all, p)
 			}
 		}

@@ -28,23 +28,35 @@ func summary(kind ProblemKind) Problem { return New(kind, "", "", "customers' ha
 // Starting if all of them have that kind, because a slow start is not a failure.
 func WithSummary(sorted []Problem) []Problem {
 	jobs, customers := map[string]bool{}, map[string]bool{}
-	kind, what := Starting, "slow starts"
+	kind, what, severity := Starting, "slow starts", Note
 	for _, p := range sorted {
 		if p.Owner == "" {
 			continue
 		}
-		jobs[p.Job] = true
+		if p.Job != "" {
+			jobs[p.Job] = true
+		}
+		if Rated(p).Severity != Note {
+			severity = Ticket
+		}
 		customers[p.Owner] = true
-		if p.Kind != Starting {
+		switch {
+		case p.Kind == Starting:
+		case what != "failures" && (p.Kind == Paused || p.Kind == Backlog || p.Kind == Full):
+			kind, what = Scripts, "waiting messages"
+		default:
 			kind, what = Scripts, "failures"
 		}
 	}
-	if len(jobs) == 0 {
+	if len(customers) == 0 {
 		return sorted
 	}
 	all := summary(kind)
-	all.Text = fmt.Sprintf("%s in %s of %s; to see them: guesthand status --all, or --customer NAME",
-		what, counted(len(jobs), "handler"), counted(len(customers), "customer"))
+	if len(jobs) > 0 {
+		what += " in " + counted(len(jobs), "handler")
+	}
+	all.Severity = severity
+	all.Text = fmt.Sprintf("%s of %s; to see them: guesthand status --all, or --customer NAME", what, counted(len(customers), "customer"))
 	return ByUrgency(append(slices.Clip(sorted), all))
 }
 

@@ -38,7 +38,6 @@ type ProblemKind string
 const (
 	NoHost      ProblemKind = "no-host"
 	BrokerAway  ProblemKind = "broker"
-	Alarm       ProblemKind = "alarm"
 	QueueFault  ProblemKind = "queue"
 	Cluster     ProblemKind = "cluster"
 	Restarts    ProblemKind = "restarts"
@@ -98,11 +97,10 @@ const (
 // Kinds lists all kinds. Among problems of one severity, an earlier kind is more urgent.
 var Kinds = []Kind{
 	{NoHost, Page, operator, "no host runs on the data directory", "a host runs"},
-	{BrokerAway, Page, operator, "a broker or the store does not answer", "it answers"},
-	{Alarm, Page, operator, "a broker has raised an alarm, and takes no messages", "the broker ends its alarm"},
+	{BrokerAway, Page, operator, "a broker or the store does not answer, or has raised an alarm", "it works"},
 	{QueueFault, Page, operator, "a queue has vanished, or has another fault at its broker", "the queue works"},
-	{Cluster, Page, operator, "the embedded cluster cannot lose another host", "the lost host is back, or was replaced"},
-	{Restarts, Page, operator, "a host has crashed 3 times within 15 minutes. Six starts in that time are a ticket", "15 minutes have passed, or you acknowledge it"},
+	{Cluster, Page, operator, "the embedded cluster cannot lose another host. It is a ticket if a host is missing, but it can", "the lost host is back, or was replaced"},
+	{Restarts, Page, operator, "a host has crashed 3 times within 15 minutes. Ten starts in that time are a ticket", "15 minutes have passed, or you acknowledge it"},
 	{HostAway, Ticket, operator, "another host does not answer", "it answers, or leaves the list of hosts"},
 	{Restored, Page, operator, "a broker has lost its latest data, as in a restore", "an hour has passed, or you acknowledge it"},
 	{Unread, Ticket, operator, "a host cannot read the pauses, cancellations or erasures, and uses its last copy", "it can read them"},
@@ -121,19 +119,19 @@ var Kinds = []Kind{
 	{Unscheduled, Ticket, operator, "a program has a periodic job that no schedule starts", "it has a schedule"},
 	{Lacking, Ticket, author, "a program goes on without an installed package that it cannot import", "a new version imports it, or does not try"},
 	{Rehearsal, Ticket, author, "an old module's start calls its packages with made-up values, beside a writable folder", "the module is built again"},
-	{Interrupted, Ticket, operator, "messages start again and again, because their runs are cut off", "a new version serves, or you acknowledge it"},
-	{LostJournal, Ticket, operator, "durable messages have started again, because their journals are gone", "you acknowledge it"},
-	{Refused, Ticket, operator, "runs succeed although the host has refused a part of their work", "a new version serves, or you acknowledge it"},
+	{Interrupted, Ticket, operator, "messages start again and again, because their runs are cut off", "such a run has ended"},
+	{LostJournal, Ticket, operator, "durable messages have started again, because their journals are gone", "an hour has passed, or you acknowledge it"},
+	{Refused, Ticket, operator, "runs succeed although the host has refused a part of their work", "a new version serves, an hour has passed, or you acknowledge it"},
 	{Webhook, Page, operator, "a webhook has refused a signed event", "its repeat has arrived, a day has passed, or you acknowledge it"},
 	{EventID, Ticket, operator, "a webhook's events lack their id, or different events have the same id", "you change `id`, or acknowledge it"},
-	{Schedule, Page, operator, "a schedule cannot send its message", "it sends"},
+	{Schedule, Page, operator, "a schedule cannot send its message. It is a ticket if only one host cannot read schedules", "it works"},
 	{Erasure, Ticket, operator, "a host cannot erase a customer", "it has erased the customer"},
 	{History, Ticket, operator, "runs do not reach the history", "they do"},
 	{Unkept, Ticket, operator, "the store does not take results, so only one host has them", "the store has them"},
-	{Full, Page, operator, "a full store refuses new entries. It is a ticket if the store only drops old ones early", "it has room, or you acknowledge it"},
+	{Full, Page, operator, "a full store refuses what runs need. It is a ticket if it drops old entries early, or refuses a deploy or a command", "it has lost nothing for ten minutes, or you acknowledge it"},
 	{Evicting, Ticket, operator, "a broker is set to delete data when it is full", "that setting is changed"},
 	{DeadLetter, Ticket, author, "dead letters with one cause", "they are replayed or dropped"},
-	{Scripts, Ticket, customer, "one line for all problems that have an `owner`", "those have ended"},
+	{Scripts, Ticket, customer, "one line for all problems that have an `owner`", "they have ended"},
 	{Paused, Ticket, operator, "a queue or job is paused without an end", "it is resumed"},
 	{Starting, Note, author, "a job spends most of its time on starting instances", "its starts are shorter"},
 	{Pending, Note, operator, "changed settings are not in force yet, or a module should be built again", "a reload, a restart or a build"},
@@ -152,4 +150,12 @@ func (k ProblemKind) severity() Severity {
 		return Kinds[i].Severity
 	}
 	return Ticket
+}
+
+// Ends says when a problem of this kind ends.
+func (k ProblemKind) Ends() string {
+	if i := k.rank(); i >= 0 {
+		return Kinds[i].Ends
+	}
+	return "its cause is gone"
 }

@@ -86,6 +86,7 @@ func ByUrgency(all []Problem) []Problem {
 		if p.Severity.AtLeast(same.Severity) {
 			same.Severity = p.Severity
 		}
+		same.Past = same.Past || p.Past
 		if p.Last.After(same.Last) {
 			same.Last = p.Last
 		}

@@ -67,7 +67,9 @@ func (p *publisher) apply(ctx context.Context, r record.Record, deployed bool, e
 		if err := p.collect(ctx); err != nil { // messages may need that room at once
 			p.log.Debug("could not delete the pieces of a refused version yet", logkey.Job, r.Job, logkey.Error, err)
 		}
-		p.gauges.modules.Refused(1)
+		if !errors.As(err, new(ownShare)) {
+			p.gauges.modules.Refused(1)
+		}
 		err = fail(drivers.ErrQuota, "the store has no room for this version of %s (%v); remove jobs that are not needed, raise "+
 			"handlers_max under [store], or give the broker more room, of which modules get an eighth", r.Job, err)
 	}

@@ -103,13 +103,17 @@ func (p *publisher) replaceIfRoom(revision int64, next record.Record) func(*reco
 			return fail(ErrRefused, "the part of the store that keeps the record of %s is full; use another name for the job, "+
 				"use smaller secrets, or remove handlers that are not needed", next.Job)
 		case all > sharedRoom && own > customerRoom:
-			p.gauges.versions.Refused(1)
 			return fail(ErrRefused, "the customer %s has used its share of the part of the store that keeps the record of %s; "+
 				"use another name for the job, use smaller secrets, or remove handlers that are not needed", next.Owner.Customer, next.Job)
 		}
 		return nil
 	}
 }
+
+// ownShare is a refusal at a customer's own share. The store still has room for others, so its gauge does not count that.
+type ownShare struct{ error }
+
+func (e ownShare) Unwrap() error { return e.error }
 
 // checkModuleShare refuses a new version whose pieces are in the store, if its customer's modules then take more than the room that
 // is still free. So one customer gets half of the room at most, and a smaller one finds room after it.
@@ -145,8 +149,8 @@ func (p *publisher) checkModuleShare(ctx context.Context, before, next record.Re
 			return err
 		}
 		if own += int64(len(piece)); own > free {
-			return fmt.Errorf("%w: the modules of the customer %s may take only as much room as stays free for others, which is %.1f MiB",
-				drivers.ErrQuota, next.Owner.Customer, float64(max(0, free))/(1<<20))
+			return ownShare{fmt.Errorf("%w: the modules of the customer %s may take only as much room as stays free for others, which is %.1f MiB",
+				drivers.ErrQuota, next.Owner.Customer, float64(max(0, free))/(1<<20))}
 		}
 	}
 	return nil

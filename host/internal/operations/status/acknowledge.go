@@ -1,0 +1,50 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
+)
+
+// Acknowledge ends a problem that lies in the past on all hosts, until it happens again. It returns the problem.
+func (h *Host) Acknowledge(ctx context.Context, id string) (problems.Problem, error) {
+	others := h.takeSurvey(ctx)
+	queues, away := h.brokerStates(ctx)
+	found := slices.DeleteFunc(append(h.ofEachHost(queues, away, others), h.allNotes(others)...), func(p problems.Problem) bool { return p.ID != id })
+	var seen []problems.Acknowledgement
+	for _, p := range found {
+		if p.Past && len(p.Workers) == 1 {
+			seen = append(seen, problems.Acknowledgement{ID: id, Worker: p.Workers[0], Last: p.Last})
+		}
+	}
+	switch {
+	case len(found) == 0:
+		return problems.Problem{}, fmt.Errorf("no host has the problem %.40q; guesthand status shows what you can acknowledge: %w", id, drivers.ErrNotFound)
+	case len(seen) == 0:
+		return problems.Problem{}, fmt.Errorf("%w: the problem %s does not lie in the past, or an older host reports it; it ends when %s",
+			drivers.ErrInvalid, id, found[0].Kind.Ends())
+	}
+	h.acknowledge(seen)
+	return problems.ByUrgency(found)[0], nil
+}
+
+// acknowledge does not fail on a full disk, because an operator needs it most during an incident.
+func (h *Host) acknowledge(more []problems.Acknowledgement) {
+	if err := h.acknowledged.Add(more...); err != nil {
+		h.Logger().Warn("could not keep the acknowledged problems, so they may return after a restart", logkey.Error, err)
+	}
+}
+
+// learnAcknowledged takes what operators have acknowledged at other hosts.
+func (h *Host) learnAcknowledged(s *peers.Survey) {
+	var more []problems.Acknowledgement
+	for _, r := range s.Items {
+		more = append(more, r.Acknowledged...)
+	}
+	h.acknowledge(more)
+}
