@@ -8,8 +8,10 @@ import (
 
 // problem is an item of GET /v1/problems.
 type problem struct {
-	Kind problems.ProblemKind
-	Text string
+	Kind     problems.ProblemKind
+	ID, Text string
+	Severity problems.Severity
+	Past     bool
 }
 
 func (w *world) problemsOf(kind problems.ProblemKind) []problem {
@@ -51,7 +53,7 @@ func withRestores(w *world) feature {
 		w.awaitQuiet()
 	}
 	isReported := func() {
-		if len(w.restores) > 0 && len(w.problemsOf(problems.Restored)) == 0 {
+		if len(w.restores) > 0 && !w.restoreAcknowledged && len(w.problemsOf(problems.Restored)) == 0 {
 			w.broken("status does not report the restore")
 		}
 	}

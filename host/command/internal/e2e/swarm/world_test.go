@@ -66,6 +66,8 @@ type world struct {
 	lostDisk   bool
 	violations []string
 
+	restoreAcknowledged bool
+
 	mu     sync.Mutex
 	events []event
 	trace  []string
