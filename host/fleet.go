@@ -46,6 +46,9 @@ func (h *Host) answer(ctx context.Context, text json.RawMessage) (any, error) {
 		return []bool{h.ops.Batches.Stop(q.StopBatch)}, nil
 	case q.Replayed != nil:
 		return []dead.ReplayNews{h.replayed.After(q.Replayed)}, nil
+	case q.Acknowledged != nil:
+		h.status.KeepAcknowledged(q.Acknowledged)
+		return []any{}, nil
 	case q.Origins != nil:
 		h.ops.DeadSite().KeepOrigins(q.Origins)
 		return []any{}, nil

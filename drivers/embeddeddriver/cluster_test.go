@@ -257,6 +257,27 @@ func TestFindSelf(t *testing.T) {
 	}
 }
 
+func TestAbsent(t *testing.T) {
+	t.Parallel()
+	all := trio(t)
+	ds := together(t, all...)
+	await := func(want string) {
+		t.Helper()
+		for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+			got := fmt.Sprint(ds[0].Absent())
+			if got == want {
+				return
+			}
+			if time.Now().After(end) {
+				t.Fatalf("Absent() = %s, want %s", got, want)
+			}
+		}
+	}
+	await("[] 1")
+	queuetest.Close(t, ds[2])
+	await("[" + all[2].Self + "] 0")
+}
+
 // Only the host that is named is removed from a cluster, even if others are away.
 func TestLostHost(t *testing.T) {
 	t.Parallel()

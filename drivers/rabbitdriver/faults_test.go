@@ -441,6 +441,9 @@ func TestBlocked(t *testing.T) {
 		}
 		return nil
 	})
+	if err := d.Ping(t.Context()); err == nil || !strings.Contains(err.Error(), "low on memory") {
+		t.Errorf("Ping() = %v, want the reason of the alarm", err)
+	}
 	ack(t, q, first...)
 	if err := short.Settle(t.Context(), []drivers.Settlement{retry(givenUp, 0)})[0]; err == nil {
 		t.Error("a retry was stored while the broker accepts no messages")

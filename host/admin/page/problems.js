@@ -142,7 +142,7 @@ const briefItem = (p) => el('li', {key: p.id + p.queue, class: 'brief'},
   el('div', {}, el('p', {class: 'words'}, problemTitle(p), p.count > 0 && muted(many(p.count, {dead: 'dead letter', failing: 'failed run', refused: 'run', starting: 'start', interrupted: 'message', journal: 'message', full: 'time', restarts: 'time', webhook: 'request', 'webhook-id': 'request', schedule: 'schedule'}[p.kind] || 'waiting message')),
     known(p.first) && muted('since ', when(p.first)), hostsOf(p) && muted(hostsOf(p))), el('p', {}, p.text)),
   el('div', {class: 'actions'}, p.kind === 'dead' ? link('Open', lettersOf(p)) : problemActions(p),
-    p.past && may('operate') && act('Acknowledge', () => api(`/v1/problems/${q(p.id)}/acknowledge`, 'POST'))));
+    p.past && may('operate') && !rights.queues.length && act('Acknowledge', () => api(`/v1/problems/${q(p.id)}/acknowledge`, 'POST'))));
 
 // causeItem shows a cause of dead letters in full.
 function causeItem(p) {

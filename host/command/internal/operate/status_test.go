@@ -73,3 +73,16 @@ func TestAdviceQuotes(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesAndNotesAreMarked(t *testing.T) {
+	restored := problems.New(problems.Restored, "", "", "it has gone back", time.Time{})
+	restored.Past = true
+	var text strings.Builder
+	err := printStatus(&text, []host.Problem{restored, problems.New(problems.Lacking, "", "job", "it lacks a package", time.Time{}),
+		problems.New(problems.Starting, "", "", "slow starts", time.Time{})})
+	want := "page: it has gone back\n    when you have dealt with it: guesthand acknowledge " + restored.ID +
+		"\n\njob: it lacks a package\n\nnote: slow starts\n"
+	if err != nil || text.String() != want {
+		t.Errorf("got %q, %v\nwant %q", text.String(), err, want)
+	}
+}

@@ -3,6 +3,7 @@ package brokerwatch
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,7 @@ func (m *members) look(ctx context.Context, h *feature.Host, broker string) erro
 	now := &absence{since: time.Now().UTC()}
 	if now.peers, now.spare = cluster.Absent(); len(now.peers) == 0 {
 		now = nil
-	} else if before := m.found.Load(); before != nil && strings.Join(before.peers, " ") == strings.Join(now.peers, " ") {
+	} else if before := m.found.Load(); before != nil && slices.ContainsFunc(before.peers, func(p string) bool { return slices.Contains(now.peers, p) }) {
 		now.since = before.since
 	}
 	m.found.Store(now)

@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
+	"github.com/guesthand/guesthand/host/internal/base/wasmsection"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
@@ -373,5 +374,28 @@ func TestBackendBillsAndPausesDrafts(t *testing.T) {
 			by.Call("POST "+fmt.Sprintf(pause, "resume"), nil).OK()
 		}
 		try().OK()
+	})
+}
+
+func TestPreviewWarnsOfAStartThatWillNotFit(t *testing.T) {
+	featuretest.Run(t, plansConfig+"\n[plans.tiny]\nmemory = '64KiB'", func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		a.DeployFor("basic", "acme", "one", hosttest.Effects(t))
+		moved := featuretest.Read[customers.Moved](a.Call("GET /v1/customers/acme/plans/tiny", nil))
+		contains(t, "the preview", fmt.Sprint(moved.Handlers[0].Lowered), "plan tiny allows 64KiB, so it will not start", true)
+	})
+}
+
+func TestOwnShareOfModulesIsNoProblemOfTheStore(t *testing.T) {
+	featuretest.Run(t, plansConfig+"\n[store]\nhandlers_max = '32MiB'", func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		deploy := func() featuretest.Answer {
+			filler := make([]byte, 9<<20)
+			rand.Read(filler)
+			return a.Form("POST /v1/handlers/big/versions?plan=basic&customer=acme", "module", string(wasmsection.Append(hosttest.Noop(t), "filler", filler)))
+		}
+		deploy().OK()
+		deploy().Refused(http.StatusInsufficientStorage, "may take only as much room")
+		checktest.Equal(t, "the problems", len(a.ProblemsOf(problems.Full)), 0)
 	})
 }

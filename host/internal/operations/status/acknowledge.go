@@ -8,6 +8,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
+	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
@@ -29,12 +30,15 @@ func (h *Host) Acknowledge(ctx context.Context, id string) (problems.Problem, er
 		return problems.Problem{}, fmt.Errorf("%w: the problem %s does not lie in the past, or an older host reports it; it ends when %s",
 			drivers.ErrInvalid, id, found[0].Kind.Ends())
 	}
-	h.acknowledge(seen)
+	h.KeepAcknowledged(seen)
+	if _, errs := h.Peers.Ask(ctx, ask.Question{Acknowledged: seen}); len(errs) > 0 {
+		h.Logger().Debug("some hosts will learn of an acknowledgement only from a later survey", logkey.Error, errs)
+	}
 	return problems.ByUrgency(found)[0], nil
 }
 
-// acknowledge does not fail on a full disk, because an operator needs it most during an incident.
-func (h *Host) acknowledge(more []problems.Acknowledgement) {
+// KeepAcknowledged takes acknowledgements. It does not fail on a full disk, because an operator needs it most during an incident.
+func (h *Host) KeepAcknowledged(more []problems.Acknowledgement) {
 	if err := h.acknowledged.Add(more...); err != nil {
 		h.Logger().Warn("could not keep the acknowledged problems, so they may return after a restart", logkey.Error, err)
 	}
@@ -46,5 +50,5 @@ func (h *Host) learnAcknowledged(s *peers.Survey) {
 	for _, r := range s.Items {
 		more = append(more, r.Acknowledged...)
 	}
-	h.acknowledge(more)
+	h.KeepAcknowledged(more)
 }

@@ -30,8 +30,8 @@ const (
 	maxAcknowledged  = 1000
 )
 
-// Acknowledged has the acknowledgements that a host knows. They need no store: hosts pass them on with their problems, and each keeps
-// them on its disk. Its methods may be called concurrently.
+// Acknowledged has the acknowledgements that a host knows. They need no store: hosts tell each other, also with their problems, and each
+// keeps them on its disk. Its methods may be called concurrently.
 type Acknowledged struct {
 	file string
 	mu   sync.Mutex

@@ -26,12 +26,34 @@ func InPlan(c *config.Config, o ownership.Owner, plan string, at time.Time) owne
 	return o
 }
 
-// Lowered names the settings of a job's serving version that a plan would lower.
+// Lowered names the settings of a job's serving version that a plan would lower, and a start that would not fit any more.
 func (s *Shipper) Lowered(ctx context.Context, job, plan string) ([]string, error) {
 	r, _ := s.records.of(job)
 	serving, _ := r.Version(r.Serving)
 	sidecar, err := s.contents.get(ctx, serving.Sidecar)
-	return loweredBy(s.config(), plan, job, sidecar), err
+	all := loweredBy(s.config(), plan, job, sidecar)
+	resolved, _, wrong := s.config().ResolveInPlan(plan, job, sidecar)
+	if needs := s.startMemory(job); wrong == nil && needs > resolved.Handler.Memory {
+		all = append(all, fmt.Sprintf("memory: its start takes %s, and plan %s allows %s, so it will not start", config.FormatSize(needs), plan,
+			config.FormatSize(resolved.Handler.Memory)))
+	}
+	return all, err
+}
+
+// startMemory returns the memory of a job's handler after its start. It is 0 if this host has not loaded the module, which a
+// preview must not cost.
+func (s *Shipper) startMemory(job string) uint64 {
+	p, _ := s.Plugins.Acquire(job)
+	if p == nil {
+		return 0
+	}
+	defer p.Release()
+	if !p.Idle() {
+		if start := p.Module().Info().Start; start != nil {
+			return start.Memory
+		}
+	}
+	return 0
 }
 
 func loweredBy(c *config.Config, plan, job string, sidecar []byte) (all []string) {

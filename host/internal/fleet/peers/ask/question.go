@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 // Question is what the hosts themselves ask each other. Its fields select the kind of question, and only one kind is asked at a time.
@@ -34,8 +35,10 @@ type Question struct {
 	ReadLists bool `json:"read_lists,omitempty"`
 	// Origins tells the other hosts when causes of dead letters began, so that they record that in their ledgers.
 	Origins []ledger.Origin `json:"origins,omitempty"`
-	Now     time.Time       `json:"now"` // the time of the asking host
-	Text    json.RawMessage `json:"-"`   // the question as it has arrived, for the features
+	// Acknowledged tells the other hosts which problems an operator has acknowledged.
+	Acknowledged []problems.Acknowledgement `json:"acknowledged,omitempty"`
+	Now          time.Time                  `json:"now"` // the time of the asking host
+	Text         json.RawMessage            `json:"-"`   // the question as it has arrived, for the features
 }
 
 // questionTime is how long a question may be on its way.
