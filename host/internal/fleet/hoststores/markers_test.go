@@ -86,7 +86,7 @@ var rows = map[string]row{
 	"ledger":                {has: shows("GET /v1/runs", "ran-of-eve"), fates: outlastsRestore},
 	"records":               {has: onDisk("ran-of-eve"), fates: outlastsRestore},
 	"starts":                {has: onDisk(`"running":true`), fates: all},
-	"acknowledged problems": {has: onDisk("problem-id"), fates: all},
+	"acknowledged problems": {has: onDisk("problem-id"), fates: outlastsErasure | outlastsRestore},
 	"kept modules":          {has: onDisk(""), fates: all}, // each host keeps those of its own directory
 	"compiled":              {has: func(w *world, _ feature.Store) bool { return w.hasFiles("cache/.") }, fates: all},
 

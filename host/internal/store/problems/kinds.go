@@ -99,7 +99,7 @@ var Kinds = []Kind{
 	{NoHost, Page, operator, "no host runs on the data directory", "a host runs"},
 	{BrokerAway, Page, operator, "a broker or the store does not answer, or has raised an alarm", "it works"},
 	{QueueFault, Page, operator, "a queue has vanished, or has another fault at its broker", "the queue works"},
-	{Cluster, Page, operator, "the embedded cluster cannot lose another host. It is a ticket if a host is missing, but it can", "the lost host is back, or was replaced"},
+	{Cluster, Page, operator, "a cluster of hosts cannot lose another one. It is a ticket if a host is missing, but the cluster can lose another", "the lost host is back, or was replaced"},
 	{Restarts, Page, operator, "a host has crashed 3 times within 15 minutes. Ten starts in that time are a ticket", "15 minutes have passed, or you acknowledge it"},
 	{HostAway, Ticket, operator, "another host does not answer", "it answers, or leaves the list of hosts"},
 	{Restored, Page, operator, "a broker has lost its latest data, as in a restore", "an hour has passed, or you acknowledge it"},
