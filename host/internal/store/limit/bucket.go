@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -55,6 +56,9 @@ func (l *Limiter) ask(ctx context.Context, g *group) {
 		// Messages in a line ask one after the other. Without spare slots, each would need a request of its own.
 		want = len(g.runs) + max(want, len(g.runs)/4)
 	}
+	if g.slower > 0 {
+		g.noteRefund()
+	}
 	var a answer
 	err := l.unlocked(ctx, g, func(ctx context.Context) (err error) {
 		if limit.Running > 0 {
@@ -70,7 +74,9 @@ func (l *Limiter) ask(ctx context.Context, g *group) {
 		g.retry = now.Add(longestPause)
 	case err != nil:
 	case limit.Running == 0:
-		g.retry = a.retry
+		if g.slower == 0 { // otherwise the rate was raised during the request
+			g.retry = a.retry
+		}
 		g.starts, g.startsEnd = l.room(g, now)+a.start, now.Add(loanTime)
 	case a.slots > had:
 		g.pause = 0
@@ -88,6 +94,16 @@ func (l *Limiter) ask(ctx context.Context, g *group) {
 	if err == nil {
 		l.request(ctx, g)
 	}
+}
+
+// noteRefund prepares the first request after a rate was raised. Only an entry that the new rate cannot have written gets a refund.
+func (g *group) noteRefund() {
+	every := g.limit.Every()
+	ns, err := strconv.ParseInt(string(g.text), 10, 64)
+	if err == nil && g.slower > every && time.Until(time.Unix(0, ns)) > max(every, burstTime) {
+		g.refund = refund{g.text, g.slower - every}
+	}
+	g.slower = 0
 }
 
 // shrink returns slots until so many are left. The caller holds the lock, which is released meanwhile.
@@ -223,6 +239,9 @@ func (l *Limiter) takeStarts(ctx context.Context, g *group, limit Limit, want in
 		now := time.Now()
 		due := now
 		if ns, err := strconv.ParseInt(string(text), 10, 64); err == nil && ns > now.UnixNano() {
+			if bytes.Equal(text, g.refund.text) {
+				ns = max(now.UnixNano(), ns-int64(g.refund.by))
+			}
 			due = time.Unix(0, ns)
 		}
 		a.start = min(want, int((advance-due.Sub(now))/every))
@@ -235,7 +254,8 @@ func (l *Limiter) takeStarts(ctx context.Context, g *group, limit Limit, want in
 		}
 		if a.start <= 0 {
 			g.text = text
-			a.start, a.retry = 0, due.Add(every-advance)
+			a.start = 0
+			a.retry = now.Add(min(due.Sub(now)+every-advance, max(every, time.Second))) // another host may correct an entry that is further ahead
 			return a, nil
 		}
 		due = due.Add(time.Duration(a.start) * every)

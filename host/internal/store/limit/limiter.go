@@ -276,15 +276,30 @@ type group struct {
 	// For a rate:
 	starts    int // that this host may still use
 	startsEnd time.Time
+	slower    time.Duration // the time between two starts before the rate was raised; 0 once the bucket was asked again
+	refund    refund        // belongs to the one who asks
+}
+
+// refund corrects an entry that was written under a lower rate. Otherwise the next start would be as late as before.
+type refund struct {
+	text []byte
+	by   time.Duration
 }
 
 // group returns the group of a place. The caller holds the lock.
 func (l *Limiter) group(p place) *group {
 	g := l.groups[p.group]
 	if g == nil {
-		g = &group{name: p.group, runs: map[*Claim]bool{}}
+		g = &group{name: p.group, limit: p.limit, runs: map[*Claim]bool{}}
 		l.groups[p.group] = g
 		chans.Ring(l.active)
+	}
+	if g.limit.Starts < p.limit.Starts {
+		g.slower = max(g.slower, g.limit.Every())
+		g.retry = time.Time{}
+		if g.timer != nil && g.timer.Stop() {
+			g.timer = nil
+		}
 	}
 	g.limit = p.limit
 	return g
