@@ -15,9 +15,6 @@ import (
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
-// paused is why the messages of a paused customer wait.
-const paused admit.Reason = "customer-paused"
-
 func (c *Customers) callerOf(l limit) api.Caller {
 	return api.Caller{Places: l.Places, Scope: ownership.Scope{Plans: l.Plans}, OwnerOf: c.shipper().Owners.Of}
 }
@@ -113,8 +110,19 @@ func (c *Customers) pauseRule(_ context.Context, a *stage.Attempt) (admit.Place,
 	if len(c.list.now.Load().Paused) == 0 {
 		return nil, nil
 	}
-	if !c.Paused(a.Customer(), c.site.Owners(a.Job).Plan, a.Queue.Name, a.Job) {
+	cause := pauseCause{c, a.Customer(), a.Queue.Name, a.Job}
+	if cause.Lifted() {
 		return nil, nil
 	}
-	return nil, &admit.Wait{Why: paused, Until: time.Now().Add(admit.PauseCheck), Paced: true}
+	return nil, &admit.Wait{Why: admit.CustomerPaused, Cause: cause, Until: time.Now().Add(admit.PauseCheck), Paced: true}
+}
+
+// pauseCause is the admit.Cause of a paused customer's messages.
+type pauseCause struct {
+	c                    *Customers
+	customer, queue, job string
+}
+
+func (p pauseCause) Lifted() bool {
+	return !p.c.Paused(p.customer, p.c.site.Owners(p.job).Plan, p.queue, p.job)
 }

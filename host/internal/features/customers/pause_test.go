@@ -54,7 +54,7 @@ func TestPauseHoldsOnAllHostsAndThroughARestart(t *testing.T) {
 		resumed := time.Now()
 		a.Call(resumeAcme, nil).OK()
 		a.Ended("waits")
-		checktest.Between(t, "the time from the resume to the run", time.Since(resumed), 0, 15*time.Second)
+		checktest.Between(t, "the time from the resume to the run", time.Since(resumed), 0, 3*time.Second)
 		checktest.Equal(t, "globex is still paused", isPaused(a, "globex"), true)
 	})
 }

@@ -7,6 +7,9 @@
 // and since when each message waits (message.go, away.go). It also counts each message's bytes until the message has left the
 // host, and lets the queue receive only what fits (memory.go).
 //
+// The room also counts what waits for a pause or a limit (lines.go, load.go), and ends those waits when their cause is lifted
+// (cause.go, wake.go).
+//
 // The built-in rules are in pause.go, budget.go, portions.go, turn.go, limits.go and unserved.go. Other packages add their
 // rules to Host.Rules.
 package admit
@@ -52,6 +55,8 @@ type Wait struct {
 	Own bool
 	// Needless is true if the message need not run at all. The message is then acknowledged, with Why as its outcome.
 	Needless bool
+	// Cause, unless it is nil, ends the wait early when it is lifted, also if the message was put back.
+	Cause Cause
 
 	inSlot    bool          // the message keeps its slot while Hold blocks
 	heldCount *atomic.Int64 // counts the message while it is held; nil selects the counter of the rule

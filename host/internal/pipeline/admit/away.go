@@ -69,9 +69,13 @@ func (a *away) full() bool {
 	return len(a.all) >= MaxAway
 }
 
-// Forget removes a message from the list of put-back messages, because the message has returned or no longer exists.
+// Forget removes a message from the list of put-back messages, because an operator has promoted or cancelled it.
 func (r *Room) Forget(id string) {
-	a := &r.away
+	r.away.forget(id)
+	r.lines.forget(id)
+}
+
+func (a *away) forget(id string) {
 	if !a.any.Load() {
 		return
 	}

@@ -27,7 +27,7 @@ func (r *Room) budget(ctx context.Context, m *Message, _ time.Time) (Place, *Wai
 	}
 	// A message is asked again after groupWait at the latest, because a reload may raise the budget.
 	sleep := func(ctx context.Context) bool { return clock.Sleep(ctx, min(time.Until(until), groupWait)) }
-	w := &Wait{Why: Budget, For: groupWait + time.Second}
+	w := &Wait{Why: Budget, Cause: sharedLimit{r, m.Handler.Job, group.Limit}, For: groupWait + time.Second}
 	w.Hold = func(ctx context.Context) (Place, bool) { return nil, sleep(ctx) || w.inSlot }
 	w.delay = func(ctx context.Context) time.Duration { return r.untilBudget(ctx, m, group, until) }
 	// If the host died during the wait, that would count as a further stall of this message.
@@ -60,5 +60,5 @@ func (r *Room) untilBudget(ctx context.Context, m *Message, group limit.Group, u
 		perSecond = min(max(perSecond, processors/length.Seconds()), passRate/2)
 	}
 	minimum := min(max(until.Sub(now), time.Second), groupWait)
-	return r.groupSchedules[m.level].of(group.Name).again.next(now, minimum, maxRatedPutBack, perSecond)
+	return r.groupSchedules[m.level].of(group).again.next(now, minimum, maxRatedPutBack, perSecond)
 }

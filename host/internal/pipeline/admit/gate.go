@@ -24,6 +24,7 @@ type gates struct {
 // gate enforces a job's own concurrency, rate and pause on this host, and measures the job's runs. Its points in time
 // are values of clock.Ticks.
 type gate struct {
+	job         string
 	limits      atomic.Pointer[gateLimits]
 	pausedUntil atomic.Int64 // 0 if the job is not paused
 
@@ -59,7 +60,7 @@ func (g *gates) of(h *config.Handler) *gate {
 		if g.m == nil {
 			g.m = map[string]*gate{}
 		}
-		gt = &gate{putBackRate: rate.NewLimiter(passRate, passRate/4)}
+		gt = &gate{job: h.Job, putBackRate: rate.NewLimiter(passRate, passRate/4)}
 		g.m[h.Job] = gt
 	}
 	if l := gt.limits.Load(); l == nil || l.concurrency != h.Concurrency || l.rate != h.Rate {
@@ -142,6 +143,12 @@ func (g *gate) paused(now time.Time) time.Duration {
 func (g *gate) open() bool {
 	l := g.limits.Load()
 	return l.slots == nil && l.tokens == nil && g.pausedUntil.Load() == 0
+}
+
+// exhausted reports whether the job's concurrency or rate allows no run now.
+func (g *gate) exhausted() bool {
+	l := g.limits.Load()
+	return (l.slots != nil && len(l.slots) == cap(l.slots)) || (l.tokens != nil && l.tokens.Tokens() < 1)
 }
 
 // enter waits until a run may start. It gives up when ctx ends, or earlier if the rate allows no run before ctx's

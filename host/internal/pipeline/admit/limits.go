@@ -60,7 +60,7 @@ func (r *Room) limits(ctx context.Context, m *Message, _ time.Time) (Place, *Wai
 func (r *Room) waitForGroup(m *Message, full int, behind bool) *Wait {
 	c := m.claim
 	group := c.Group(full)
-	w := &Wait{Why: Limit, For: groupWait, heldCount: &r.overLimit[m.level]}
+	w := &Wait{Why: Limit, Cause: sharedLimit{r, m.Handler.Job, group.Limit}, For: groupWait, heldCount: &r.overLimit[m.level]}
 	w.Hold = func(ctx context.Context) (Place, bool) {
 		woken := c.Wait(ctx, full)
 		staysInFair := m.fairEntry.Load() != nil && errors.Is(ctx.Err(), context.DeadlineExceeded)
@@ -147,7 +147,7 @@ func (r *Room) behindGroup(ctx context.Context, m *Message, group limit.Group) t
 	if group.Limit.Running == 0 {
 		longest = maxRatedPutBack
 	}
-	schedules := r.groupSchedules[m.level].of(group.Name)
+	schedules := r.groupSchedules[m.level].of(group)
 	returns := &schedules.first
 	if m.Redelivered { // A message that was put back before returns ahead of messages that are put back for the first time.
 		returns = &schedules.again
@@ -179,6 +179,7 @@ type groupSchedules struct {
 
 // groupSchedule is when the put-back messages of one limit group return from the broker.
 type groupSchedule struct {
+	limit limit.Limit
 	first schedule // for messages that are put back for the first time
 	again schedule // for messages that returned too early, and are put back again
 }
@@ -186,7 +187,7 @@ type groupSchedule struct {
 // maxGroupSchedules is how many limit groups can have a schedule of their own.
 const maxGroupSchedules = 100_000
 
-func (r *groupSchedules) of(group string) *groupSchedule {
+func (r *groupSchedules) of(group limit.Group) *groupSchedule {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
@@ -194,17 +195,18 @@ func (r *groupSchedules) of(group string) *groupSchedule {
 		maps.DeleteFunc(r.groups, func(_ string, one *groupSchedule) bool { return one.first.over(now) && one.again.over(now) })
 		r.pruned = now
 	}
-	one := r.groups[group]
+	one := r.groups[group.Name]
 	switch {
-	case one != nil:
+	case one != nil && one.limit == group.Limit:
 		return one
+	case one != nil: // The times are those of another limit.
 	case len(r.groups) >= maxGroupSchedules:
 		return &r.others
 	case r.groups == nil:
 		r.groups = map[string]*groupSchedule{}
 	}
-	one = &groupSchedule{}
-	r.groups[group] = one
+	one = &groupSchedule{limit: group.Limit}
+	r.groups[group.Name] = one
 	return one
 }
 

@@ -17,7 +17,8 @@ type Message struct {
 	Owner   Owner
 	Handler *config.Handler // set before the rules are asked
 
-	gate  *gate // the gate of the message's job
+	gate  *gate   // the gate of the message's job
+	line  lineKey // what a rule has last made the message wait for
 	level drivers.Level
 	// alone is true for a suspected poison message that must run while no other suspect is held. Otherwise the broker
 	// would also count a crash against the other suspects.
@@ -77,6 +78,7 @@ func (m *Message) Status() Status {
 
 // waits records why the message waits. The start time changes only if the reason does.
 func (m *Message) waits(why Reason) {
+	m.line = lineKey{}
 	status := m.Status()
 	if status.Why != why {
 		status = Status{why, time.Now()}

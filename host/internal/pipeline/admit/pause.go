@@ -12,7 +12,8 @@ const PauseCheck = 10 * time.Second
 // pause is the rule for pauses that an operator or a handler has asked for. It ignores a pause that ends within
 // slotWait, because the rule turn waits for the end of a handler's short pause.
 func (r *Room) pause(_ context.Context, m *Message, now time.Time) (Place, *Wait) {
-	d := max(m.gate.paused(now), r.o.Paused(m.Handler.Job, now))
+	pause := jobPause{r, m.gate}
+	d := pause.left(now)
 	if d <= slotWait {
 		return nil, nil
 	}
@@ -23,5 +24,5 @@ func (r *Room) pause(_ context.Context, m *Message, now time.Time) (Place, *Wait
 	}
 	minimum := min(d, PauseCheck)
 	delay := func(ctx context.Context) time.Duration { return m.putBackDelay(ctx, minimum, 0) }
-	return nil, &Wait{Why: Paused, Until: now.Add(minimum), delay: delay}
+	return nil, &Wait{Why: Paused, Cause: pause, Until: now.Add(minimum), delay: delay}
 }

@@ -97,6 +97,13 @@ func (s *schedule) over(now time.Time) bool {
 	return s.latest < clock.Ticks(now)
 }
 
+// reset forgets the scheduled messages.
+func (s *schedule) reset() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.latest = 0
+}
+
 // next schedules one more message and returns its delay. The message returns after the previously scheduled messages,
 // at the rate perSecond, and no sooner than after minimum. If the delay would exceed longest, the schedule starts again
 // at least.

@@ -35,6 +35,8 @@ type Options struct {
 	Jobs     func() iter.Seq[string] // lists the jobs that have a handler
 	Limiter  func() *limit.Limiter
 	Customer func(*drivers.Delivery) string
+	// Handler returns the settings with which a job would run now, or nil if it has no handler.
+	Handler func(job string) *config.Handler
 	// Loaded reports whether the version that a message has found has its module, and then notes its use.
 	Loaded func(m *Message, now time.Time) bool
 	Demand func(job string) (*plugindir.Demand, error) // see plugindir.Directory.Demand
@@ -62,6 +64,7 @@ type Room struct {
 	heldCounts []atomic.Int64 // how many messages each rule holds
 	holds      sync.WaitGroup // the goroutines that wait on behalf of a held message or a suspended customer
 	away       away
+	lines      lines
 	memory     share
 	portions   portions
 	fair       *fair             // nil unless the queue serves customers in turn
@@ -76,6 +79,9 @@ type Room struct {
 	groupSchedules [drivers.Levels]groupSchedules // return times of the messages that were put back because of a shared limit
 	loading        schedule                       // return times of the messages whose handler is being loaded
 	unserved       schedule                       // return times of the messages that have no working handler
+
+	begun, ended atomic.Int64 // how many runs have begun and ended
+	waitingSlots atomic.Int64 // how many slots have a message that may not run
 
 	mu       sync.Mutex      // guards what follows
 	waiting  sync.Cond       // signalled when the backlog has a message, or the queue stops
@@ -95,6 +101,7 @@ func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r := &Room{o: o, host: h, blocked: map[contest]int{}}
 	r.rules = slices.Concat([]Rule{r.pause}, h.Early, []Rule{r.budget, r.moduleBeforeRate, r.portion, r.turn, r.limits, r.module}, h.Rules)
 	r.heldCounts = make([]atomic.Int64, len(r.rules))
+	r.lines.busy = make(chan struct{}, 1)
 	r.waiting.L = &r.mu
 	r.slotFree.L = &r.mu
 	r.ahead.lease = o.Lease
@@ -165,8 +172,9 @@ func (r *Room) addToBacklog(ms []*Message) {
 func (r *Room) arrive(earlier []*Message, received []*drivers.Delivery) []*Message {
 	ms := r.o.Keep(earlier[:0], received)
 	r.memory.received(ms)
+	r.lines.returned(ms)
 	for _, m := range ms {
-		r.Forget(m.ID)
+		r.away.forget(m.ID)
 		m.level = m.Headers.Level()
 		m.alone = policy.RunsAlone(&m.Carry) && (m.Held || !r.o.RecordsStarts)
 		if m.alone {

@@ -12,11 +12,12 @@ import (
 // Slot is the capacity for one concurrent run. One goroutine uses a Slot for one message after another. It calls Next
 // and Admit, and if the message runs, also Begin and End.
 type Slot struct {
-	r        *Room
-	places   []Place // the places that the current message has acquired, by the index of the rule
-	ran      bool    // true once the run of the current message has begun
-	gate     *gate
-	customer *customer // nil unless the queue is fair
+	r         *Room
+	places    []Place // the places that the current message has acquired, by the index of the rule
+	ran       bool    // true once the run of the current message has begun
+	gate      *gate
+	leaveLine func() bool // nil unless the current message waits
+	customer  *customer   // nil unless the queue is fair
 }
 
 // Progress says what Admit did with a message.
@@ -36,6 +37,7 @@ func (r *Room) NewSlot() *Slot { return &Slot{r: r, places: make([]Place, len(r.
 // Next releases the places of the slot's previous message, and waits for the next message. It returns nil if the queue
 // stops.
 func (s *Slot) Next() *Message {
+	s.endWait()
 	s.release()
 	m := s.r.next()
 	if m != nil && m.reserved != nil {
@@ -72,6 +74,7 @@ func (s *Slot) Admit(ctx context.Context, m *Message, h *config.Handler, now tim
 	if m.status.Load() != nil { // a load is much cheaper than a store
 		m.status.Store(nil)
 	}
+	s.endWait()
 	m.countStart()
 	s.gate = m.gate
 	s.customer = r.fair.begin(m)
@@ -81,12 +84,14 @@ func (s *Slot) Admit(ctx context.Context, m *Message, h *config.Handler, now tim
 // Begin records the start of a run. The caller must call End when the run is over.
 func (s *Slot) Begin(now time.Time) {
 	s.ran = true
+	s.r.begun.Add(1)
 	s.gate.begin(now)
 }
 
 // End records the end of a run. taken is when Next returned the message, and began is when the run started.
 func (s *Slot) End(taken, began time.Time) {
 	ended := clock.Advance(began)
+	s.r.ended.Add(1)
 	s.gate.end(began, ended)
 	s.r.ahead.average.add(ended.Sub(taken))
 }

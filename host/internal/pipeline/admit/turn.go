@@ -21,6 +21,9 @@ func (r *Room) turn(_ context.Context, m *Message, now time.Time) (Place, *Wait)
 	single := r.o.Config().Handler != ""
 	inFair := m.fairEntry.Load() != nil
 	w := &Wait{Why: Turn, For: m.standbyFor(now), heldCount: &m.gateLevel().standby}
+	if l := g.limits.Load(); l.slots != nil || l.tokens != nil {
+		w.Cause = ownLimits{r, g.job, l.concurrency, l.rate}
+	}
 	w.Hold = func(ctx context.Context) (Place, bool) {
 		place, ok := r.waitTurn(ctx, m, suspect)
 		if !ok && single && !suspect && g.paused(time.Now()) == 0 {

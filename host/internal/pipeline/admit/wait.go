@@ -49,6 +49,8 @@ func (s *Slot) wait(ctx context.Context, m *Message, rule int, w *Wait) Progress
 		r.PutBack(m, 0)
 		return Gone
 	}
+	m.line = lineKey{lineOf(m, w), w.Cause, m.gate}
+	s.beginWait(m.line, w.inSlot)
 	m.gateLevel().waited.Store(clock.Ticks(time.Now()))
 	if w.Own {
 		r.fair.pass(m)
@@ -69,6 +71,25 @@ func (s *Slot) wait(ctx context.Context, m *Message, rule int, w *Wait) Progress
 	}
 	r.returnToBroker(ctx, m, w)
 	return Gone
+}
+
+// beginWait notes that the slot's message may not run, until endWait is called. A message that waits in its slot stays in its
+// line while the rules are asked again. It needs no waking, because that happens after slotWait anyway.
+func (s *Slot) beginWait(line lineKey, inSlot bool) {
+	s.endWait()
+	s.r.waitingSlots.Add(1)
+	if !inSlot {
+		line = lineKey{}
+	}
+	s.leaveLine = s.r.lines.join(line, func() {})
+}
+
+func (s *Slot) endWait() {
+	if s.leaveLine != nil {
+		s.leaveLine()
+		s.leaveLine = nil
+		s.r.waitingSlots.Add(-1)
+	}
 }
 
 // contest is the places of one rule for one job.
@@ -133,9 +154,11 @@ func (r *Room) hold(ctx context.Context, m *Message, rule int, w *Wait) bool {
 		defer cancel()
 		m.Owner.OnStop(cancel)
 		forget := r.memory.mayEvict(m, cancel)
+		leave := r.lines.join(m.line, cancel)
 		place, woken := w.Hold(waiting)
+		lifted := leave()
 		forget()
-		if woken && r.offer(m, rule, place, w.RunsNeedIt) {
+		if (woken || lifted) && r.offer(m, rule, place, w.RunsNeedIt) {
 			return
 		}
 		if place != nil {
@@ -225,7 +248,11 @@ func (r *Room) returnToBroker(ctx context.Context, m *Message, w *Wait) {
 // setAside moves a message of a fair queue to its customer's subqueue, together with the customer's other messages. It
 // reports whether it did so.
 func (r *Room) setAside(ctx context.Context, m *Message, w *Wait) bool {
+	line := m.line // the message is gone when the function runs
 	return r.fair != nil && r.fair.suspend(m, func() {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer r.lines.join(line, cancel)()
 		if w.awaitResume != nil {
 			w.awaitResume(ctx)
 			return

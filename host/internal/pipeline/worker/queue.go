@@ -31,6 +31,7 @@ type queue struct {
 	settler     *settler
 	metrics     *metrics.Queue
 	meters      meters
+	backlogs    backlogs
 	marks       Marks
 	cached      atomic.Pointer[cachedSettings]
 	// drainEnd is the time at which runs will be interrupted. It is nil until the queue stops.
@@ -50,6 +51,7 @@ func newQueue(w *Worker, c config.Queue, driver drivers.Queue, marks Marks) *que
 	q.Control, _ = driver.(drivers.TaskControl)
 	q.openMeters()
 	q.openRoom(c)
+	q.openBacklogs()
 	return q
 }
 
@@ -78,6 +80,8 @@ func (q *queue) run(ctx context.Context) {
 	renewing.Go(func() { q.leases.renewLoop(leaseCtx) })
 	working.Go(func() { q.receive(ctx) })
 	working.Go(func() { q.room.Fetch(ctx) })
+	working.Go(func() { q.room.Wake(ctx, q.driver) })
+	working.Go(func() { q.watchBacklog(ctx) })
 	for range q.Config().Concurrency {
 		working.Go(func() { q.work(ctx) })
 	}
@@ -147,6 +151,7 @@ func (q *queue) receive(ctx context.Context) {
 		if len(ds) > 0 {
 			q.meters.receiving.Store(false)
 			q.meters.receive.Succeeded()
+			q.backlogs.noteBatch(len(ds) == want)
 			q.room.SetJobs(ds)
 			if marks, ok := q.marks.(claimer); ok {
 				marks.Received(q.Name, ds)

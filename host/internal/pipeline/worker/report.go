@@ -25,7 +25,9 @@ func (q *queue) settled(s *settlement, err error, now time.Time) {
 		if err != nil {
 			q.metrics.SettleErrors.Inc()
 			q.Log.Warn("could not put a message back, it will come again", logkey.ID, s.d.ID, logkey.Error, err)
+			return
 		}
+		q.room.NotePutBack(&s.d.Message, &s.Settlement)
 		return
 	}
 	a := s.d.attempt

@@ -19,11 +19,22 @@ func (q *queue) openRoom(c config.Queue) {
 		Jobs: w.Plugins.Jobs, Customer: q.Customer, MayReceive: q.mayReceive, Keep: q.accept, Requeue: q.requeue, Warn: q.Warn,
 		Paused:       func(job string, now time.Time) time.Duration { return w.Pauses.left(q.Name, job, now) },
 		Limiter:      func() *limit.Limiter { return w.Limits(q.Name) },
+		Handler:      q.handlerOf,
 		Loaded:       hasModule,
 		Demand:       w.Plugins.Demand,
 		DropLost:     func(m *admit.Message) bool { return q.dropLost(deliveryOf(m)) },
 		EndCancelled: func(m *admit.Message) { q.beginAttempt(deliveryOf(m), time.Now()).endCancelled() },
 	})
+}
+
+// handlerOf implements admit.Options.Handler.
+func (q *queue) handlerOf(job string) *config.Handler {
+	p, _ := q.worker.Plugins.Acquire(job)
+	if p == nil {
+		return nil
+	}
+	defer p.Release()
+	return p.Handler()
 }
 
 func deliveryOf(m *admit.Message) *delivery { return m.Owner.(*delivery) }

@@ -96,7 +96,11 @@ func (w *Worker) Add(ctx context.Context, c config.Queue, driver drivers.Queue, 
 	q := newQueue(w, c, driver, marks)
 	w.queues[c.Name] = q
 	w.host.Queues[c.Name] = &q.Queue
-	return q.room.OpenFair(ctx, c, driver)
+	if err := q.room.OpenFair(ctx, c, driver); err != nil {
+		return err
+	}
+	w.Metrics.WatchWaits(c.Name, q.waits)
+	return nil
 }
 
 // Run works until ctx ends. Then it stops receiving, and puts back the messages whose runs have not begun. It lets runs finish
