@@ -131,6 +131,7 @@ func (h *Host) ownProblems(away map[string]error) []problems.Problem {
 	all := slices.Concat(known.problems(), ofHandlers(h.Worker, h.refusedAt, h.shipping.Owners.Of), stuck, ofDatabases(h.Resources),
 		h.Features().Problems(away), h.Stores.Problems(), h.Journals.Watch.Problems(), h.diskProblems())
 	all = append(all, ofBrokers(away, h.Lists.Failures(), h.Config().Store.Broker)...)
+	all = append(all, h.backlogProblems()...)
 	for queue := range h.Config().Queues {
 		for _, p := range h.Worker.Pauses.Of(queue) {
 			if p.Here && p.Until.IsZero() {
