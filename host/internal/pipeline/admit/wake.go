@@ -23,8 +23,8 @@ const (
 	pruneEvery = 5 * time.Second
 	// promoteBudget bounds one search for put-back messages. The messages that it does not reach return at their time.
 	promoteBudget = time.Minute
-	// promoteCalls is how many messages are promoted at a time.
-	promoteCalls = 4
+	// promoteCalls is how many messages are promoted at a time. Each takes several requests.
+	promoteCalls = 16
 	// fewMessages is how many messages are searched one by one on a broker that would otherwise read its whole queue.
 	fewMessages = 32
 )
