@@ -14,7 +14,7 @@ func (m *Metrics) WatchWaits(queue string, read func() Waits) {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, prometheus.Labels{"queue": queue})
 	}
 	m.registry.MustRegister(&waits{read: read,
-		putBack:  d("queue_put_back", "Messages that this host has put back and that are not due yet, by reason: turn, limit, plan or paused.", "reason"),
+		putBack:  d("queue_put_back", "Messages that this host has put back and that are not due yet, by reason.", "reason"),
 		heldBack: d("queue_held_back", "1 if this host leaves ready messages at the broker for a pause, a shared limit or a plan, else 0."),
 	})
 }
