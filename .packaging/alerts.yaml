@@ -75,7 +75,11 @@ groups:
         annotations:
           summary: "a queue or job has been paused for an hour; guesthand status names it"
       - alert: GuesthandQueueGrowing
-        expr: max by (queue) (guesthand_queue_depth - guesthand_queue_delayed) > 1000 and max by (queue) (deriv(guesthand_queue_depth[30m])) > 0
+        # The broker counts a message that a host has put back as delayed.
+        expr: |
+          max by (queue) (guesthand_queue_depth - guesthand_queue_delayed)
+            + sum by (queue) (guesthand_queue_put_back{reason=~"turn|limit"} or 0 * guesthand_queue_depth) > 1000
+            and max by (queue) (deriv(guesthand_queue_depth[30m])) > 0
         for: 30m
         labels: { severity: ticket }
         annotations:

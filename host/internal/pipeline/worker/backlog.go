@@ -55,7 +55,8 @@ type sample struct {
 	at             time.Time
 	waiting        int
 	begun, running int64
-	mixed          bool // see admit.Room.Ready
+	mixed          bool   // see admit.Room.Ready
+	hog            string // the customer whose handlers have most of the runs in progress, if there is one
 }
 
 // trend has the samples of one backlog. They go back for LongWait.
@@ -107,8 +108,37 @@ func (q *queue) sample(ctx context.Context, loads map[admit.Line]admit.Load) map
 		return all
 	}
 	waiting := q.countReady(ctx) + l.Here + loads[line].Here + loads[line].PutBack
-	all[trendKey{line, true}] = sample{time.Now(), waiting, l.Begun, l.Running, mixed}
+	all[trendKey{line, true}] = sample{time.Now(), waiting, l.Begun, l.Running, mixed, q.hog()}
 	return all
+}
+
+// hog returns the customer whose handlers have more than half of the runs in progress, or "".
+func (q *queue) hog() string {
+	if len(q.worker.Config().Plans) == 0 {
+		return ""
+	}
+	var owners []string
+	q.leases.mu.Lock()
+	for d := q.leases.head.next; d != &q.leases.head; d = d.next {
+		d.mu.Lock()
+		if d.running != nil {
+			owners = append(owners, d.Handler.Customer)
+		}
+		d.mu.Unlock()
+	}
+	q.leases.mu.Unlock()
+	return majority(owners)
+}
+
+// majority returns the name that more than half of a list has, or "". It sorts the list.
+func majority(names []string) string {
+	slices.Sort(names)
+	for i := range (len(names) + 1) / 2 {
+		if names[i] == names[i+len(names)/2] {
+			return names[i]
+		}
+	}
+	return ""
 }
 
 // countReady returns how many messages are ready at the broker, or 0 if that is not known. It does not ask if the host keeps up.
@@ -210,7 +240,15 @@ func (w *Worker) Backlogs(queue string, hosts int) []Backlog {
 		if !twice || t.since.Before(sum.Since) {
 			sum.Since = t.since
 		}
-		all[key.Line] = Backlog{key.Line, max(sum.Waiting, t.samples[len(t.samples)-1].waiting), sum.Since, sum.Overdue || overdue}
+		line := key.Line
+		if line.Job == "" { // one customer's flood is that customer's problem
+			var hogs []string
+			for _, s := range t.samples {
+				hogs = append(hogs, s.hog)
+			}
+			line.Customer = majority(hogs)
+		}
+		all[key.Line] = Backlog{line, max(sum.Waiting, t.samples[len(t.samples)-1].waiting), sum.Since, sum.Overdue || overdue}
 	}
 	return slices.Collect(maps.Values(all))
 }

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -44,6 +45,14 @@ func TestWhichBacklogsAreLong(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: the backlog is %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestMajority(t *testing.T) {
+	for names, want := range map[string]string{"": "", "a": "a", "ab": "", "bab": "b", "aabb": "", "abcbb": "b", "abccc": "c"} {
+		if got := majority(strings.Split(names, "")); got != want {
+			t.Errorf("majority(%s) = %q, want %q", names, got, want)
 		}
 	}
 }

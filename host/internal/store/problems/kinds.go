@@ -115,7 +115,7 @@ var Kinds = []Kind{
 	{Split, Ticket, operator, "hosts that share a queue keep serving different versions of a job", "they serve one version"},
 	{Failing, Ticket, author, "a job's last 10 runs have failed, and their messages wait for a retry", "a run succeeds, or none has failed for 15 minutes"},
 	{NoHandler, Page, author, "a queue or its messages need a job that has no handler", "it has one, or the messages are gone"},
-	{Backlog, Page, operator, "messages have waited for 15 minutes", "the wait is shorter"},
+	{Backlog, Page, operator, "messages have waited for 15 minutes. See [backlogs](#backlogs) for the milder cases", "they are worked off"},
 	{Unscheduled, Ticket, operator, "a program has a periodic job that no schedule starts", "it has a schedule"},
 	{Lacking, Ticket, author, "a program goes on without an installed package that it cannot import", "a new version imports it, or does not try"},
 	{Rehearsal, Ticket, author, "an old module's start calls its packages with made-up values, beside a writable folder", "the module is built again"},

@@ -1,11 +1,14 @@
 package status_test
 
 import (
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
@@ -82,4 +85,23 @@ func TestMissingHandlerPagesUnlessItIsACustomers(t *testing.T) {
 		checktest.Equal(t, "with messages of two customers", counted(a),
 			[]string{`{kind="customers",severity="ticket"} 1`, `{kind="no-handler",severity="page"} 1`})
 	})
+}
+
+func TestOneCustomerInAllSlotsIsNoPage(t *testing.T) {
+	for customers, want := range map[int]string{1: `{kind="customers",severity="ticket"} 1`, 3: `{kind="backlog",severity="page"} 1`} {
+		featuretest.Run(t, "plans.basic.timeout = '2m'\nqueues.q.concurrency = 6", func(t *testing.T, s *featuretest.Site) {
+			s.Restless("the backlog stays")
+			a := s.Start("a")
+			for i := range customers {
+				a.DeployFor("basic", fmt.Sprint("c", i), fmt.Sprint("job", i), hosttest.Effects(t))
+			}
+			for i := range 300 {
+				a.Put(drivers.Message{Job: fmt.Sprint("job", i%customers), Payload: []byte(hosttest.Op('w', "", 60_000, ""))})
+			}
+			s.Pass(17 * time.Minute)
+			if got := counted(a); !slices.Contains(got, want) || customers == 1 && len(got) > 1 {
+				t.Errorf("with %d customers: %q, want %s", customers, got, want)
+			}
+		})
+	}
 }
