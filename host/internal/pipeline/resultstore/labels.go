@@ -104,7 +104,14 @@ func (s *Store) Sent(ctx context.Context, queue string, ms []drivers.Message, se
 			entries = s.appendLabels(entries, m, Label{Ref: Ref{queue, m.Job, m.ID, ticket}, Sent: began.UTC()})
 		}
 	}
-	s.put(&s.usual, entries)
+	var giveUp <-chan struct{}
+	if due, ok := ctx.Value(dueKey{}).(time.Time); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, due)
+		defer cancel()
+		giveUp = ctx.Done()
+	}
+	s.putUntil(giveUp, &s.usual, entries)
 	patience := time.Now().Add(firstSendTime)
 	inParallel(len(duplicates), func(n int) error {
 		i := duplicates[n]
@@ -113,6 +120,14 @@ func (s *Store) Sent(ctx context.Context, queue string, ms []drivers.Message, se
 		}
 		return nil
 	})
+}
+
+type dueKey struct{}
+
+// WaitUntil returns a context for a send whose caller must answer by a time, even if the store hangs. It bounds only how long Sent
+// waits for the store, and not the send itself.
+func WaitUntil(ctx context.Context, due time.Time) context.Context {
+	return context.WithValue(ctx, dueKey{}, due)
 }
 
 func keyOfMessage(m drivers.Message) string {

@@ -16,7 +16,10 @@ type group struct {
 }
 
 // put stores entries. It logs a failure, because no message may wait or run again for the sake of its result.
-func (s *Store) put(l *lane, entries []entry) {
+func (s *Store) put(l *lane, entries []entry) { s.putUntil(nil, l, entries) }
+
+// putUntil is put, but returns when giveUp is closed, and leaves the write running. giveUp may be nil.
+func (s *Store) putUntil(giveUp <-chan struct{}, l *lane, entries []entry) {
 	if len(entries) == 0 {
 		return
 	}
@@ -28,10 +31,19 @@ func (s *Store) put(l *lane, entries []entry) {
 	g := l.next
 	g.entries = append(g.entries, entries...)
 	l.mu.Unlock()
-	if !first {
-		<-g.done
-		return
+	switch {
+	case first && giveUp == nil:
+		s.writeGroup(l, g)
+	case first:
+		go s.writeGroup(l, g)
 	}
+	select {
+	case <-g.done:
+	case <-giveUp:
+	}
+}
+
+func (s *Store) writeGroup(l *lane, g *group) {
 	defer close(g.done)
 	l.writing <- struct{}{}
 	defer func() { <-l.writing }()
