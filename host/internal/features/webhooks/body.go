@@ -3,7 +3,9 @@ package webhooks
 import (
 	"context"
 	"errors"
+	"hash"
 	"io"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -24,6 +26,7 @@ const (
 // arrival is a body on its way. It keeps only its size if it is over maximum, or if the disk fails.
 type arrival struct {
 	proof         *proof
+	digest        hash.Hash // of the whole body
 	spare         *semaphore.Weighted
 	held          int64 // of spare
 	dir           string
@@ -42,6 +45,7 @@ func (a *arrival) readFrom(body io.Reader) error {
 // Write implements io.Writer.
 func (a *arrival) Write(p []byte) (int, error) {
 	a.proof.add(p)
+	a.digest.Write(p)
 	switch a.size += int64(len(p)); {
 	case a.size > a.maximum || a.failure != nil:
 	case a.size <= smallBody || a.file == nil && a.size <= usualBody && a.hold(2*int64(len(p))): // append takes up to twice as much
@@ -56,6 +60,27 @@ func (a *arrival) Write(p []byte) (int, error) {
 	}
 	return len(p), nil
 }
+
+// identity describes a request whose body has arrived.
+func (a *arrival) identity(h *hook) identity {
+	return identity{body: markOf(h, string(a.digest.Sum(nil))), began: time.Now()}
+}
+
+// verdict is that of the proof, unless the body is too large.
+func (a *arrival) verdict(now time.Time) *refusal {
+	switch reason := a.proof.verdict(now); {
+	case a.size <= a.maximum:
+		return reason
+	case reason == wrongSignature:
+		return largeAndWrong
+	case reason == expired:
+		return largeAndOld
+	}
+	return tooLarge
+}
+
+// inMemory reports whether small has the whole body.
+func (a *arrival) inMemory() bool { return int64(len(a.small)) == a.size }
 
 func (a *arrival) hold(n int64) bool {
 	ok := a.spare.TryAcquire(n)

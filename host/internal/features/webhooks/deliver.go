@@ -11,11 +11,15 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/pipeline/resultstore"
 )
 
+// answerTime is how long a request waits for anything but its queue's broker. Slack waits 3 seconds.
+const answerTime = 2200 * time.Millisecond
+
 // deliver sends the message of an event, unless the event has had one.
-func (w *Webhooks) deliver(ctx context.Context, h *hook, header drivers.Header, body []byte) (Received, error) {
-	c, ms := w.site.Config(), []drivers.Message{h.message(header, body)}
+func (w *Webhooks) deliver(ctx context.Context, h *hook, header drivers.Header, m drivers.Message) (Received, error) {
+	c, ms, due := w.site.Config(), []drivers.Message{m}, time.Now().Add(answerTime)
 	q, err := w.site.Queue(ctx, h.Queue)
 	if err != nil {
 		return Received{}, err
@@ -28,9 +32,10 @@ func (w *Webhooks) deliver(ctx context.Context, h *hook, header drivers.Header, 
 	if takeTurns {
 		ms[0].Key = ""
 	}
-	answer := Received{ID: w.events.recall(ctx, h, event, takeTurns), Duplicate: true}
+	known := w.events.recall(ctx, h, event, takeTurns)
+	answer := Received{ID: known.ID, Duplicate: true}
 	if answer.ID == "" {
-		sent, err := w.site.Send(ctx, h.Queue, ms)
+		sent, err := w.site.Send(resultstore.WaitUntil(ctx, due), h.Queue, ms)
 		if err = cmp.Or(err, drivers.FirstError(sent)); err != nil {
 			if takeTurns {
 				w.events.forget(ctx, h, event)
@@ -38,10 +43,15 @@ func (w *Webhooks) deliver(ctx context.Context, h *hook, header drivers.Header, 
 			return Received{}, err
 		}
 		answer = Received{ID: cmp.Or(sent[0].ID, ms[0].ID), Duplicate: sent[0].Duplicate} // a broker may not name the first message
-		w.events.note(h, event, answer.ID)
+	}
+	first := w.checkID(h, header, m, answer, known.fingerprint)
+	if known.ID == "" {
+		w.events.note(h, event, answer.ID, first)
 	}
 	if answer.Duplicate && answer.ID != "" {
-		answer.Replayed, err = w.replaySoon(ctx, h, repeat{event, answer.ID, sha256.Sum256(body)})
+		waiting, cancel := context.WithDeadline(ctx, due)
+		defer cancel()
+		answer.Replayed, err = w.replaySoon(waiting, h, repeat{event, answer.ID, sha256.Sum256(m.Payload)})
 	}
 	return answer, err
 }
@@ -65,7 +75,7 @@ type repeat struct {
 func (w *Webhooks) replaySoon(ctx context.Context, h *hook, r repeat) (replayed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, replayWait)
 	defer cancel()
-	if err := w.replays.Acquire(ctx, 1); err != nil {
+	if !w.replays.TryAcquire(1) && w.replays.Acquire(ctx, 1) != nil { // Acquire alone fails if the time is over already
 		w.events.warn(notReplayed, errors.New("too many repeats are looking for theirs"), "webhook", h.Name, logkey.ID, r.id)
 		return false, nil
 	}

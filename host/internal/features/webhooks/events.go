@@ -46,6 +46,7 @@ const (
 type record struct {
 	ID string `json:"id,omitempty"`
 	receipt
+	fingerprint
 }
 
 // events is a host's way to the records.
@@ -62,6 +63,7 @@ type events struct {
 type sentEvent struct {
 	hook    *hook
 	key, id string
+	first   fingerprint
 	at      time.Time // of the broker's confirmation
 }
 
@@ -113,8 +115,8 @@ func isFull(err error) bool {
 	return errors.Is(err, drivers.ErrQuota) || errors.Is(err, drivers.ErrFull)
 }
 
-// recall returns the id of an event's message, or "" if the caller must send one. With takeTurns, other callers then wait for its note.
-func (e *events) recall(ctx context.Context, h *hook, key string, takeTurns bool) (id string) {
+// recall returns the record of an event. It has no ID if the caller must send a message. With takeTurns, other callers then wait for its note.
+func (e *events) recall(ctx context.Context, h *hook, key string, takeTurns bool) record {
 	b := e.bucketOf(h, key)
 	for waits := b != nil; waits; waits = waits && clock.Sleep(ctx, 2*writeRest) {
 		var text []byte
@@ -122,12 +124,12 @@ func (e *events) recall(ctx context.Context, h *hook, key string, takeTurns bool
 			text, err = cas.Read(ctx, b, []byte(key))
 			return err
 		}) {
-			return ""
+			return record{}
 		}
 		var r record
 		known := text != nil && stored.Check("the record", text, format) == nil && json.Unmarshal(text, &r) == nil
 		if known && r.ID != "" && e.holds(ctx, h, r.receipt) {
-			return r.ID
+			return r
 		}
 		if waits = takeTurns && known && r.ID == ""; takeTurns && !waits {
 			e.ask(ctx, h, func(ctx context.Context) error {
@@ -139,7 +141,7 @@ func (e *events) recall(ctx context.Context, h *hook, key string, takeTurns bool
 			})
 		}
 	}
-	return ""
+	return record{}
 }
 
 func (e *events) holds(ctx context.Context, h *hook, r receipt) bool {
@@ -184,12 +186,12 @@ func (e *events) forget(ctx context.Context, h *hook, key string) {
 }
 
 // note remembers an event whose message the broker has. The answer does not wait for that.
-func (e *events) note(h *hook, key, id string) {
+func (e *events) note(h *hook, key, id string, first fingerprint) {
 	if id == "" || e.bucketOf(h, key) == nil {
 		return
 	}
 	select {
-	case e.unwritten <- sentEvent{h, key, id, time.Now()}:
+	case e.unwritten <- sentEvent{h, key, id, first, time.Now()}:
 	default:
 		e.warn(forgets, errors.New("too many ids wait for the store"))
 	}
@@ -197,14 +199,14 @@ func (e *events) note(h *hook, key, id string) {
 
 const forgets = "could not remember the ids of events, so their repeats may run"
 
-func (e *events) run(ctx context.Context) error {
+func (e *events) run(ctx context.Context) {
 	for {
 		select {
 		case first := <-e.unwritten:
 			e.writeAll(ctx, first)
 			clock.Sleep(ctx, writeRest)
 		case <-ctx.Done():
-			return nil
+			return
 		}
 	}
 }
@@ -241,7 +243,7 @@ func (e *events) write(ctx context.Context, queue string, all []sentEvent) error
 	writes := make([]drivers.BucketWrite, len(all))
 	for i, one := range all {
 		writes[i] = drivers.BucketWrite{Key: []byte(one.key), TTL: one.hook.Remember}
-		if writes[i].Value, err = json.Marshal(record{one.id, r}); err != nil {
+		if writes[i].Value, err = json.Marshal(record{one.id, r, one.first}); err != nil {
 			return err
 		}
 	}

@@ -51,6 +51,14 @@ func (h *hook) message(header drivers.Header, body []byte) drivers.Message {
 	return m
 }
 
+// keyOfID returns the key of a message from h.message if each repeat of its event has that key, and else "".
+func keyOfID(m drivers.Message) string {
+	if m.ID == "" {
+		return ""
+	}
+	return m.Key
+}
+
 // keyOf returns the idempotency key for what identifies an event.
 func (h *hook) keyOf(text string, body []byte) string {
 	return fmt.Sprintf("webhook/%s/%.16x", h.Name, sha256.Sum256(append([]byte(text+"\n"), body...)))

@@ -22,13 +22,14 @@ const tolerance = 5 * time.Minute
 type proof struct {
 	signed
 	hook *hook
-	macs []hash.Hash // one for each secret
+	macs []hash.Hash // one for each key
 }
 
 func (h *hook) newProof(header http.Header) *proof {
 	p := &proof{signed: schemes[h.Verify].read(h, header), hook: h}
 	for _, secret := range []config.Secret{h.Secret, h.OldSecret} {
-		if key, err := macKey(h.Verify, secret); err == nil && len(key) > 0 && h.Verify != token {
+		keys, _ := macKeys(h.Verify, secret) // only a missing old_secret fails here
+		for _, key := range keys {
 			p.macs = append(p.macs, hmac.New(hashes[h.Hash], key))
 		}
 	}
@@ -68,10 +69,13 @@ func (p *proof) verdict(now time.Time) *refusal {
 	if !slices.ContainsFunc(p.macs, p.hasSum) {
 		return wrongSignature
 	}
-	if p.hook.timed() && now.Sub(parseTime(p.at)).Abs() > tolerance {
-		return expired
+	switch age := now.Sub(parseTime(p.at)); {
+	case !p.hook.timed() || age.Abs() <= tolerance:
+		return nil
+	case age < 0:
+		return early
 	}
-	return nil
+	return expired
 }
 
 var fromURL = strings.NewReplacer("-", "+", "_", "/", "=", "")

@@ -133,7 +133,7 @@ func TestAnswersForSlack(t *testing.T) {
 	})
 }
 
-func TestWrongSignaturesAreANoteForFifteenMinutes(t *testing.T) {
+func TestWrongSignaturesAreANoteUntilOneIsRight(t *testing.T) {
 	featuretest.Run(t, hooks, func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
 		began := time.Now()
@@ -156,8 +156,11 @@ func TestWrongSignaturesAreANoteForFifteenMinutes(t *testing.T) {
 		refuse()
 		shows("2 from 0s to 15m0s", 1)
 		s.Pass(15*time.Minute + time.Second)
+		shows("2 from 0s to 15m0s", 1)
+		push(a, "NEW", "e", "0").OK()
 		shows("", 1)
 		refuse()
+		push(a, "NEW", "e", "0").OK()
 		shows("1 from 30m1s to 30m1s", 2)
 		a.Configure("webhooks.git = false")
 		shows("", 2)
@@ -192,6 +195,7 @@ func TestRefusedEventIsAProblemForADay(t *testing.T) {
 		push(a, "NEW", "e", large).Refused(413, "the body is too large")
 		time.Sleep(time.Minute) // the metrics follow late
 		checktest.Equal(t, "the metric", a.Scrape("guesthand_problems{"), []string{`guesthand_problems{kind="webhook"} 1`})
+		push(a, "NEW", "other", "0").OK()
 		s.Pass(20 * time.Minute)
 		checktest.Equal(t, "the problems when the note has gone", []int{len(a.ProblemsOf("webhook")), len(a.ProblemsOf(problems.Unsigned))}, []int{1, 0})
 	})

@@ -108,14 +108,24 @@ func after(prefix string, texts ...string) (all []string) {
 	return all
 }
 
-// macKey returns the key of the HMAC.
-func macKey(verify string, secret config.Secret) ([]byte, error) {
-	if verify != standard {
-		return []byte(secret), nil
+// macKeys returns the keys with which a provider may compute the HMAC. Standard Webhooks prescribe the decoded secret, but some senders,
+// such as Polar, take its text. Others show it with "v1," in front.
+func macKeys(verify string, secret config.Secret) ([][]byte, error) {
+	switch {
+	case verify == standard:
+	case verify == token || secret == "":
+		return nil, nil
+	default:
+		return [][]byte{[]byte(secret)}, nil
 	}
-	key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimPrefix(string(secret), "whsec_"), "="))
-	if err != nil || len(key) == 0 {
-		return nil, errors.New(`is not "whsec_" followed by Base64; copy the provider's signing secret whole. Public keys are not supported`)
+	text := strings.TrimPrefix(string(secret), "v1,")
+	encoded, prefixed := strings.CutPrefix(text, "whsec_")
+	key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "="))
+	switch {
+	case err == nil && len(key) > 0:
+		return [][]byte{key, []byte(text)}, nil
+	case err != nil && (prefixed || strings.HasPrefix(text, "polar_whs_")):
+		return [][]byte{[]byte(text)}, nil
 	}
-	return key, nil
+	return nil, errors.New(`is not "whsec_" followed by Base64; copy the provider's signing secret whole. Public keys are not supported`)
 }

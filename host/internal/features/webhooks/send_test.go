@@ -2,6 +2,7 @@ package webhooks
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -154,7 +155,7 @@ func TestLargeBodyWaitsOnTheDiskUntilItIsVerified(t *testing.T) {
 		}
 		all.Wait()
 
-		a := &arrival{proof: &proof{}, spare: w.spare, dir: t.TempDir(), maximum: 1 << 20}
+		a := &arrival{digest: sha256.New(), proof: &proof{}, spare: w.spare, dir: t.TempDir(), maximum: 1 << 20}
 		defer a.close()
 		checktest.OK(t, "readFrom()", a.readFrom(strings.NewReader(body)))
 		checktest.Equal(t, "the bytes in memory", len(a.small), 0)

@@ -85,7 +85,7 @@ func readHook(n config.Node) *hook {
 	table, _ := n.Value.(map[string]any)
 	checkSecret := func(secret config.Secret) error {
 		verify, _ := table["verify"].(string) // h gets it only after the secrets
-		_, err := macKey(verify, secret)
+		_, err := macKeys(verify, secret)
 		return err
 	}
 	var id limit.Key

@@ -11,7 +11,7 @@ var stores = []feature.Store{{
 	Name: storeName, Manual: "sending/webhooks.md", Bucket: Bucket.Name,
 	Bound: "5,000,000 ids, 1 GiB or an eighth of the broker's room; a webhook's `remember`", Full: "takes no new ids, so their repeats run",
 	Remedy:  "repeats of new events run again; lower remember, or give the broker more room",
-	Erasure: feature.Erasing{Says: "nothing; it has only ids, so that no repeat brings the data back"},
+	Erasure: feature.Erasing{Says: "nothing; it has only ids and checksums, so that no repeat brings the data back"},
 	Restore: feature.Restoring{Says: "forgets the events whose messages their broker has lost"},
 	Import:  feature.Moves, NewKey: feature.Unencrypted, Older: feature.Older{Says: "lets repeats run when the broker has forgotten their keys"},
 }, {

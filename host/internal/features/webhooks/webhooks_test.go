@@ -56,7 +56,7 @@ func TestVerify(t *testing.T) {
 		"stripe's test scheme":      {"verify = 'stripe'", []string{"Stripe-Signature", "t=1000,v0=" + inHex("1000.body")}, unsigned},
 		"stripe with a new time":    {"verify = 'stripe'", []string{"Stripe-Signature", "t=1000,t=1,v1=" + inHex("1.body")}, wrongSignature},
 		"stripe without a time":     {"verify = 'stripe'", []string{"Stripe-Signature", "v1=" + inHex(".body")}, expired},
-		"a time in the future":      {"verify = 'stripe'", []string{"Stripe-Signature", "t=1301,v1=" + inHex("1301.body")}, expired},
+		"a time in the future":      {"verify = 'stripe'", []string{"Stripe-Signature", "t=1301,v1=" + inHex("1301.body")}, early},
 		"a time just in bounds":     {"verify = 'stripe'", []string{"Stripe-Signature", "t=700,v1=" + inHex("700.body")}, nil},
 		"github":                    {"verify = 'github'", []string{"X-Hub-Signature-256", "sha256=" + inHex("body")}, nil},
 		"half a signature":          {"verify = 'github'", []string{"X-Hub-Signature-256", "sha256=" + inHex("body")[:32]}, wrongSignature},
@@ -100,6 +100,34 @@ func TestVerify(t *testing.T) {
 		p.add([]byte("dy"))
 		if got := p.verdict(time.Unix(1000, 0)); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestFormsOfStandardSecrets(t *testing.T) {
+	for secret, keys := range map[string][]string{
+		"whsec_a2V5": {"key", "whsec_a2V5"}, "v1,whsec_a2V5": {"key"}, "a2V5": {"key"},
+		"whsec_not-Base64": {"whsec_not-Base64"}, "polar_whs_abc": {"polar_whs_abc"},
+	} {
+		for _, key := range append(keys, "") {
+			header := http.Header{"Webhook-Id": {"a"}, "Webhook-Timestamp": {"1000"},
+				"Webhook-Signature": {"v1," + base64.StdEncoding.EncodeToString(sum("sha256", key, "a.1000."))}}
+			if got := mustParse(t, "verify = 'standard'", secret).newProof(header).verdict(time.Unix(1000, 0)); (got == nil) != (key != "") {
+				t.Errorf("the secret %q and the key %q give the refusal %v", secret, key, got)
+			}
+		}
+	}
+}
+
+func TestRecentKeepsTheLatestMarks(t *testing.T) {
+	var r recent[bool]
+	const last = 3 * minRecent
+	for m := range mark(last + 1) {
+		r.set(m, true)
+	}
+	for m, want := range map[mark]bool{last: true, last - minRecent: true, last - 2*minRecent: false} {
+		if got, _ := r.get(m); got != want {
+			t.Errorf("get(%d) = %t, want %t", m, got, want)
 		}
 	}
 }
