@@ -7,6 +7,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
+	"github.com/guesthand/guesthand/host/internal/features/webhooks"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/operations/status"
@@ -65,6 +66,12 @@ func (h *Host) Alive() error { return h.ops.Worker.Alive() }
 // stopping. The list is empty if the host is ready.
 func (h *Host) Unready(ctx context.Context) []string {
 	return h.status.Unready(h.ops.Brokers.Ping(ctx))
+}
+
+// UnreadyForWebhooks is Unready for the listener that takes only webhooks. Of the brokers, only those of their queues count. All hosts
+// share the store, so a load balancer would else drop them all while they can still take events.
+func (h *Host) UnreadyForWebhooks(ctx context.Context) []string {
+	return h.status.Unready(h.ops.Brokers.PingSome(ctx, webhooks.Brokers(h.Config())))
 }
 
 // Usage adds up the processor time of handlers on all hosts, for the API and the commands. Its types are internal, and may change.

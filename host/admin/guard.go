@@ -86,7 +86,12 @@ func (s *Server) onlyProbes(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer work(w, r, false)()
-	s.mux.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{})))
+	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{}))
+	if r.URL.Path == "/readyz" {
+		s.readyForWebhooks(w, r)
+		return
+	}
+	s.mux.ServeHTTP(w, r)
 }
 
 // refuse answers, counts and logs a refused request. It does not log missing tokens, because the client sees

@@ -70,13 +70,14 @@ type Server struct {
 	letterTurns dead.Turns
 
 	unready    recent[[]string]
-	latest     recent[[]byte] // the current overview, which streams share
-	notable    recent[[]byte] // the same with the limit of dashboards
-	lives      chan struct{}  // one token for each open dashboard
-	waiters    chan struct{}  // one token for each request that waits for the end of a message
-	describing chan struct{}  // one token for each wait that is over, and asks where its message is
-	stopping   chan struct{}  // closed when the server stops
-	stopWithin time.Duration  // how long open requests may take after that
+	noWebhooks recent[[]string] // the same for the listener for webhooks
+	latest     recent[[]byte]   // the current overview, which streams share
+	notable    recent[[]byte]   // the same with the limit of dashboards
+	lives      chan struct{}    // one token for each open dashboard
+	waiters    chan struct{}    // one token for each request that waits for the end of a message
+	describing chan struct{}    // one token for each wait that is over, and asks where its message is
+	stopping   chan struct{}    // closed when the server stops
+	stopWithin time.Duration    // how long open requests may take after that
 }
 
 // NewServer returns a server for a host. If there are tokens, network clients need one. The socket does not need
@@ -204,10 +205,28 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
 // readyz needs no token. But the reasons need the role read without a limit, because they contain the names of queues
 // and handlers, and the addresses of brokers.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
-	why := s.unready.get(readyFresh, func() []string {
+	s.answerReady(w, r, &s.unready, s.host.Unready)
+}
+
+// webhookHost is a Host that can take webhooks while it is not ready for other work.
+type webhookHost interface {
+	UnreadyForWebhooks(context.Context) []string
+}
+
+// readyForWebhooks is readyz on the listener for webhooks.
+func (s *Server) readyForWebhooks(w http.ResponseWriter, r *http.Request) {
+	if h, ok := s.host.(webhookHost); ok {
+		s.answerReady(w, r, &s.noWebhooks, h.UnreadyForWebhooks)
+		return
+	}
+	s.readyz(w, r)
+}
+
+func (s *Server) answerReady(w http.ResponseWriter, r *http.Request, last *recent[[]string], unready func(context.Context) []string) {
+	why := last.get(readyFresh, func() []string {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), pingBudget)
 		defer cancel()
-		return s.host.Unready(ctx)
+		return unready(ctx)
 	})
 	status, word := http.StatusOK, "ready"
 	if len(why) > 0 {

@@ -13,6 +13,12 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
+// withoutStore can take webhooks, but no other work.
+type withoutStore struct{ fake }
+
+func (*withoutStore) Unready(context.Context) []string            { return []string{"the store is away"} }
+func (*withoutStore) UnreadyForWebhooks(context.Context) []string { return nil }
+
 // This listener faces the internet, so it shows neither the dashboard nor the API, even to a valid token.
 func TestListenerForWebhooksOffersOnlyProbes(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -20,7 +26,7 @@ func TestListenerForWebhooksOffersOnlyProbes(t *testing.T) {
 		t.Fatal(err)
 	}
 	const token = "the operator's token"
-	s := admin.NewServer(&fake{}, config.Admin{Token: token}, slog.New(slog.DiscardHandler))
+	s := admin.NewServer(&withoutStore{}, config.Admin{Token: token}, slog.New(slog.DiscardHandler))
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ctx, api.WebhookListener{Listener: l}) }()

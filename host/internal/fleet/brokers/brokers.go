@@ -213,10 +213,18 @@ func (b *Brokers) Replicate(ctx context.Context, name string, dry bool) ([]drive
 
 // Ping asks every open broker at once, and returns an error for each one that does not answer.
 func (b *Brokers) Ping(ctx context.Context) map[string]error {
+	return b.PingSome(ctx, slices.Collect(maps.Keys(b.brokers)))
+}
+
+// PingSome is Ping for the brokers with these names.
+func (b *Brokers) PingSome(ctx context.Context, names []string) map[string]error {
 	var asking sync.WaitGroup
 	var mu sync.Mutex
 	away := map[string]error{}
 	for name, at := range b.brokers {
+		if !slices.Contains(names, name) {
+			continue
+		}
 		asking.Go(func() {
 			at.mu.Lock()
 			d := at.driver
