@@ -414,7 +414,7 @@ func (s *Server) deadList(w http.ResponseWriter, r *http.Request) {
 	var page letterPage
 	cause, size := q.Get("cause"), 0
 	err = service.DeadFiltererOf(s.host).EachDead(r.Context(), queue, f, q.Get("after"), func(l drivers.DeadLetter) bool {
-		if c.seesLetter(queue, l) && (cause == "" || causes.Of(l) == cause) {
+		if c.seesLetter(queue, l) && (cause == "" || causes.Selects(cause, l)) {
 			page.Items = append(page.Items, l)
 			size += l.Size()
 		}

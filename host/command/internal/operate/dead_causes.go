@@ -37,10 +37,13 @@ func listCauses(ctx context.Context, g *cli.Globals, out io.Writer, queue string
 }
 
 func causeText(c causes.Cause) string {
-	if who := customersText(c); who != "" {
-		return c.Text + " (" + who + ")"
+	text := c.Text
+	for _, more := range []string{linesText(c), customersText(c)} {
+		if more != "" {
+			text += " (" + more + ")"
+		}
 	}
-	return c.Text
+	return text
 }
 
 const (

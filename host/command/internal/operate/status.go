@@ -157,7 +157,7 @@ func printProblems(w io.Writer, all []host.Problem) error {
 			where = string(p.Severity) + ": " + where
 		}
 		fmt.Fprintln(w, cli.Printable(where+p.Text))
-		for _, line := range []string{numbers(p), customersText(p.Cause), advice(p), toAcknowledge(p)} {
+		for _, line := range []string{numbers(p), linesText(p.Cause), customersText(p.Cause), advice(p), toAcknowledge(p)} {
 			if line == "" {
 				continue
 			}

@@ -47,6 +47,9 @@ func (at Site) addOrigins(ctx context.Context, list []causes.Cause) error {
 // letters come from new messages after the replay, because the cause has then come back anew.
 func AddOrigin(c *causes.Cause, origins map[string]ledger.Origin) {
 	was, ok := origins[c.ID]
+	if !ok && c.Family != "" { // older hosts know only families
+		was, ok = origins[c.Family]
+	}
 	if ok && was.Began.Before(c.First) && (c.Replayed || c.First.Before(was.Replayed)) {
 		c.First = was.Began
 		c.Digest = was.Digest

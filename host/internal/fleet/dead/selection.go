@@ -73,7 +73,7 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	groups := &causes.Groups{}
 	selected := at.selects(s.Queue, Filter{Job: s.Job, Customer: s.Customer})
 	err := at.Turns.read(ctx, d, s.After, func(l drivers.DeadLetter) bool {
-		if s.Cause != "" && causes.Of(l) != s.Cause || !s.Before.IsZero() && !l.Died.Before(s.Before) {
+		if (s.Cause != "" && !causes.Selects(s.Cause, l)) || (!s.Before.IsZero() && !l.Died.Before(s.Before)) {
 			return true
 		}
 		if id, _ := l.Headers.Get(abi.HeaderCohort); s.Cohort != "" && id != s.Cohort {
@@ -98,6 +98,10 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	}
 	if b.Verb != Replay {
 		return nil
+	}
+	if len(list) == 1 && s.Cause != "" { // some of a family's letters can be grouped under another id than all of them
+		list[0].Family = cmp.Or(list[0].Family, list[0].ID)
+		list[0].ID = s.Cause
 	}
 	err = at.addOrigins(ctx, list)
 	for _, c := range list[:min(len(list), ShownCauses)] {

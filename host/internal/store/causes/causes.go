@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxCauses is the most causes of a Groups. If there are more, the rarest ones become one group.
+	// maxCauses is the most families of a Groups. If there are more, the rarest ones become one group.
 	maxCauses = 1000
 	// maxCustomers is the most customers that are counted for each cause, and topCustomers the most that are listed.
 	maxCustomers = 1000
@@ -42,6 +42,10 @@ type Cause struct {
 	// Customers are the customers with the most letters. Others is how many more there are.
 	Customers []Customer `json:"customers"`
 	Others    int        `json:"other_customers"`
+	// Versions has the lines of the source at which the latest versions have failed, the earliest version first.
+	Versions []Version `json:"versions,omitempty"`
+	// Family is set if the cause is told from others only by a name in its error. It is an id that selects the letters of them all.
+	Family string `json:"family,omitempty"`
 	// Replayed: one of the letters has died before, so the cause may be older than First.
 	Replayed bool `json:"-"`
 }
@@ -60,7 +64,17 @@ func ID(queue, job, text string) string {
 
 // Of returns the id of a dead letter's cause.
 func Of(l drivers.DeadLetter) string {
-	return ID(l.Queue, l.Job, read(cmp.Or(l.Reason, l.Outcome)).identity)
+	reason := read(cmp.Or(l.Reason, l.Outcome))
+	if n := nameIn(reason.line, l); n.text != "" {
+		return partID(l, reason, n)
+	}
+	return ID(l.Queue, l.Job, reason.identity)
+}
+
+// Selects reports whether an id is that of a dead letter's cause, or of its family.
+func Selects(id string, l drivers.DeadLetter) bool {
+	reason := read(cmp.Or(l.Reason, l.Outcome))
+	return id == ID(l.Queue, l.Job, reason.identity) || id == partID(l, reason, nameIn(reason.line, l))
 }
 
 // Groups collects the dead letters of a queue by cause. The zero value is empty.
@@ -81,6 +95,8 @@ type group struct {
 	reason    string // of the first letter
 	varies    bool   // another letter has another reason
 	customers map[string]int
+	versions  versions
+	family
 }
 
 // Len returns how many dead letters were added.
@@ -90,13 +106,28 @@ func (g *Groups) Len() int { return g.count }
 func (g *Groups) Add(l drivers.DeadLetter) string {
 	reason := read(cmp.Or(l.Reason, l.Outcome))
 	c := g.group(l.Queue, l.Job, reason)
-	if c.Count == 0 {
-		c.reason, c.After = reason.line, g.last
+	n, line, customer := nameIn(reason.line, l), lineOf(l.Reason), ""
+	if g.Customer != nil {
+		customer = g.Customer(l)
 	}
+	id := c.ID
+	if part := c.partFor(l, reason, n, line); part != nil {
+		part.add(l, reason, line, customer, g.last)
+		id = part.ID
+	}
+	c.add(l, reason, line, customer, g.last)
 	g.last = l.Entry
-	c.varies = c.varies || c.reason != reason.line
 	g.count++
 	g.list = nil
+	return id
+}
+
+// add counts a letter, which follows the entry after.
+func (c *group) add(l drivers.DeadLetter, reason reading, line int, customer, after string) {
+	if c.Count == 0 {
+		c.reason, c.After = reason.line, after
+	}
+	c.varies = c.varies || c.reason != reason.line
 	c.Count++
 	c.Replayed = c.Replayed || l.Replays > 0
 	if c.First.IsZero() || l.Died.Before(c.First) {
@@ -105,13 +136,7 @@ func (g *Groups) Add(l drivers.DeadLetter) string {
 	if !l.Died.Before(c.Last) {
 		c.Last, c.Example = l.Died, l.ID
 	}
-	if g.Customer != nil {
-		c.count(g.Customer(l))
-	}
-	return c.ID
-}
-
-func (c *group) count(customer string) {
+	c.versions.add(l, line)
 	if customer != "" && (c.customers[customer] > 0 || len(c.customers) < maxCustomers) {
 		c.customers[customer]++
 	}
@@ -157,7 +182,12 @@ func byCount(a, b Cause) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.
 func (g *Groups) List() []Cause {
 	if g.list == nil {
 		for _, c := range g.groups {
-			g.list = append(g.list, c.summary())
+			if len(c.parts) == 0 {
+				g.list = append(g.list, c.summary())
+			}
+			for _, part := range c.parts {
+				g.list = append(g.list, part.summary())
+			}
 		}
 		if g.rare.Count > 0 {
 			g.list = append(g.list, g.rare)
@@ -169,6 +199,7 @@ func (g *Groups) List() []Cause {
 
 func (c *group) summary() Cause {
 	s := c.Cause
+	s.Versions = c.versions.list()
 	if !c.varies {
 		s.Text = short(c.reason)
 	}
