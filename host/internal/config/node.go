@@ -35,6 +35,7 @@ type reader struct {
 	part     *part           // nil if everything that the document refers to must exist
 	secrets  *sidecarSecrets // nil unless the document is a sidecar
 	lines    lines
+	top      Fields // the keys that the document may have above its tables
 	issues   []Issue
 	warnings []Issue
 	// unchecked are the issues that only say what this machine lacks outside of part.
@@ -193,10 +194,13 @@ func (n Node) Table(known Fields) Keys {
 		n.accepts(n.tableShape(known))
 		return given
 	}
+	if len(n.path) == 0 {
+		n.top = known
+	}
 	for _, child := range n.children() {
 		set, ok := known[child.Name()]
 		if !ok {
-			child.Fail("unknown key; %s", didYouMean(child.Name(), known))
+			child.Fail("unknown key; %s", child.remedyForUnknown(known))
 			continue
 		}
 		given[child.Name()] = true
