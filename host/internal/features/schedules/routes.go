@@ -2,12 +2,14 @@ package schedules
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 )
@@ -75,7 +77,12 @@ func list(r *api.Request) (any, error) {
 }
 
 func show(s *Schedules, r *api.Request) (any, error) {
-	e, err := s.find(r.Context(), r.Caller, r.PathValue("schedule"))
+	name := r.PathValue("schedule")
+	e, err := s.find(r.Context(), r.Caller, name)
+	if one, configured := s.site.Config().Schedules[name]; configured && errors.Is(err, drivers.ErrNotFound) && r.Caller.Covers(one.Queue, one.Job) {
+		return nil, fmt.Errorf("the schedule %s is not stored, but set by the host's operator; the list of schedules shows it: %w", name,
+			drivers.ErrNotFound)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -97,8 +97,7 @@ func TestLifeOfAStoredSchedule(t *testing.T) {
 			[]any{time.Time{}, at(50), at(10), "headers"})
 		checktest.Equal(t, "the removal", featuretest.Read[schedules.Removed](a.Call("DELETE /v1/schedules/s", nil)).Schedule, "s")
 		for _, route := range []string{"GET %s", "DELETE %s", "POST %s/pause", "POST %s/run"} {
-			b.Call(fmt.Sprintf(route, "/v1/schedules/s"), nil).Refused(http.StatusNotFound,
-				"there is no [schedules.s], and no such schedule")
+			b.Call(fmt.Sprintf(route, "/v1/schedules/s"), nil).Refused(http.StatusNotFound, `there is no such schedule as \"s\"`)
 		}
 		checktest.Equal(t, "the list", b.Call("GET /v1/schedules", nil).Body, `{"items":[]}`+"\n")
 		warnings := detail(put(a.Client, "odd", `"cron":"*/90 0 1 1 *"`)).Warnings
@@ -191,6 +190,7 @@ func TestHostsSendEachTimeOfTheConfigurationOnce(t *testing.T) {
 			{Schedule: "tick", Times: "every 10s", Queue: "far", Job: "job", Next: at(50), Last: at(40), Message: all[1].Message,
 				Outcome: "success"}})
 
+		b.Call("GET /v1/schedules/fixed", nil).Refused(http.StatusNotFound, "the schedule fixed is not stored")
 		row := b.Ended(checktest.Must(b.RunSchedule(t.Context(), "fixed"))(t))
 		checktest.Equal(t, "a run by hand has the schedule's name", strings.Contains(string(row.Result), "Schedule-Name=fixed"), true)
 		put(b.Client, "s", `"every":"1h"`).Refused(http.StatusUnprocessableEntity, "no broker keeps the schedules for all queues")

@@ -136,5 +136,5 @@ func (s *Schedules) find(ctx context.Context, by api.Caller, name string) (e *en
 }
 
 func notFound(name string) error {
-	return fmt.Errorf("there is no [schedules.%.200s], and no such schedule in the store: %w", name, drivers.ErrNotFound)
+	return fmt.Errorf("there is no such schedule as %.200q: %w", name, drivers.ErrNotFound)
 }
