@@ -99,7 +99,7 @@ func (au *audit) checkWork(work description) {
 			"if a run takes longer, the host loses all messages that it has of this queue",
 			au.n.work, wait)
 	} else {
-		au.addFinding(false, "the broker's consumer_timeout, 30m by default, cannot be read over AMQP: "+
+		au.addFinding(false, "the broker's consumer_timeout, 30m by default, and a queue's own x-consumer-timeout cannot be read over AMQP: "+
 			"if a run takes longer, the host loses all messages that it has of this queue; "+
 			"quorum queues that guesthand creates on RabbitMQ %s or newer allow %s", consumerWaitSince, consumerWait)
 	}
