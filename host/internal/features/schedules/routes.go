@@ -79,7 +79,8 @@ func list(r *api.Request) (any, error) {
 func show(s *Schedules, r *api.Request) (any, error) {
 	name := r.PathValue("schedule")
 	e, err := s.find(r.Context(), r.Caller, name)
-	if one, configured := s.site.Config().Schedules[name]; configured && errors.Is(err, drivers.ErrNotFound) && r.Caller.Covers(one.Queue, one.Job) {
+	one, configured := s.site.Config().Schedules[name]
+	if configured && errors.Is(err, drivers.ErrNotFound) && r.Caller.Covers(one.Queue, one.Job) {
 		return nil, fmt.Errorf("the schedule %s is not stored, but set by the host's operator; the list of schedules shows it: %w", name,
 			drivers.ErrNotFound)
 	}

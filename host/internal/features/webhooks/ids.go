@@ -74,7 +74,8 @@ const chooseID = `; set id to a place that names the event and not its object, o
 var (
 	noID = &doubt{problems.Ticket, `has got events without an id in %s, so their repeats run again; set id to the right place, or to "none"`}
 	// Only the provider can cause lostEvent. A stranger who repeats a request can change its headers, and so cause otherType.
-	lostEvent = &doubt{problems.Page, "has dropped events as repeats, although their type and body differ from the first with the same %s" + chooseID}
+	lostEvent = &doubt{problems.Page,
+		"has dropped events as repeats, although their type and body differ from the first with the same %s" + chooseID}
 	otherType = &doubt{problems.Ticket, "has dropped events as repeats, although their type differs from the first with the same %s" + chooseID}
 	otherBody = &doubt{problems.Ticket, "has dropped events as repeats, although their body differs from the first with the same %s" + chooseID}
 	// The id of a known provider is right, and such a provider may send a repeat with newer values.

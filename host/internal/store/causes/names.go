@@ -32,7 +32,8 @@ var namings = []struct {
 	{lazy.Regexp(`\b(KeyError: )('[\pL_$][\pL\pN_$.-]{0,39}')`), "KeyError", true},
 	{lazy.Regexp(`\b(ReferenceError: )('` + identifier + `') is not `), "ReferenceError", false},
 	{lazy.Regexp(`AttributeError: .*?(has no attribute )('` + identifier + `')`), "AttributeError", false},
-	{lazy.Regexp(`(?:NameError|UnboundLocalError|ImportError|ModuleNotFoundError): .*?(name |variable |named )('` + identifier + `')`), "Error: ", false},
+	{lazy.Regexp(`(?:NameError|UnboundLocalError|ImportError|ModuleNotFoundError): .*?(name |variable |named )('` + identifier + `')`),
+		"Error: ", false},
 	{lazy.Regexp(`TypeError: .*?(required (?:positional|keyword-only) argument: )('` + identifier + `')`), "argument: '", false},
 	{lazy.Regexp("(missing field )(`" + identifier + "`)"), "missing field", false}, // Rust's serde
 }
@@ -112,7 +113,8 @@ func (c *group) partFor(l drivers.DeadLetter, reason reading, n name, line int) 
 		}
 	}
 	if c.parts[n.text] == nil {
-		part := &group{Cause: Cause{ID: partID(l, reason, n), Queue: c.Queue, Job: c.Job, Text: c.Text, Family: c.ID}, customers: map[string]int{}}
+		part := &group{Cause: Cause{ID: partID(l, reason, n), Queue: c.Queue, Job: c.Job, Text: c.Text, Family: c.ID},
+			customers: map[string]int{}}
 		if n.text != "" {
 			part.Text = n.in(c.Text)
 		}
