@@ -111,6 +111,8 @@ function problemFacts(p) {
     fact('How many', el('strong', {}, many(p.count, 'dead letter')), p.count > 1 && small(`the last one ${age(p.last)} ago`)),
     known(p.first) && fact('Since', when(p.first), small(age(p.first), ' ago')),
     p.digest && versionFact(p),
+    p.versions && fact('Lines', p.versions.map((v) => el('div', {class: v.more_lines ? 'warn' : ''}, v.lines.join(', '), v.truncated && ' and others', ' in ', version(v.digest),
+      v.more_lines && ', more than before'))),
     p.customers.length > 0 && fact('Customers', el('div', {class: 'words'}, p.customers.map((c) => el('span', {}, el('a', {href: lettersOf(p, c.name)}, clip(c.name)), ' ' + count(c.count))),
       p.other_customers > 0 && muted(`and ${count(p.other_customers)} more`))));
 }

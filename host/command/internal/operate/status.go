@@ -125,6 +125,9 @@ func printStatus(w io.Writer, all []host.Problem) error {
 	for _, p := range all {
 		if isNote(p) && err == nil {
 			_, err = fmt.Fprintf(w, "\nnote: %s\n    %s\n", cli.Printable(p.Text), cli.Printable(numbers(p)))
+			if advice := toAcknowledge(p); advice != "" && err == nil {
+				_, err = fmt.Fprintf(w, "    %s\n", advice)
+			}
 		}
 	}
 	return err

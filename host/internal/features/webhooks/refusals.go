@@ -118,7 +118,7 @@ func (w *Webhooks) expireOthers(key incidentKey, i *incident) {
 	age := time.Since(i.others.last)
 	over := age > missingFor
 	if key.reason.ofStranger() {
-		over = age > logEvery && !w.signed[key.hook].Before(i.others.last)
+		over = age > doubtFor || age > logEvery && !w.signed[key.hook].Before(i.others.last)
 	}
 	if over {
 		i.others = tally{}

@@ -127,7 +127,7 @@ var All = []feature.Store{{
 	Restore: feature.NotAtBroker, Import: feature.StaysOnDisk, NewKey: feature.Unencrypted, Older: feature.OwnDisk,
 }, {
 	Name: "acknowledged problems", Manual: "operating/troubleshooting.md", Files: []string{problems.AcknowledgedFile},
-	Bound: "1,000, for two days", Full: "drops the oldest, whose problem may return",
+	Bound: "1,000, for eight days", Full: "drops the oldest, whose problem may return",
 	Erasure: feature.Erasing{Says: "nothing; it has only ids and times"},
 	Restore: feature.NotAtBroker, Import: feature.StaysOnDisk, NewKey: feature.Unencrypted,
 	Older: feature.Older{Says: "its own problems cannot be acknowledged"},

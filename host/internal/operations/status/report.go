@@ -32,7 +32,7 @@ func (h *Host) FullReport(ctx context.Context) peers.Report {
 	own := h.ownProblems(h.Brokers.Ping(ctx))
 	r := h.Report()
 	r.Problems, r.Batches, r.Failures = own, h.Batches.List(), map[string]worker.Failure{}
-	r.Notes, r.Acknowledged = h.notes(), h.acknowledged.All()
+	r.Notes, r.Acknowledged = slices.DeleteFunc(h.notes(), h.acknowledged.Covers), h.acknowledged.All()
 	for job := range r.Handlers {
 		if f, ok := h.Worker.LastFailure(job); ok {
 			r.Failures[job] = f

@@ -93,10 +93,10 @@ func TestOneCustomerInAllSlotsIsNoPage(t *testing.T) {
 			s.Restless("the backlog stays")
 			a := s.Start("a")
 			for i := range customers {
-				a.DeployFor("basic", fmt.Sprint("c", i), fmt.Sprint("job", i), hosttest.Effects(t))
+				a.DeployFor("basic", fmt.Sprint("c", i), fmt.Sprint("job", i), hosttest.Puppet(t))
 			}
 			for i := range 300 {
-				a.Put(drivers.Message{Job: fmt.Sprint("job", i%customers), Payload: []byte(hosttest.Op('w', "", 60_000, ""))})
+				a.Put(drivers.Message{Job: fmt.Sprint("job", i%customers), Payload: []byte("sleep 60000")})
 			}
 			s.Pass(17 * time.Minute)
 			if got := counted(a); !slices.Contains(got, want) || customers == 1 && len(got) > 1 {

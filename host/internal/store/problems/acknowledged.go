@@ -26,7 +26,7 @@ const AcknowledgedFile = "acknowledged.json"
 
 const (
 	// keepAcknowledged is longer than any problem stays after it has last happened.
-	keepAcknowledged = 48 * time.Hour
+	keepAcknowledged = 8 * 24 * time.Hour
 	maxAcknowledged  = 1000
 )
 

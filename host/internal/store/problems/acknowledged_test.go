@@ -42,7 +42,7 @@ func TestAcknowledgementsAreBounded(t *testing.T) {
 	checktest.OK(t, "writing", os.WriteFile(file, []byte("damaged"), 0o600))
 	a, err := problems.ReadAcknowledged(file)
 	checktest.Equal(t, "whether a damaged file is reported", err != nil, true)
-	checktest.OK(t, "Add()", a.Add(problems.Acknowledgement{ID: "old", Last: time.Now().Add(-49 * time.Hour)}))
+	checktest.OK(t, "Add()", a.Add(problems.Acknowledgement{ID: "old", Last: time.Now().Add(-9 * 24 * time.Hour)}))
 	checktest.Equal(t, "the old entries", len(a.All()), 0)
 	var many []problems.Acknowledgement
 	for i := range 1001 {

@@ -122,8 +122,8 @@ var Kinds = []Kind{
 	{Interrupted, Ticket, operator, "messages start again and again, because their runs are cut off", "such a run has ended"},
 	{LostJournal, Ticket, operator, "durable messages have started again, because their journals are gone", "an hour has passed, or you acknowledge it"},
 	{Refused, Ticket, operator, "runs succeed although the host has refused a part of their work", "a new version serves, an hour has passed, or you acknowledge it"},
-	{Webhook, Page, operator, "a webhook has refused a signed event", "its repeat has arrived, a day has passed, or you acknowledge it"},
-	{EventID, Ticket, operator, "a webhook's events lack their id, or different events have the same id", "you change `id`, or acknowledge it"},
+	{Webhook, Page, operator, "a webhook has refused a signed event. It is a ticket if a customer or a copied request can cause that", "its repeat has arrived, a day has passed, or you acknowledge it"},
+	{EventID, Ticket, operator, "a webhook's events lack their id, or different events have the same id. It can be [a page or a note](messages.md#repeated-events)", "you change `id`, a week has passed, or you acknowledge it"},
 	{Schedule, Page, operator, "a schedule cannot send its message. It is a ticket if only one host cannot read schedules", "it works"},
 	{Erasure, Ticket, operator, "a host cannot erase a customer", "it has erased the customer"},
 	{History, Ticket, operator, "runs do not reach the history", "they do"},
@@ -135,7 +135,7 @@ var Kinds = []Kind{
 	{Paused, Ticket, operator, "a queue or job is paused without an end", "it is resumed"},
 	{Starting, Note, author, "a job spends most of its time on starting instances", "its starts are shorter"},
 	{Pending, Note, operator, "changed settings are not in force yet, or a module should be built again", "a reload, a restart or a build"},
-	{Unsigned, Note, operator, "a webhook has refused requests whose signature is missing or wrong", "none has come for 15 minutes"},
+	{Unsigned, Note, operator, "a webhook has refused requests whose signature is missing or wrong", "15 minutes have passed and a right signature has come, a week has passed, or you acknowledge it"},
 	{Excess, Note, customer, "customers have more than their plan allows now", "they have less, or another plan"},
 }
 
