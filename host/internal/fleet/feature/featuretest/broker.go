@@ -65,7 +65,11 @@ func (s *Site) kinds(host string) []*drivers.Kind {
 	bare.Open = func(_ context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
 		return struct{ drivers.Driver }{s.second.Join(o.Worker)}, nil
 	}
-	return []*drivers.Kind{kind(memdriver.Kind.Name, s.Broker), kind("second", s.second), alone, bare}
+	faulty := kind("faulty", s.Broker)
+	faulty.Open = func(_ context.Context, _ drivers.Settings, o drivers.OpenOptions) (drivers.Driver, error) {
+		return faultyDriver{driver{s.Broker.Join(o.Worker), s, host}}, nil
+	}
+	return []*drivers.Kind{kind(memdriver.Kind.Name, s.Broker), kind("second", s.second), alone, bare, faulty}
 }
 
 // driver is one host's connection to the broker.

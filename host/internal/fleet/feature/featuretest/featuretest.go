@@ -51,7 +51,7 @@ handlers.effects.send = ["q"]
 // directory: "job" is hosttest.Puppet, and "effects" is hosttest.Effects. The header Customer names a message's customer.
 //
 // A test can add a broker with one of these drivers: "second" is like the first broker, "alone" serves only one host, and "bare"
-// keeps no values.
+// keeps no values. "faulty" leads to the first broker, and obeys FailQueues.
 type Site struct {
 	T      *testing.T
 	Broker *memdriver.Driver
@@ -60,8 +60,9 @@ type Site struct {
 	text   string
 	dir    string
 
-	mu    sync.Mutex
-	fault func(Call) error
+	mu      sync.Mutex
+	fault   func(Call) error
+	failing []string // see FailQueues
 }
 
 // Run calls test in a synctest bubble with a new site. text has keys of the configuration, which add to the defaults or replace them.
