@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -51,53 +52,53 @@ func (s start) old() bool { return time.Since(s.At) > window }
 
 type watch struct {
 	site   *feature.Site
-	starts atomic.Pointer[[]start] // nil until the host runs
+	path   string
+	starts []start // the last one is this one
+	served atomic.Bool
 }
 
+// open notes the start at once, because a host may also crash while it loads its handlers.
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	if s.Host == nil {
 		return feature.Part{}, nil
 	}
-	w := &watch{site: s}
-	return feature.Part{Run: w.run, Problems: w.problems}, nil
+	w := &watch{site: s, path: filepath.Join(s.Config().Data, file)}
+	var before history
+	text, err := os.ReadFile(w.path)
+	if err == nil {
+		err = json.Unmarshal(text, &before)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.Log.Info("could not read the times of earlier starts", "file", w.path, logkey.Error, err)
+	}
+	w.starts = append(slices.DeleteFunc(before.Starts, start.old), start{time.Now().UTC(), before.Running})
+	w.starts = w.starts[max(0, len(w.starts)-maxStarts):]
+	w.write(history{w.starts, true})
+	return feature.Part{Serve: func(context.Context) { w.served.Store(true) }, Problems: w.problems, Close: w.close}, nil
 }
 
-// run counts only a start that has reached its brokers. The tries during a broker's outage are not the host's fault.
-func (w *watch) run(ctx context.Context) error {
-	path := filepath.Join(w.site.Config().Data, file)
-	var h history
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &h)
+// close takes back a start that has failed with an error. The tries during a broker's outage are not the host's fault.
+func (w *watch) close(context.Context) error {
+	h := history{Starts: w.starts}
+	if last := len(w.starts) - 1; !w.served.Load() {
+		h = history{w.starts[:last], w.starts[last].AfterCrash}
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // such as after a power cut
-		w.site.Log.Info("could not read the times of earlier starts", "file", path, logkey.Error, err)
-	}
-	starts := append(slices.DeleteFunc(h.Starts, start.old), start{time.Now().UTC(), h.Running})
-	starts = starts[max(0, len(starts)-maxStarts):]
-	w.starts.Store(&starts)
-	w.write(path, history{starts, true})
-	<-ctx.Done()
-	w.write(path, history{starts, false})
+	w.write(h)
 	return nil
 }
 
-func (w *watch) write(path string, h history) {
+func (w *watch) write(h history) {
 	text, err := json.Marshal(h)
 	if err == nil {
-		err = os.WriteFile(path, text, 0o600)
+		err = synced.WriteFile(w.path, text, 0o600)
 	}
 	if err != nil { // a full disk is a problem already
-		w.site.Log.Info("could not keep the time of this start", "file", path, logkey.Error, err)
+		w.site.Log.Info("could not keep the time of this start", "file", w.path, logkey.Error, err)
 	}
 }
 
 func (w *watch) problems(map[string]error) []problems.Problem {
-	known := w.starts.Load()
-	if known == nil {
-		return nil
-	}
-	starts := slices.DeleteFunc(slices.Clone(*known), start.old)
+	starts := slices.DeleteFunc(slices.Clone(w.starts), start.old)
 	crashes := slices.DeleteFunc(slices.Clone(starts), func(s start) bool { return !s.AfterCrash })
 	report := func(what, advice string, these []start, severity problems.Severity) []problems.Problem {
 		p := problems.New(problems.Restarts, "", "", what, these[0].At)

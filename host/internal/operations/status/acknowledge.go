@@ -28,7 +28,7 @@ func (h *Host) Acknowledge(ctx context.Context, id string) (problems.Problem, er
 		return problems.Problem{}, fmt.Errorf("no host has the problem %.40q; guesthand status shows what you can acknowledge: %w", id, drivers.ErrNotFound)
 	case len(seen) == 0:
 		return problems.Problem{}, fmt.Errorf("%w: the problem %s does not lie in the past, or an older host reports it; it ends when %s",
-			drivers.ErrInvalid, id, found[0].Kind.Ends())
+			drivers.ErrInvalid, id, problems.Ends(found[0].Kind))
 	}
 	h.KeepAcknowledged(seen)
 	if _, errs := h.Peers.Ask(ctx, ask.Question{Acknowledged: seen}); len(errs) > 0 {

@@ -89,7 +89,7 @@ func TestMissingHandlerPagesUnlessItIsACustomers(t *testing.T) {
 
 func TestOneCustomerInAllSlotsIsNoPage(t *testing.T) {
 	for customers, want := range map[int]string{1: `{kind="customers",severity="ticket"} 1`, 3: `{kind="backlog",severity="page"} 1`} {
-		featuretest.Run(t, "plans.basic.timeout = '2m'\nqueues.q.concurrency = 6", func(t *testing.T, s *featuretest.Site) {
+		featuretest.Run(t, "plans.basic = { timeout = '2m', concurrency = 100 }\nqueues.q.concurrency = 6", func(t *testing.T, s *featuretest.Site) {
 			s.Restless("the backlog stays")
 			a := s.Start("a")
 			for i := range customers {

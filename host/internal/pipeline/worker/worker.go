@@ -99,7 +99,7 @@ func (w *Worker) Add(ctx context.Context, c config.Queue, driver drivers.Queue, 
 	if err := q.room.OpenFair(ctx, c, driver); err != nil {
 		return err
 	}
-	w.Metrics.WatchWaits(c.Name, q.waits)
+	metrics.WatchWaits(w.Metrics, c.Name, q.waits)
 	return nil
 }
 

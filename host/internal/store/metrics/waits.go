@@ -9,7 +9,7 @@ type Waits struct {
 }
 
 // WatchWaits adds the waits of a queue to the metrics. Each scrape calls read.
-func (m *Metrics) WatchWaits(queue string, read func() Waits) {
+func WatchWaits(m *Metrics, queue string, read func() Waits) {
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, prometheus.Labels{"queue": queue})
 	}

@@ -10,8 +10,8 @@ import (
 
 func TestWaitsOfEachQueue(t *testing.T) {
 	m := metrics.New("")
-	m.WatchWaits("a", func() metrics.Waits { return metrics.Waits{PutBack: map[string]int{"turn": 7}} })
-	m.WatchWaits("b", func() metrics.Waits { return metrics.Waits{HeldBack: true} })
+	metrics.WatchWaits(m, "a", func() metrics.Waits { return metrics.Waits{PutBack: map[string]int{"turn": 7}} })
+	metrics.WatchWaits(m, "b", func() metrics.Waits { return metrics.Waits{HeldBack: true} })
 	page := httptest.NewRecorder()
 	m.Handler().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 	for _, line := range []string{`put_back{queue="a",reason="turn"} 7`, `held_back{queue="a"} 0`, `held_back{queue="b"} 1`} {

@@ -128,7 +128,7 @@ var Kinds = []Kind{
 	{Erasure, Ticket, operator, "a host cannot erase a customer", "it has erased the customer"},
 	{History, Ticket, operator, "runs do not reach the history", "they do"},
 	{Unkept, Ticket, operator, "the store does not take results, so only one host has them", "the store has them"},
-	{Full, Page, operator, "a full store refuses what runs need. It is a ticket if it drops old entries early, or refuses a deploy or a command", "it has lost nothing for ten minutes, or you acknowledge it"},
+	{Full, Page, operator, "a full store refuses what runs need. It is a ticket if it drops old entries early, or refuses a deploy or a command", "it has lost nothing for ten minutes, or you acknowledge it. A customer's own share ends when it has room"},
 	{Evicting, Ticket, operator, "a broker is set to delete data when it is full", "that setting is changed"},
 	{DeadLetter, Ticket, author, "dead letters with one cause", "they are replayed or dropped"},
 	{Scripts, Ticket, customer, "one line for all problems that have an `owner`", "they have ended"},
@@ -153,7 +153,7 @@ func (k ProblemKind) severity() Severity {
 }
 
 // Ends says when a problem of this kind ends.
-func (k ProblemKind) Ends() string {
+func Ends(k ProblemKind) string {
 	if i := k.rank(); i >= 0 {
 		return Kinds[i].Ends
 	}

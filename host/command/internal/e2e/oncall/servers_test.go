@@ -34,7 +34,7 @@ var serverRows = []row{
 	{name: "a host keeps crashing", kind: problems.Restarts, severity: problems.Page, alerts: "Page",
 		real: func(s *processes) func() {
 			s.start(embedded)
-			for kills := 0; kills < 8 && len(s.problems()) == 0; kills++ { // a kill can come before the host has noted its start
+			for range 3 {
 				s.host.Kill()
 				s.host = s.Start()
 			}
