@@ -89,14 +89,14 @@ func TestMissingHandlerPagesUnlessItIsACustomers(t *testing.T) {
 
 func TestOneCustomerInAllSlotsIsNoPage(t *testing.T) {
 	for customers, want := range map[int]string{1: `{kind="customers",severity="ticket"} 1`, 3: `{kind="backlog",severity="page"} 1`} {
-		featuretest.Run(t, "plans.basic = { timeout = '2m', concurrency = 100 }\nqueues.q.concurrency = 6", func(t *testing.T, s *featuretest.Site) {
+		featuretest.Run(t, "plans.basic.concurrency = 100\nqueues.q.concurrency = 1", func(t *testing.T, s *featuretest.Site) {
 			s.Restless("the backlog stays")
 			a := s.Start("a")
 			for i := range customers {
 				a.DeployFor("basic", fmt.Sprint("c", i), fmt.Sprint("job", i), hosttest.Puppet(t))
 			}
-			for i := range 300 {
-				a.Put(drivers.Message{Job: fmt.Sprint("job", i%customers), Payload: []byte("sleep 60000")})
+			for i := range 90 {
+				a.Put(drivers.Message{Job: fmt.Sprint("job", i%customers), Payload: []byte("sleep 25000")})
 			}
 			s.Pass(17 * time.Minute)
 			if got := counted(a); !slices.Contains(got, want) || customers == 1 && len(got) > 1 {

@@ -85,7 +85,7 @@ type Line struct {
 	Customer string // the handler's, if it is within a plan
 }
 
-// lineOf returns the line of a message that waits as w says. Its Class is "" if the wait is no backlog, such as that for a merge.
+// lineOf returns the line of a message that waits as w says. Its Class is "" if the wait is not a backlog, such as that for a merge.
 func lineOf(m *Message, w *Wait) Line {
 	l := Line{Job: m.Handler.Job}
 	planned := m.Handler.Plan != ""

@@ -157,7 +157,7 @@ func (q *queue) countReady(ctx context.Context) int {
 	return max(0, n.Depth-n.InFlight-n.Delayed)
 }
 
-// isPaused reports whether a pause keeps this host from receiving any message of the queue.
+// isPaused reports whether a pause stops this host from receiving any message of the queue.
 func (q *queue) isPaused() bool { return q.isJobPaused(q.Config().Handler) }
 
 func (q *queue) isJobPaused(job string) bool {

@@ -56,7 +56,7 @@ var handlerRows = []row{
 			s.installSecondVersion()
 			return s.calling("DELETE /v1/handlers/job?use_file=true&values=false")
 		}},
-	{name: "nobody decides about a canary", severity: problems.Ticket, alerts: "CanaryUndecided", lasts: 25 * time.Hour,
+	{name: "a canary stays undecided", severity: problems.Ticket, alerts: "CanaryUndecided", lasts: 25 * time.Hour,
 		simulated: func(s *simulation) func() {
 			s.a.Form("POST /v1/handlers/sync/versions", "module", string(hosttest.Puppet(s.T))).OK()
 			s.a.Form("POST /v1/handlers/sync/versions?canary=10", "module", string(secondVersion(s.T))).OK()

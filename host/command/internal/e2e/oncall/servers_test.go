@@ -98,7 +98,7 @@ var serverRows = []row{
 	{name: "a job is slow to start", kind: problems.Starting, severity: problems.Note,
 		real: func(s *processes) func() {
 			s.start(embedded + "limits.start_timeout = '2m'")
-			// Random numbers at the start rule out a snapshot, so each run starts anew.
+			// Random numbers at the start rule out a snapshot, so each run starts from scratch.
 			s.Write("slow.js", "const key = crypto.getRandomValues(new Uint8Array(1)); for (let i = 0; i < 2e6; i++) key[0]++; export default () => 0")
 			s.BuildFor("slow.js", "slow")
 			s.AwaitLoaded("slow")
