@@ -63,7 +63,8 @@ var (
 // alert.
 func TestAlertsAreExplained(t *testing.T) {
 	rules := read(t, deploy+"alerts.yaml")
-	code := read(t, "host/internal/store/metrics/metrics.go") + read(t, "host/internal/store/metrics/state.go") + read(t, "host/internal/store/metrics/databases.go")
+	code := read(t, "host/internal/store/metrics/metrics.go") + read(t, "host/internal/store/metrics/state.go") +
+		read(t, "host/internal/store/metrics/databases.go") + read(t, "host/internal/store/metrics/waits.go")
 	var literals []string // features give their metrics whole names
 	for _, s := range sources(t) {
 		if strings.HasPrefix(s.file, "host/") && !strings.HasSuffix(s.file, "_test.go") {

@@ -106,8 +106,11 @@ func reached(s *server.Server) []string {
 	return peers
 }
 
-// Absent returns the members of the cluster that this host cannot reach, and how many more the cluster can lose. Only the leader also
-// knows a member that has come back with an empty disk, and was not replaced. It asks no other host.
+// silentAfter is how long a member may miss the leader's heartbeats, which come each second.
+const silentAfter = 5 * time.Second
+
+// Absent returns the members of the cluster that this host has no connection to, and how many more the cluster can lose. The leader
+// also knows a member that hangs, or that has come back with an empty disk and was not replaced. Absent asks no other host.
 func (d *Driver) Absent() (peers []string, spare int) {
 	if d.server == nil || !d.o.clustered() {
 		return nil, 0
@@ -118,11 +121,16 @@ func (d *Driver) Absent() (peers []string, spare int) {
 	lost := max(0, len(d.o.Peers)-len(there))
 	if lost > 0 {
 		peers = slices.DeleteFunc(slices.Clone(d.o.Peers), func(p string) bool { return slices.Contains(there, p) })
-	} else if info, err := s.Jsz(nil); err == nil && info.Meta != nil && info.Meta.Leader == s.Name() {
+	}
+	if info, err := s.Jsz(nil); err == nil && info.Meta != nil && info.Meta.Leader == s.Name() {
+		var silent []string
 		for _, r := range info.Meta.Replicas {
-			if r.Offline {
-				peers, lost = append(peers, "the disk of "+peerOf(r.Name)), lost+1
+			if r.Offline || r.Active > silentAfter || r.Active == 0 && !r.Current {
+				silent = append(silent, peerOf(r.Name))
 			}
+		}
+		if len(silent) > lost {
+			peers, lost = silent, len(silent)
 		}
 	}
 	slices.Sort(peers)

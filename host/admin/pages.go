@@ -91,11 +91,10 @@ func (s *Server) handlers(w http.ResponseWriter, r *http.Request, sel selection)
 
 // problems handles GET /v1/problems. Their urgency changes all the time, so pages are in the order of their ids.
 func (s *Server) problems(w http.ResponseWriter, r *http.Request, sel selection) {
-	if err := s.checkOwner(r.Context(), "the list of problems", sel.customer); err != nil {
-		s.fail(w, statusOf(err), err)
-		return
-	}
 	all, err := s.view.Problems(r.Context())
+	if err == nil && !slices.ContainsFunc(all, func(p host.Problem) bool { return p.Owner == sel.customer }) {
+		err = s.checkOwner(r.Context(), "the list of problems", sel.customer)
+	}
 	all = keep(all, func(p host.Problem) bool {
 		return s.selectsJob(sel, p.Job) || p.Owner != "" && p.Owner == sel.customer && (sel.job == "" || sel.job == p.Job)
 	})

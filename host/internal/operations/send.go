@@ -2,8 +2,11 @@ package operations
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 )
 
@@ -27,7 +30,13 @@ func (o *Operations) SendMetered(ctx context.Context, queue string, ms []drivers
 		m.Done(began, err)
 		return nil, err
 	}
-	m.Sent(began, sent)
+	// The broker has not seen a message that a customer's plan has no room for.
+	overShare := func(s drivers.Sent) bool { return errors.Is(s.Err, quota.ErrFull) }
+	if slices.ContainsFunc(sent, overShare) {
+		m.Sent(began, slices.DeleteFunc(slices.Clone(sent), overShare))
+	} else {
+		m.Sent(began, sent)
+	}
 	return sent, nil
 }
 

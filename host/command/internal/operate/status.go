@@ -89,6 +89,10 @@ type problemFilter struct {
 
 func selectProblems(ctx context.Context, s host.Service, sel problemFilter, forScripts bool) ([]host.Problem, error) {
 	client, running := s.(*admin.Client)
+	if running && hangs(ctx, client) {
+		text := fmt.Sprintf("the host has not answered for %s; look for a stopped process or a machine without free memory, and restart it", hangsAfter)
+		return []host.Problem{problems.New(host.NoHost, "", "", text, time.Time{})}, nil
+	}
 	if running && sel != (problemFilter{}) {
 		return eachProblem(ctx, client, sel)
 	}
@@ -104,6 +108,16 @@ func selectProblems(ctx context.Context, s host.Service, sel problemFilter, forS
 		return problems.WithSummary(all), err
 	}
 	return all, nil
+}
+
+// hangsAfter is far more than a busy host needs for a request that asks no broker.
+const hangsAfter = 20 * time.Second
+
+// hangs reports whether a host gives no answer at all. The list of problems has no deadline, because it may read many dead letters.
+func hangs(ctx context.Context, client *admin.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, hangsAfter)
+	defer cancel()
+	return errors.Is(client.Customers().Do(ctx, http.MethodGet, "/healthz", nil, nil), context.DeadlineExceeded)
 }
 
 // eachProblem lists the selected problems without a summary.
@@ -269,6 +283,9 @@ func advice(p host.Problem) string {
 	case host.NoHandler:
 		if p.Job == "" { // its text has the remedies
 			return ""
+		}
+		if p.Owner != "" {
+			return "the customer " + p.Owner + " has removed this handler, or has not deployed it yet"
 		}
 		if !config.ValidJob(p.Job) {
 			return "no module can have this name: correct the producer, or route the name in the queue's jobs"

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -84,5 +85,20 @@ func TestPagesAndNotesAreMarked(t *testing.T) {
 		"\n\njob: it lacks a package\n\nnote: slow starts\n"
 	if err != nil || text.String() != want {
 		t.Errorf("got %q, %v\nwant %q", text.String(), err, want)
+	}
+}
+
+func TestAHostThatHangsIsAPage(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	defer server.Close()
+	client, err := admin.NewClient(server.URL, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond) // in place of hangsAfter
+	defer cancel()
+	all, err := selectProblems(ctx, client, problemFilter{}, false)
+	if err != nil || len(all) != 1 || all[0].Severity != problems.Page {
+		t.Errorf("got %+v, %v; want one page", all, err)
 	}
 }

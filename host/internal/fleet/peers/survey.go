@@ -79,6 +79,9 @@ func (s *Survey) Problems() (all []problems.Problem) {
 			all = append(all, problems.New(problems.HostAway, "", "", "host "+r.Worker+" does not answer", time.Time{}))
 		}
 		for _, p := range r.Problems {
+			if p.Kind == problems.Restored && p.Severity == "" && !p.First.IsZero() { // an older host has that time from the broker too
+				p.Past, p.Last = true, p.First
+			}
 			p.First = r.Here(p.First)
 			all = append(all, p)
 		}

@@ -3,10 +3,12 @@ package status
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -26,9 +28,12 @@ func (h *Host) Acknowledge(ctx context.Context, id string) (problems.Problem, er
 	switch {
 	case len(found) == 0:
 		return problems.Problem{}, fmt.Errorf("no host has the problem %.40q; guesthand status shows what you can acknowledge: %w", id, drivers.ErrNotFound)
+	case len(seen) == 0 && found[0].Severity == "":
+		return problems.Problem{}, api.WithStatus(http.StatusConflict, fmt.Errorf("only an older host reports the problem %s, "+
+			"so you cannot acknowledge it; upgrade or stop that host", id))
 	case len(seen) == 0:
-		return problems.Problem{}, fmt.Errorf("%w: the problem %s does not lie in the past, or an older host reports it; it ends when %s",
-			drivers.ErrInvalid, id, problems.Ends(found[0].Kind))
+		return problems.Problem{}, api.WithStatus(http.StatusConflict, fmt.Errorf("you cannot acknowledge the problem %s, because it still lasts; "+
+			"it ends when %s", id, problems.Ends(found[0].Kind)))
 	}
 	h.KeepAcknowledged(seen)
 	if _, errs := h.Peers.Ask(ctx, ask.Question{Acknowledged: seen}); len(errs) > 0 {

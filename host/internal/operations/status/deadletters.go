@@ -48,7 +48,7 @@ func (h *Host) ForgetCauses(customer string) {
 func ofCauses(list []causes.Cause) []problems.Problem {
 	all := make([]problems.Problem, len(list))
 	for i, c := range list {
-		all[i] = problems.Problem{Kind: problems.DeadLetter, Cause: c}
+		all[i] = problems.Problem{Kind: problems.DeadLetter, Severity: problems.Ticket, Cause: c}
 	}
 	return all
 }

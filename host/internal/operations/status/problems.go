@@ -97,7 +97,7 @@ func (h *Host) ofEachHost(queues []operations.QueueStatus, away map[string]error
 
 // ofScripts are the kinds of problems that a job's customer can cause. For a broken module, only the host that has tried it knows that.
 var ofScripts = []problems.ProblemKind{problems.Failing, problems.Refused, problems.Starting, problems.Lacking, problems.DeadLetter,
-	problems.NoHandler, problems.Paused, problems.Stuck, problems.Unscheduled}
+	problems.NoHandler, problems.Paused, problems.Stuck, problems.Interrupted, problems.Unscheduled}
 
 // queueProblems lists the pauses of all hosts that have no end, and a queue of each broker that cannot count its
 // messages, unless the broker is known to be away, or the queue has vanished.

@@ -61,7 +61,7 @@ func TestWhatLastsCannotBeAcknowledged(t *testing.T) {
 		b.Call("POST /v1/queues/q/pause?here=true", nil).OK()
 		s.Pass(time.Minute)
 		checktest.Equal(t, "the metric of the other host", counted(a), []string{`{kind="paused",severity="ticket"} 1`})
-		a.Call("POST /v1/problems/"+a.ProblemsOf(problems.Paused)[0].ID+"/acknowledge", nil).Refused(http.StatusBadRequest, "it ends when it is resumed")
+		a.Call("POST /v1/problems/"+a.ProblemsOf(problems.Paused)[0].ID+"/acknowledge", nil).Refused(http.StatusConflict, "it ends when it is resumed")
 	})
 }
 
@@ -81,6 +81,9 @@ func TestMissingHandlerPagesUnlessItIsACustomers(t *testing.T) {
 		send("removed", "")
 		send("never-deployed", "globex")
 		checktest.Equal(t, "the metric", counted(a), []string{`{kind="customers",severity="ticket"} 1`})
+		for _, customer := range []string{"acme", "globex"} {
+			a.Call("GET /v1/problems?customer="+customer, nil).Refused(http.StatusOK, `"owner":"`+customer)
+		}
 		send("never-deployed", "initech")
 		checktest.Equal(t, "with messages of two customers", counted(a),
 			[]string{`{kind="customers",severity="ticket"} 1`, `{kind="no-handler",severity="page"} 1`})
@@ -104,4 +107,18 @@ func TestOneCustomerInAllSlotsIsNoPage(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSendsBeyondACustomersShareAreNoPage(t *testing.T) {
+	featuretest.Run(t, "plans.basic.customer.waiting = '64KiB'", func(t *testing.T, s *featuretest.Site) {
+		s.Restless("the delayed message stays")
+		a := s.Start("a")
+		a.DeployFor("basic", "acme", "own", hosttest.Noop(t))
+		a.Call("POST /v1/queues/q/jobs/own?delay=1h", strings.Repeat("x", 100<<10)).OK()
+		for range 10 {
+			s.Pass(3 * time.Second)
+			a.Call("POST /v1/queues/q/jobs/own", "").Refused(http.StatusTooManyRequests, "too many bytes")
+		}
+		checktest.Equal(t, "the metric", counted(a), []string{`{kind="customers",severity="ticket"} 1`})
+	})
 }

@@ -96,7 +96,7 @@ const (
 
 // Kinds lists all kinds. Among problems of one severity, an earlier kind is more urgent.
 var Kinds = []Kind{
-	{NoHost, Page, operator, "no host runs on the data directory", "a host runs"},
+	{NoHost, Page, operator, "no host runs on the data directory, or the one that `status` asks has not answered for 20 seconds", "it runs and answers"},
 	{BrokerAway, Page, operator, "a broker or the store does not answer, or has raised an alarm", "it works"},
 	{QueueFault, Page, operator, "a queue has vanished, or has another fault at its broker", "the queue works"},
 	{Cluster, Page, operator, "a cluster of hosts cannot lose another one. It is a ticket if a host is missing, but the cluster can lose another", "the lost host is back, or was replaced"},

@@ -52,7 +52,7 @@ func TestTrio(t *testing.T) {
 		text, _, _ := c.Any().Do("status", "--severity", "page")
 		return text
 	}
-	hosttest.Eventually(t, 2*sitetest.Patience, "a page for the lost disk", func() bool { return strings.Contains(pages(), "it lacks the disk of") })
+	hosttest.Eventually(t, 2*sitetest.Patience, "a page for the lost disk", func() bool { return strings.Contains(pages(), "it lacks ") })
 	c.Any().Must("cluster", "replace", c.Peers[other], c.Peers[other])
 	hosttest.Eventually(t, sitetest.Patience, "the end of that page", func() bool { return !strings.Contains(pages(), "it lacks") })
 	if ms := sitetest.Lines[embeddeddriver.Member](t, c.Any().Must("cluster", "status", "--json", "--wait", "1m")); len(ms) != 3 {
