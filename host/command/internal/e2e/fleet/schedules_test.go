@@ -92,7 +92,7 @@ listen = "none"
 	}
 	b.Ran(strings.TrimSpace(b.Must("schedules", "run", "report")))
 	b.Ran(sitetest.Lines[map[string]string](t, b.Must("schedules", "run", "report", "--json"))[0]["id"])
-	if _, stderr, status := b.Do("schedules", "run", "repport"); status != 1 || !strings.Contains(stderr, "[schedules.repport]") {
+	if _, stderr, status := b.Do("schedules", "run", "repport"); status != 1 || !strings.Contains(stderr, `no such schedule as "repport"`) {
 		t.Errorf("status %d\n%s", status, stderr)
 	}
 }
