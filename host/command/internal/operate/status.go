@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -113,11 +115,14 @@ func selectProblems(ctx context.Context, s host.Service, sel problemFilter, forS
 // hangsAfter is far more than a busy host needs for a request that asks no broker.
 const hangsAfter = 20 * time.Second
 
-// hangs reports whether a host gives no answer at all. The list of problems has no deadline, because it may read many dead letters.
+// hangs reports whether a host takes a connection, but gives no answer at all. A host that cannot be reached has another exit status.
+// The list of problems has no deadline, because it may read many dead letters.
 func hangs(ctx context.Context, client *admin.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, hangsAfter)
 	defer cancel()
-	return errors.Is(client.Customers().Do(ctx, http.MethodGet, "/healthz", nil, nil), context.DeadlineExceeded)
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	return errors.Is(client.Customers().Do(ctx, http.MethodGet, "/healthz", nil, nil), context.DeadlineExceeded) && connected.Load()
 }
 
 // eachProblem lists the selected problems without a summary.

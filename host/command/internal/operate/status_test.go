@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"encoding/json"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -95,10 +98,31 @@ func TestAHostThatHangsIsAPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond) // in place of hangsAfter
-	defer cancel()
-	all, err := selectProblems(ctx, client, problemFilter{}, false)
-	if err != nil || len(all) != 1 || all[0].Severity != problems.Page {
-		t.Errorf("got %+v, %v; want one page", all, err)
+	hosttest.Eventually(t, time.Minute, "one page", func() bool { // a busy machine may not connect in time
+		all, err := problemsSoon(t, client)
+		return err == nil && len(all) == 1 && all[0].Severity == problems.Page
+	})
+}
+
+func TestAHostWithoutAConnectionIsUnreachable(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // the handshake of TLS never ends
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer silent.Close()
+	client, err := admin.NewClient("https://"+silent.Addr().String(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := problemsSoon(t, client)
+	if code, _ := cli.Classify(err); code != cli.ExitUnreachable {
+		t.Errorf("got %+v, %v; want the exit status %d", all, err, cli.ExitUnreachable)
+	}
+}
+
+// problemsSoon asks with a deadline that stands in for hangsAfter.
+func problemsSoon(t *testing.T, client *admin.Client) ([]host.Problem, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	return selectProblems(ctx, client, problemFilter{}, false)
 }
