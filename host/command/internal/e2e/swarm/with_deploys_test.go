@@ -33,6 +33,17 @@ func (w *world) awaitHosts(job string) {
 	})
 }
 
+// rejection is the time in which the hosts may interrupt the runs of a canary.
+type rejection struct {
+	version string
+	span
+}
+
+// rejected reports whether the rollback of a canary may have interrupted a run between its last line and its return.
+func (w *world) rejected(e event) bool {
+	return slices.ContainsFunc(w.rejections, func(r rejection) bool { return r.version == e.version && r.has(e.at) })
+}
+
 // withDeploys changes the versions of a job, also by canaries that fail each run. The other promises show that this costs no message.
 func withDeploys(w *world) feature {
 	const why, fixing = "a change of its handler's version", "a canary that must get each replay"
@@ -49,10 +60,14 @@ func withDeploys(w *world) feature {
 		})
 	}
 	var serving []string // two after a canary that the hosts may have accepted
+	var tried string     // the latest canary that can succeed
 	endCanary := func(verb string) {
 		others.lift()
 		replays.lift()
-		w.call("POST /v1/handlers/"+job+"/canary/"+verb, nil).or(http.StatusConflict, http.StatusNotFound)
+		began := time.Now()
+		if w.call("POST /v1/handlers/"+job+"/canary/"+verb, nil).or(http.StatusConflict, http.StatusNotFound) && verb == "reject" {
+			w.rejections = append(w.rejections, rejection{tried, span{began.Add(-time.Second), time.Now().Add(nextReading)}})
+		}
 	}
 	upload := func(version, query string) {
 		others.lift()
@@ -108,7 +123,7 @@ func withDeploys(w *world) feature {
 		}
 		version, accepted := newVersion(), w.oneIn(3)
 		upload(version, "&canary=50&failures=0&successes="+pick(w, "0", "3"))
-		serving = append(serving, version)
+		serving, tried = append(serving, version), version
 		if accepted {
 			endCanary("accept")
 		}

@@ -58,7 +58,7 @@ func (w *world) nothingSucceedsTwice() {
 	for _, m := range w.messages {
 		successes := w.eventsOf(m, "succeeded")
 		for i, e := range successes {
-			again := slices.ContainsFunc(successes[:i], func(earlier event) bool { return earlier.due == e.due })
+			again := slices.ContainsFunc(successes[:i], func(earlier event) bool { return earlier.due == e.due && !w.rejected(earlier) })
 			if again && w.calm() {
 				w.broken("%s has succeeded again at %s, without any fault", m, w.clock(e.at))
 			}

@@ -61,6 +61,7 @@ type world struct {
 	messages   []*message
 	bans       []*ban
 	restores   []span // each from its backup
+	rejections []rejection
 	erasures   []erasure
 	cohorts    []*cohort
 	lostDisk   bool
