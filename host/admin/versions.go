@@ -55,6 +55,11 @@ func (s remoteShipper) Sidecar(ctx context.Context, job string) (found deploys.S
 	return found, orNoShipping(err)
 }
 
+func (s remoteShipper) Settings(ctx context.Context, job, plan string) (found shipping.Settings, err error) {
+	err = s.c.do(ctx, http.MethodGet, handlerPath(job)+"/settings?plan="+url.QueryEscape(plan), nil, &found)
+	return found, orNoShipping(err)
+}
+
 func (s remoteShipper) ChangeSidecar(ctx context.Context, job string, req deploys.SidecarRequest) (shipping.Change, error) {
 	return s.change(ctx, http.MethodPut, handlerPath(job)+"/sidecar", req)
 }

@@ -71,10 +71,21 @@ func (v view) Causes(ctx context.Context, queue string, f dead.Filter) ([]causes
 
 func (v view) Batches(ctx context.Context) ([]host.Batch, error) {
 	all, err := v.host.Batches(ctx)
-	return keep(all, callerIn(ctx).seesBatch), err
+	return callerIn(ctx).visibleBatches(all), err
 }
 
-func (c caller) seesBatch(b host.Batch) bool { return c.Covers(b.Queue, "") }
+// visibleBatches returns those of the caller's whole queues, and its own.
+func (c caller) visibleBatches(all []host.Batch) []host.Batch {
+	all = keep(all, func(b host.Batch) bool {
+		return c.Covers(b.Queue, "") || (b.Token == c.Name && c.Sees(b.Queue, b.Job))
+	})
+	for i, b := range all {
+		if b.Error != "" && !c.Covers(b.Queue, "") { // it can name the broker
+			all[i].Error = api.HiddenReasons
+		}
+	}
+	return all
+}
 
 func (v view) Setup(ctx context.Context) host.Setup {
 	c, s, own := callerIn(ctx), v.host.Setup(), v.ownHandlers(ctx)
@@ -104,7 +115,7 @@ func (v view) Overview(ctx context.Context) host.Overview {
 		o.Handlers[i] = host.HandlerOverview{Status: h.Status, CanaryPercent: h.CanaryPercent} // its last error may come from another queue
 	}
 	o.Serving = keep(o.Serving, func(m host.ModuleOverview) bool { return own(m.Job) })
-	o.Batches = keep(o.Batches, c.seesBatch)
+	o.Batches = c.visibleBatches(o.Batches)
 	o.Problems = problems.ByUrgency(keep(o.Problems, c.seesProblem))
 	o.ProblemCount = len(o.Problems)
 	return o

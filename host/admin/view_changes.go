@@ -10,6 +10,8 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/features/deploys"
+	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/operations/service"
 	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
@@ -61,15 +63,16 @@ func noLetter(entry string) error {
 	return fmt.Errorf("dead letter %.200q: %w", entry, drivers.ErrNotFound)
 }
 
-func (v view) allowBatch(ctx context.Context, id string) error {
+// allowBatch returns the queue of a batch, or "" if the caller has no limit.
+func (v view) allowBatch(ctx context.Context, id string) (queue string, err error) {
 	if !callerIn(ctx).Limited() {
-		return nil
+		return "", nil
 	}
 	visible, err := v.Batches(ctx)
-	if err == nil && !slices.ContainsFunc(visible, func(b host.Batch) bool { return b.ID == id }) {
-		return fmt.Errorf("batch %s: %w", id, drivers.ErrNotFound)
+	if i := slices.IndexFunc(visible, func(b host.Batch) bool { return b.ID == id }); i >= 0 {
+		return visible[i].Queue, err
 	}
-	return err
+	return "", cmp.Or(err, fmt.Errorf("batch %s: %w", id, drivers.ErrNotFound))
 }
 
 func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
@@ -118,22 +121,42 @@ func (v view) Resume(ctx context.Context, p worker.Pause) error {
 }
 
 func (v view) StartBatch(ctx context.Context, verb host.Verb, s host.Selection, wait time.Duration) (host.Batch, error) {
-	if err := callerIn(ctx).Allow(s.Queue, ""); err != nil {
-		return host.Batch{}, err
+	c := callerIn(ctx)
+	if c.Covers(s.Queue, "") {
+		return v.host.StartBatch(ctx, verb, s, wait)
 	}
-	return v.host.StartBatch(ctx, verb, s, wait)
+	switch {
+	case !c.Touches(s.Queue), s.Job != "" && !c.Covers(s.Queue, s.Job):
+		return host.Batch{}, c.Allow(s.Queue, s.Job)
+	case wait > maxLimitedWait:
+		return host.Batch{}, fmt.Errorf("%w: token %s may let a batch wait for at most %s", drivers.ErrInvalid, c.Name, maxLimitedWait)
+	}
+	if _, own := v.host.(deploys.Host); !own { // another program's host does not know a dead.Reach
+		return host.Batch{}, c.Allow(s.Queue, "")
+	}
+	reach := dead.Reach{Token: c.Name, Has: func(l drivers.DeadLetter) bool { return c.seesLetter(s.Queue, l) }}
+	return v.host.StartBatch(dead.Within(ctx, reach), verb, s, wait)
 }
 
+// maxLimitedWait bounds how long a token that lacks the whole queue keeps a place in the host's list of batches idle.
+const maxLimitedWait = time.Minute
+
 func (v view) StopBatch(ctx context.Context, id string) error {
-	if err := v.allowBatch(ctx, id); err != nil {
+	if _, err := v.allowBatch(ctx, id); err != nil {
 		return err
 	}
 	return v.host.StopBatch(ctx, id)
 }
 
 func (v view) BatchLetters(ctx context.Context, id string, f func(drivers.DeadLetter) error) error {
-	if err := v.allowBatch(ctx, id); err != nil {
+	queue, err := v.allowBatch(ctx, id)
+	if err != nil {
 		return err
 	}
-	return v.host.BatchLetters(ctx, id, f)
+	return v.host.BatchLetters(ctx, id, func(l drivers.DeadLetter) error {
+		if c := callerIn(ctx); !c.Covers(queue, "") && !c.seesLetter(queue, l) { // the token's limit has changed since
+			return c.Outside("a dead letter of another job")
+		}
+		return f(l)
+	})
 }

@@ -88,7 +88,7 @@ func newRoot(o Options) *cobra.Command {
 			"Begin with guesthand init. The manual is README.md and docs/: in the archive, in /usr/share/doc/guesthand,\n" +
 			"or in the repository.",
 		SilenceErrors: true, SilenceUsage: true,
-		Args: cobra.NoArgs,
+		Args: cobra.NoArgs, PersistentPreRun: g.BeforeCommand,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if wantsVersion {
 				return printVersion(c.OutOrStdout(), g)
@@ -105,8 +105,8 @@ func newRoot(o Options) *cobra.Command {
 	f.StringVarP(&g.Config, "config", "c", "", "configuration `file` (default $GUESTHAND_CONFIG, else config.toml in this folder "+
 		"or the nearest one above, else that of the Debian package)")
 	f.BoolVar(&g.JSON, "json", false, "print JSON lines")
-	f.StringVar(&g.Host, "host", "", "`URL` of a running host (default the host that uses the configured data directory); "+
-		"$GUESTHAND_TOKEN is its token")
+	f.StringVar(&g.Host, "host", "", "`URL` of a running host (default the host that uses the configured data directory, or "+
+		"$GUESTHAND_URL if no configuration has a broker); $GUESTHAND_TOKEN is its token")
 	addCommands(root, g)
 	usageErrors(root)
 	g.CompleteNames(root)
@@ -122,11 +122,13 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		}
 		root.AddCommand(commands...)
 	}
-	group("Run a host", setup.NewInit(g), serve.NewRun(g), operate.NewReload(g),
-		setup.NewCheck(g), setup.NewSchema(g), setup.NewMigrate(g), operate.NewRekey(g), setup.NewCluster(g), bench.NewCommand(g))
-	group("Write a handler", scaffold.NewCommand(g), author.NewBuild(g), author.NewInvoke(g), author.NewTest(g),
-		author.NewProfile(g), author.NewDev(g), author.NewInspect(g), author.NewRecord(g), author.NewReplay(g),
-		author.NewCompare(g), scaffold.NewSDK(g))
+	local := cli.NeedsNoHost
+	group("Run a host", local(setup.NewInit(g)), local(serve.NewRun(g)), operate.NewReload(g), local(setup.NewCheck(g)),
+		local(setup.NewSchema(g)), local(setup.NewMigrate(g)), operate.NewRekey(g), local(setup.NewCluster(g)),
+		cli.ChoosesItsHost(bench.NewCommand(g)))
+	group("Write a handler", local(scaffold.NewCommand(g)), local(author.NewBuild(g)), local(author.NewInvoke(g)), local(author.NewTest(g)),
+		local(author.NewProfile(g)), cli.ChoosesItsHost(author.NewDev(g)), local(author.NewInspect(g)),
+		cli.ChoosesItsHost(operate.NewSettings(g)), author.NewRecord(g), author.NewReplay(g), author.NewCompare(g), local(scaffold.NewSDK(g)))
 	group("Ship a handler", author.NewTry(g), operate.NewDeploy(g, &author.Source{}), operate.NewCanary(g), operate.NewVersions(g),
 		operate.NewRollback(g), operate.NewSidecar(g), operate.NewSecrets(g), operate.NewValues(g), operate.NewRemove(g), operate.NewCustomers(g))
 	group("See what happens", operate.NewStatus(g), operate.NewAcknowledge(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewLogs(g),
@@ -134,7 +136,7 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		operate.NewSignals(g))
 	group("Send and control messages", operate.NewSend(g), operate.NewResend(g), operate.NewSignal(g), operate.NewCancel(g),
 		operate.NewPromote(g), operate.NewPause(g), operate.NewResume(g), operate.NewDead(g))
-	root.AddCommand(newVersion(g), cli.NewCompile(), bench.NewAnswer())
+	root.AddCommand(local(newVersion(g)), local(cli.NewCompile()), local(bench.NewAnswer()))
 	// Scripts find the commands between the heading and the next empty line, so the groups stand within these.
 	root.SetUsageTemplate(strings.NewReplacer(
 		"{{range $group := .Groups}}\n\n", "\n\nAvailable Commands:{{range $group := .Groups}}\n",

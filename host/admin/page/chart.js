@@ -87,8 +87,9 @@ function axis(from, span) {
 }
 
 // historyPart returns a function that draws the runs by result, and their times, for the job and span of the address.
-function historyPart(params, changed) {
-  const job = params.get('job'), chosen = Object.hasOwn(spans, params.get('span')) ? params.get('span') : '';
+// On the page of a job, only is that job.
+function historyPart(params, changed, only) {
+  const job = only || params.get('job'), chosen = Object.hasOwn(spans, params.get('span')) ? params.get('span') : '';
   let name = chosen || 'hours', span = spans[name];
   const latest = watchHistory(span, {job}, changed), unit = span.step === hour ? 'hour' : 'minute';
   const left = (slot) => `left:${100 * (slot + 0.4) / span.slots}%`;
@@ -132,9 +133,9 @@ function historyPart(params, changed) {
     const h = chosen ? latest() : fitted(latest());
     const onchange = (e) => { location.hash = address('#/overview', {span: chosen, job: e.target.value.trim()}); };
     return [heading('History',
-      crowded() ? jobField(job, onchange) : el('select', {'aria-label': 'Job', onchange},
+      only ? null : crowded() ? jobField(job, onchange) : el('select', {'aria-label': 'Job', onchange},
         el('option', {value: ''}, 'All jobs'), overview.handlers.map((x) => el('option', {selected: x.job === job}, x.job))),
-      el('div', {class: 'switch'}, Object.entries(spans).map(([key, s]) => el('a', {href: address('#/overview', {span: key, job}), 'aria-current': key === name && 'true'}, s.name)))),
+      el('div', {class: 'switch'}, Object.entries(spans).map(([key, s]) => el('a', {href: only ? address('#/handlers/' + q(job), {span: key}) : address('#/overview', {span: key, job}), 'aria-current': key === name && 'true'}, s.name)))),
     el('div', {key: 'history', class: 'panel'}, h.failed ? muted(h.failed) : pictures(h))];
   };
 }

@@ -128,7 +128,7 @@ function problemActions(p) {
   if (p.kind === 'database') return p.count > 0 && link('List', address('#/waiting', {why: 'database'}));
   if (p.kind !== 'dead') return p.count > 0 && link('List', address('#/waiting', {job: p.job}));
   const these = {queue: p.queue, cause: p.id, after: p.after};
-  return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)), may('operate', p.queue) && [
+  return [link('See one', address('#/runs/' + q(p.example), {queue: p.queue})), link('List', lettersOf(p)), may('operate', p.queue, p.job) && [
     p.count > 1 && act('Try one', () => replayCause(p, {...these, limit: 1}), 'strong'),
     act(`Replay ${count(p.count)}`, () => replayCause(p, these)),
     p.job && !pausesOf(p.queue).some((x) => x.job === p.job) && act(`Pause ${clip(p.job)}`, () => pause([p.queue], p.job)),

@@ -28,6 +28,12 @@ function namesJob(place, job) {
 }
 
 /**
+ * mayChangeLetters reports whether the token may replay and drop the dead letters that it sees in a queue.
+ * @param {string} queue
+ */
+const mayChangeLetters = (queue) => may('operate', queue) || (may('operate') && rights.queues.some((place) => place.startsWith(queue + '/')));
+
+/**
  * mayDeploy reports whether the token may change a job's handler. A handler serves all queues, so a limited token must name the job.
  * @param {string} job
  */

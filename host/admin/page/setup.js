@@ -1,8 +1,11 @@
 // --- Handlers -----------------------------------------------------------------------------
 
+const stateOf = (h) => ({ready: ['ready', 'good'], loading: ['loading', 'warn'], absent: ['on other hosts', '']}[h.state] || [h.state, 'bad']);
+const stateBadge = (h) => badge(...stateOf(h));
+
 // handlerRow shows a handler with the sum of its last day, if it has run.
 function handlerRow(h, day, serving) {
-  const [word, kind] = {ready: ['ready', 'good'], loading: ['loading', 'warn'], absent: ['on other hosts', '']}[h.state] || [h.state, 'bad'];
+  const [word, kind] = stateOf(h);
   const t = tally(day ? [day] : []);
   return el('tr', {key: h.job, class: kind === 'bad' ? 'bad' : h.error ? 'warn' : null},
     cell(versionsLink(h.job), ' ', badge(word, kind), ' ', canaryBadge(h), h.idle && muted(' idle'),
@@ -20,8 +23,9 @@ const refusalOf = (job) => overview.handlers.find((h) => h.job === job)?.error;
 
 // steerJob returns the button that resumes a job, or pauses it on all queues that can have it.
 function steerJob(job) {
-  if (!may('operate')) return false;
-  const paused = overview.queues.filter((s) => pausesOf(s.queue).some((p) => p.job === job));
+  const own = overview.queues.filter((s) => may('operate', s.queue, job));
+  if (!own.length) return false;
+  const paused = own.filter((s) => pausesOf(s.queue).some((p) => p.job === job));
   if (paused.length) return act('Resume', () => Promise.all(paused.map((s) => resume(s.queue, job))), 'strong');
   return act('Pause', async () => pause((await api('/v1/setup?limit=1')).queues.filter((s) => (!s.handler || s.handler === job) && may('operate', s.queue, job)).map((s) => s.queue), job));
 }

@@ -3,7 +3,7 @@
 
 const view = $('main');
 
-const views = {overview: overviewView, handlers: (show, arg, params) => (arg ? versionsView(show, arg) : handlersView(show, params)), runs: (show, arg, params) => (arg ? messageView(show, arg, params) : runsView(show, params)), waiting: (show, arg, params) => (arg ? backlogView : waitingView)(show, arg, params), logs: logsView, dead: deadView, send: sendView, setup: setupView, ...featureViews};
+const views = {overview: overviewView, handlers: (show, arg, params) => (arg ? jobView(show, arg, params) : handlersView(show, params)), runs: (show, arg, params) => (arg ? messageView(show, arg, params) : runsView(show, params)), waiting: (show, arg, params) => (arg ? backlogView : waitingView)(show, arg, params), logs: logsView, dead: deadView, send: sendView, setup: setupView, ...featureViews};
 
 let opened = 0; // the number of views opened so far
 let drawn = ''; // the path of the view that is shown. If only its parameters change, it keeps focus and place.
@@ -50,6 +50,6 @@ addEventListener('hashchange', () => {
 });
 $('skip').onclick = (e) => { e.preventDefault(); view.focus(); };
 $('note-close').onclick = () => note('');
-if (!location.hash) history.replaceState(null, '', '#/overview');
-route();
+if (location.hash) route();
+else start.then(() => { if (!location.hash) { history.replaceState(null, '', home()); route(); } });
 follow();

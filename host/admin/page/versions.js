@@ -160,12 +160,15 @@ const versionParts = (all, change) => [
   lateHosts(all.hosts), all.canary && all.canary.state !== 'running' && endedCanary(all.canary)];
 
 /**
- * @param {(...nodes: unknown[]) => void} show
+ * versionsPart returns the functions that load and draw the versions of a job.
  * @param {string} job
+ * @param {() => void} changed
  */
-async function versionsView(show, job) {
+function versionsPart(job, changed) {
   const path = '/v1/handlers/' + q(job);
   let asked = 0;
+  /** @type {Versions | null} */
+  let all = null;
   /** @type {Change} */
   const change = async (rest, method, body, done) => {
     note(done(await api(path + rest, method, body)), '');
@@ -173,19 +176,15 @@ async function versionsView(show, job) {
   };
   const refresh = async () => {
     const mine = ++asked;
-    /** @type {Versions | null} */
-    const all = await api(path + '/versions', 'GET', undefined).catch((err) => (err.code === 'not_found' ? null : Promise.reject(err)));
+    const answer = await api(path + '/versions', 'GET', undefined).catch((err) => (err.code === 'not_found' ? null : Promise.reject(err)));
     if (mine !== asked) return; // this answer may be older than a change
-    const refusal = refusalOf(job);
-    const removable = mayDeploy(job) && (all?.serving || refusal);
-    show(heading('Versions of ' + clip(job), link('Runs', address('#/runs', {job})), may('inspect') && link('Values', '#/values/' + q(job)),
-      Boolean(removable) && act('Remove', () => removeJob(job, all, change), 'danger')),
-      refusal && el('p', {class: 'bad'}, 'This host has refused the newest module: ', refusal),
-      servingOf(job).length > 1 && el('div', {class: 'words'}, 'The hosts serve:', spread(job)),
-      all?.first_use && firstUseNote(all.first_use),
-      all ? versionParts(all, change) : empty('This host has no versions of this job.'),
-      mayDeploy(job) && all?.canary?.state !== 'running' && deployForm(job, change));
+    all = answer;
+    changed();
   };
-  await refresh();
-  return paced(refresh, 500);
+  const parts = () => [
+    heading('Versions of ' + clip(job), mayDeploy(job) && Boolean(all?.serving || refusalOf(job)) && act('Remove', () => removeJob(job, all, change), 'danger')),
+    all?.first_use && firstUseNote(all.first_use),
+    all ? versionParts(all, change) : empty('This host has no versions of this job.'),
+    mayDeploy(job) && all?.canary?.state !== 'running' && deployForm(job, change)];
+  return {refresh, parts};
 }

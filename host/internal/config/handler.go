@@ -251,6 +251,7 @@ type Sidecar struct {
 	at       func(key ...string) Issue // returns an issue without a text for a key
 	grants   []Issue                   // one for each key that is only allowed in a trusted sidecar
 	warnings []Issue
+	inPlan   []byte // its text, in a project with a plan
 }
 
 // ParseSidecar reads a sidecar. The file's name is the job's. Keys that only config.toml may set are issues.
@@ -317,6 +318,9 @@ type Resolved struct {
 
 // Resolve is Handler with more details.
 func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
+	if plan := c.planOfProject(); plan != "" {
+		return c.resolveInProject(plan, job, s)
+	}
 	h := c.Limits.Default
 	h.Job, h.given = job, nil
 	h.Instances = c.Limits.instances()
@@ -369,7 +373,7 @@ func (c *Config) overreach(s *Sidecar, own Keys) []Issue {
 		issues = append(issues, Issue{File: s.File, Key: "kv", Text: text})
 	}
 	for _, place := range s.handler.Send {
-		if text := c.sendProblem(place); text != "" && !own["send"] {
+		if text := c.sendProblem(place); text != "" && !own["send"] && !IsProject(c) {
 			issues = append(issues, Issue{File: s.File, Key: "send", Text: text})
 		}
 	}

@@ -117,16 +117,20 @@ func Parse(file string, data []byte, getenv func(string) (string, bool), kinds [
 
 func parse(file string, data []byte, env *environment, kinds []*drivers.Kind, features []Settings, needed *part) (*Config, error) {
 	c := defaults(file, features)
+	c.part = needed
 	r := &reader{file: file, dir: c.Dir, env: env, kinds: kinds, features: features, part: needed}
 	if root, ok := r.decode(data); ok {
 		c.read(root)
+		c.written = map[string]any{}
+		for _, key := range []string{"handlers", "limits", "plans"} {
+			c.written[key] = tableOf(root.Value)[key]
+		}
 	}
 	if err := r.result(); err != nil {
 		return nil, err
 	}
 	c.Warnings = r.warnings
 	c.Unchecked = r.unchecked
-	c.part = needed
 	return c, nil
 }
 
@@ -137,7 +141,9 @@ func (c *Config) check(root Node) {
 	c.checkFolders(root)
 	defer root.lowerToWarnings(len(root.issues))
 
-	if !root.misshapen("brokers") {
+	if IsProject(c) {
+		c.checkProject(root)
+	} else if !root.misshapen("brokers") {
 		c.checkBrokers(root)
 		c.checkStore(root)
 		if !root.misshapen("queues") {

@@ -23,6 +23,8 @@ type part struct {
 	kinds    []*drivers.Kind // with features and envDirs, what is needed to read the file again
 	features []Settings
 	envDirs  []string
+	// brokerless is true if the file may be a project's.
+	brokerless bool
 }
 
 // LoadOffline is Load for a machine that lacks what the host has. It reads no secret: the result has placeholders. A variable,
@@ -43,6 +45,9 @@ func (c *Config) ForHandler(job string, s *Sidecar) (*Config, error) {
 	}
 	own := *c.part
 	own.tables = []toml.Key{{"limits"}, {"handlers", job}}
+	if IsProject(c) {
+		own.tables = append(own.tables, toml.Key{"plans"})
+	}
 	for _, k := range builtin.All {
 		if k.Resources != nil {
 			own.tables = append(own.tables, toml.Key{k.Resources.Table, h.Grants[k.Key].Text(k.Resources.Key)})

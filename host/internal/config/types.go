@@ -57,6 +57,8 @@ type Config struct {
 	own  map[string]any // see Keep
 	live map[string]any // see KeepLive
 
+	written map[string]any // the tables that Export needs, as the file has them
+
 	sharedStores      string // see SharedStores
 	customerByDefault bool   // see CustomerIn
 

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/pending"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/features/readers"
+	"github.com/guesthand/guesthand/host/internal/features/recorded"
 	"github.com/guesthand/guesthand/host/internal/features/restarts"
 	"github.com/guesthand/guesthand/host/internal/features/results"
 	"github.com/guesthand/guesthand/host/internal/features/schedules"
@@ -37,6 +38,7 @@ var All = feature.List{
 	brokerwatch.Feature,
 	readers.Feature,
 	restarts.Feature,
+	recorded.Feature,
 	pending.Feature,
 	results.Feature,
 	usage.Feature,

@@ -6,14 +6,14 @@ import (
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // cacheDir returns the directory in which the engine caches compiled modules, so that the next command starts faster. That
 // is the host's cache if c has an existing data directory, and the user's cache otherwise.
 func cacheDir(c *config.Config) string {
-	if c != nil {
+	if c != nil && !config.IsProject(c) {
 		if _, err := os.Stat(c.Data); err == nil {
 			return host.CacheDir(c)
 		}

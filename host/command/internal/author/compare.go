@@ -1,7 +1,6 @@
 package author
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,11 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
-	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/records"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
@@ -58,23 +55,23 @@ type compared struct {
 }
 
 func compare(ctx context.Context, g *cli.Globals, out io.Writer, file, job string) error {
-	c, err := g.Load()
+	from, err := openRecordings(ctx, g)
 	if err != nil {
 		return err
 	}
 	quiet := slog.New(slog.DiscardHandler)
-	p, done, err := replayer(ctx, c, file, job, quiet)
+	p, done, err := replayer(ctx, from, file, job, quiet)
 	if err != nil {
 		return err
 	}
 	defer done()
 	var sum compared
-	total := records.Count(records.Dir(c), job)
+	total := from.count(job)
 	progress := cli.NewProgress("compared")
 	defer progress.End()
-	for run, err := range records.Read(records.Dir(c), job) {
+	for run, err := range from.runs(ctx, job) {
 		if err != nil {
-			return cli.Fail(cli.ExitUsage, "", err)
+			return err
 		}
 		did, _, err := p.Replay(ctx, run, quiet)
 		if err != nil {
@@ -90,7 +87,7 @@ func compare(ctx context.Context, g *cli.Globals, out io.Writer, file, job strin
 				return err
 			}
 		}
-		progress.At(sum.Compared, total)
+		progress.At(sum.Compared, max(sum.Compared, total))
 	}
 	if sum.Compared == 0 {
 		return nothingRecorded(job)
@@ -132,26 +129,16 @@ func printSum(g *cli.Globals, out io.Writer, sum compared) error {
 
 // replayer loads a module with the settings that a host would use, and returns what the caller needs to replay the job's
 // recorded runs with that module. If file is "", the module is the job's own.
-func replayer(ctx context.Context, c *config.Config, file, job string, log *slog.Logger) (
-	p *records.Replayer, done func(), err error) {
-	own := filepath.Join(c.Plugins, job+".wasm")
-	wasm, sidecar, err := deployedVersion(ctx, c, job)
-	if err == nil && wasm == nil {
-		sidecar, err = sidecarOf(c, own)
+func replayer(ctx context.Context, from recordings, file, job string, log *slog.Logger) (p *records.Replayer, done func(), err error) {
+	h, wasm, err := from.serving(ctx, job, file == "")
+	if err == nil && file != "" {
+		wasm, err = bounded.Module.Read(file)
+		err = unreadable(err)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if file != "" || wasm == nil {
-		if wasm, err = bounded.Module.Read(cmp.Or(file, own)); err != nil {
-			return nil, nil, cli.Fail(cli.ExitUsage, "", err)
-		}
-	}
-	h, err := handlerWith(c, invokeFlags{job: job}, own, sidecar)
-	if err != nil {
-		return nil, nil, err
-	}
-	e, err := engine.New(engineOptions(c, log))
+	e, err := engine.New(engineOptions(from.config(), log))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -162,21 +149,4 @@ func replayer(ctx context.Context, c *config.Config, file, job string, log *slog
 		closeHTTP()
 		e.Close(context.WithoutCancel(ctx)) //nolint:errcheck // the command ends, and nothing runs any more
 	}, nil
-}
-
-// deployedVersion returns the version of a job that the host has from the store. The module is nil if there is none.
-func deployedVersion(ctx context.Context, c *config.Config, job string) (module []byte, sidecar *config.Sidecar, err error) {
-	all, err := shipping.Deployed(ctx, c)
-	if err != nil || all[job] == nil || all[job].Read == nil {
-		return nil, nil, err
-	}
-	if all[job].Resolve != nil {
-		return nil, nil, fmt.Errorf("%s is a handler of a plan, and the runs of such handlers are not recorded", job)
-	}
-	module, text, err := all[job].Read(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	sidecar, err = config.ParseSidecar(job+".toml", text, false)
-	return module, sidecar, err
 }

@@ -46,6 +46,11 @@ func NewDev(g *cli.Globals) *cobra.Command {
 			if err := enter(g, append(args, ".")[0]); err != nil {
 				return cli.Fail(cli.ExitUsage, "", err)
 			}
+			if deploy {
+				g.ChooseHost(c.Context())
+			} else {
+				g.IgnoreHost("guesthand dev without --deploy")
+			}
 			if _, err := os.Stat("build.sh"); err != nil {
 				return cli.Fail(cli.ExitUsage, "name the folder of a project; guesthand new creates one", err)
 			}

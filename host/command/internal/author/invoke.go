@@ -25,6 +25,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	internalconfig "github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
@@ -158,7 +159,7 @@ func sidecarOf(c *config.Config, module string) (*config.Sidecar, error) {
 	if err != nil {
 		return nil, cli.Fail(cli.ExitUsage, "", err)
 	}
-	return config.ParseSidecar(name, b, c.TrustSidecars)
+	return internalconfig.SidecarFor(c, name, b)
 }
 
 // loadHandler returns the settings of the handler that a command runs, and the configuration, which is nil if there is none. It

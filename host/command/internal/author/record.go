@@ -1,10 +1,10 @@
 package author
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,14 +14,7 @@ import (
 )
 
 // RecordedRun is a line of `guesthand record`.
-type RecordedRun struct {
-	Run     string    `json:"run"`
-	ID      string    `json:"id"`
-	At      time.Time `json:"at"`
-	Outcome string    `json:"outcome"`
-	Calls   int       `json:"calls"`
-	Error   string    `json:"error"`
-}
+type RecordedRun = records.Summary
 
 // NewRecord returns the command `record`.
 func NewRecord(g *cli.Globals) *cobra.Command {
@@ -29,32 +22,40 @@ func NewRecord(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "record JOB", Short: "List the recorded runs of a job, newest first", Args: cobra.ExactArgs(1),
 		Long: "List the runs of a job that this host has recorded, for compare and replay. The host records runs if record\n" +
-			"is set under [handlers.JOB].",
-		RunE: func(c *cobra.Command, args []string) error { return listRecorded(g, c.OutOrStdout(), args[0], limit) },
+			"is set under [handlers.JOB]. With --host, these three commands get the runs of all hosts. The token then needs the\n" +
+			"role deploy for the job, and inspect or operate.",
+		RunE: func(c *cobra.Command, args []string) error {
+			return listRecorded(c.Context(), g, c.OutOrStdout(), args[0], limit)
+		},
 	}
 	c.Flags().IntVarP(&limit, "limit", "n", 20, "at most this `number`; 0 means all")
 	return c
 }
 
-func listRecorded(g *cli.Globals, out io.Writer, job string, limit int) error {
-	c, err := g.Load()
+func listRecorded(ctx context.Context, g *cli.Globals, out io.Writer, job string, limit int) error {
+	from, err := openRecordings(ctx, g)
 	if err != nil {
 		return err
 	}
 	var runs []RecordedRun
-	for r, err := range records.Read(records.Dir(c), job) {
-		if err != nil {
-			return cli.Fail(cli.ExitUsage, "", err)
+	newest := func() []RecordedRun {
+		slices.SortStableFunc(runs, func(a, b RecordedRun) int { return b.At.Compare(a.At) })
+		if limit > 0 {
+			return runs[:min(len(runs), limit)]
 		}
-		runs = append(runs, RecordedRun{r.RunID, r.ID, time.Unix(0, r.Began).UTC(), r.End.Word(), len(r.Calls), r.End.Text})
-		if limit > 0 && len(runs) > limit {
-			runs = runs[1:]
+		return runs
+	}
+	for r, err := range from.summaries(ctx, job) {
+		if err != nil {
+			return err
+		}
+		if runs = append(runs, r); limit > 0 && len(runs)/2 > limit {
+			runs = newest()
 		}
 	}
-	if len(runs) == 0 {
+	if runs = newest(); len(runs) == 0 {
 		return nothingRecorded(job)
 	}
-	slices.Reverse(runs)
 	if g.JSON {
 		return cli.JSONLines(out, runs)
 	}
@@ -66,6 +67,6 @@ func listRecorded(g *cli.Globals, out io.Writer, job string, limit int) error {
 }
 
 func nothingRecorded(job string) error {
-	hint := fmt.Sprintf("set record = { share = 0.01 } under [handlers.%s], and let the host run for a while", job)
+	hint := fmt.Sprintf("the host's configuration needs record = { share = 0.01 } under [handlers.%s], and then some messages", job)
 	return cli.Fail(cli.ExitUsage, hint, fmt.Errorf("no messages of %s were recorded", job))
 }

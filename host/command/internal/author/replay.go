@@ -33,20 +33,20 @@ func NewReplay(g *cli.Globals) *cobra.Command {
 }
 
 func replay(ctx context.Context, g *cli.Globals, out io.Writer, id, job, module string) error {
-	c, err := g.Load()
+	from, err := openRecordings(ctx, g)
 	if err != nil {
 		return err
 	}
-	run, err := records.Find(records.Dir(c), job, id)
+	run, err := from.find(ctx, job, id)
 	if err != nil {
-		return cli.Fail(cli.ExitUsage, "", err)
+		return err
 	}
 	if run == nil {
 		return cli.Fail(cli.ExitUsage, "only handlers with the setting record are recorded, and old runs are deleted",
 			fmt.Errorf("no run or message %s was recorded", id))
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	p, done, err := replayer(ctx, c, module, run.Job, log)
+	p, done, err := replayer(ctx, from, module, run.Job, log)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func (g *Globals) Connect(ctx context.Context) (s host.Service, done func(), err
 	}
 	file, err := g.find()
 	if err != nil {
-		return nil, nil, Fail(ExitUsage, "name a file with -c FILE, or a running host with "+HostExample, err)
+		return nil, nil, Fail(ExitUsage, "name a file with -c FILE, or a running host with "+HostExample+" or "+EnvURL, err)
 	}
 	data, err := config.DataDir(file)
 	if err != nil {
@@ -54,6 +54,9 @@ func (g *Globals) Connect(ctx context.Context) (s host.Service, done func(), err
 	case errors.Is(err, fs.ErrPermission):
 		return nil, nil, Fail(ExitUnreachable,
 			"run this as the host's own user (sudo -u USER guesthand ...), or name the host with "+HostExample, err)
+	}
+	if err := g.RefuseProject(); err != nil {
+		return nil, nil, err
 	}
 	c, err := config.Load(file, g.Kinds())
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 )
 
 // NewAcknowledge returns the command `acknowledge`.
@@ -38,8 +39,8 @@ func NewAcknowledge(g *cli.Globals) *cobra.Command {
 }
 
 // toAcknowledge is the advice for a problem that lies in the past, or "".
-func toAcknowledge(p host.Problem) string {
-	if !p.Past {
+func toAcknowledge(p host.Problem, token api.Caller) string {
+	if !p.Past || !token.Has(api.Operate) || token.Limited() {
 		return ""
 	}
 	return "when you have dealt with it: guesthand acknowledge " + p.ID

@@ -24,6 +24,7 @@ import (
 type deployFlags struct {
 	UploadFlags
 	job, label, timeout string
+	strict              bool
 	canary              canaryFlags
 }
 
@@ -49,11 +50,13 @@ func NewDeploy(g *cli.Globals, builder Builder) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error { return f.run(c, g, args[0]) },
 	}
 	flags := c.Flags()
+	flags.SortFlags = false // the common ones come first
 	flags.StringVar(&f.job, "job", "", "the `job`'s name (default the file's, without its extension)")
 	flags.StringVar(&f.label, "label", "", "a `text` that names the version (default the git commit, except with --root)")
 	flags.StringVar(&f.timeout, "timeout", changeTimeout, "the longest `duration` to wait; a canary has "+canaryTimeout+" unless you set it")
-	f.Add(c, builder)
+	flags.BoolVar(&f.strict, "strict", false, "refuse, and not only warn, if the module seems to need a grant or a secret that the job lacks")
 	f.canary.add(c)
+	f.Add(c, builder)
 	return c
 }
 
@@ -76,6 +79,12 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 		f.timeout = canaryTimeout
 	}
 	return withRollout(c.Context(), g, u.Job, f.timeout, func(ctx context.Context, r *rollout) error {
+		if f.job == "" {
+			r.warnOfName(ctx, file)
+		}
+		if err := r.checkNeeds(ctx, g, f.builder, up, f.strict); err != nil {
+			return err
+		}
 		if sidecar != "" {
 			r.note("sending the settings in %s", sidecar)
 		}

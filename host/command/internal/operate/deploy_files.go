@@ -30,6 +30,8 @@ type Builder interface {
 	Builds(file string) bool
 	// Build returns a temporary file with the module.
 	Build(c *cobra.Command, g *cli.Globals, file, job string) (module string, remove func(), err error)
+	// Needs looks into the file of a module.
+	Needs(ctx context.Context, module string) (Needs, error)
 }
 
 // UploadFlags are the flags that deploy and try share.

@@ -56,7 +56,7 @@ func NewStatus(g *cli.Globals) *cobra.Command {
 			case len(listed) == 0 && len(all) > 0:
 				_, err = fmt.Fprintf(c.OutOrStdout(), "no %ss; guesthand status lists %s\n", least, counted(len(all), "less urgent problem"))
 			default:
-				err = printStatus(c.OutOrStdout(), listed)
+				err = printStatus(c.OutOrStdout(), listed, rightsAt(c.Context(), s, listed))
 			}
 			if err == nil && slices.ContainsFunc(all, func(p host.Problem) bool { return p.Severity.AtLeast(failing) }) {
 				return cli.ErrNotFine
@@ -139,12 +139,12 @@ func isNote(p host.Problem) bool {
 }
 
 // printStatus prints the problems, and then the notes.
-func printStatus(w io.Writer, all []host.Problem) error {
-	err := printProblems(w, slices.DeleteFunc(slices.Clone(all), isNote))
+func printStatus(w io.Writer, all []host.Problem, token api.Caller) error {
+	err := printProblems(w, slices.DeleteFunc(slices.Clone(all), isNote), token)
 	for _, p := range all {
 		if isNote(p) && err == nil {
 			_, err = fmt.Fprintf(w, "\nnote: %s\n    %s\n", cli.Printable(p.Text), cli.Printable(numbers(p)))
-			if advice := toAcknowledge(p); advice != "" && err == nil {
+			if advice := toAcknowledge(p, token); advice != "" && err == nil {
 				_, err = fmt.Fprintf(w, "    %s\n", advice)
 			}
 		}
@@ -155,7 +155,7 @@ func printStatus(w io.Writer, all []host.Problem) error {
 // printedProblems is the most problems that status prints for people.
 const printedProblems = 20
 
-func printProblems(w io.Writer, all []host.Problem) error {
+func printProblems(w io.Writer, all []host.Problem, token api.Caller) error {
 	if len(all) == 0 {
 		_, err := fmt.Fprintln(w, "no problems")
 		return err
@@ -179,7 +179,7 @@ func printProblems(w io.Writer, all []host.Problem) error {
 			where = string(p.Severity) + ": " + where
 		}
 		fmt.Fprintln(w, cli.Printable(where+p.Text))
-		for _, line := range []string{numbers(p), linesText(p.Cause), customersText(p.Cause), advice(p), toAcknowledge(p)} {
+		for _, line := range []string{numbers(p), linesText(p.Cause), customersText(p.Cause), advice(p, token), toAcknowledge(p, token)} {
 			if line == "" {
 				continue
 			}
@@ -248,13 +248,13 @@ func customersText(c causes.Cause) string {
 	return text
 }
 
-// advice is the command that helps, or "".
-func advice(p host.Problem) string {
+// advice is the command that helps and that the token may run, or "".
+func advice(p host.Problem, token api.Caller) string {
 	switch p.Kind {
 	case host.NoHost:
 		return "to start it: guesthand run"
 	case host.DeadLetter:
-		if p.Example == "" {
+		if p.Example == "" || !token.Has(api.Operate) {
 			return "to list them: " + hint.Command("guesthand dead list", p.Queue).String()
 		}
 		return "to try one: " + hint.Command("guesthand dead replay", p.Queue).With("--cause", p.ID).With("--limit", "1").String()
@@ -295,8 +295,14 @@ func advice(p host.Problem) string {
 		if !config.ValidJob(p.Job) {
 			return "no module can have this name: correct the producer, or route the name in the queue's jobs"
 		}
+		if !token.Has(api.Deploy) || !token.Names(p.Job) {
+			return ""
+		}
 		return "to add one: " + hint.Command("guesthand deploy", p.Job+".wasm").String()
 	case host.Paused:
+		if !token.Has(api.Operate) {
+			return ""
+		}
 		return "to resume it: " + hint.Command("guesthand resume", strings.TrimSuffix(p.Queue+"/"+p.Job, "/")).String()
 	}
 	return ""

@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
@@ -72,7 +73,7 @@ func TestAdviceQuotes(t *testing.T) {
 	} {
 		p := tt.problem
 		p.Queue, p.Job = "q", tt.job
-		if got := advice(p); got != tt.want {
+		if got := advice(p, allRights); got != tt.want {
 			t.Errorf("got %s\nwant %s", got, tt.want)
 		}
 	}
@@ -83,7 +84,7 @@ func TestPagesAndNotesAreMarked(t *testing.T) {
 	restored.Past = true
 	var text strings.Builder
 	err := printStatus(&text, []host.Problem{restored, problems.New(problems.Lacking, "", "job", "it lacks a package", time.Time{}),
-		problems.New(problems.Starting, "", "", "slow starts", time.Time{})})
+		problems.New(problems.Starting, "", "", "slow starts", time.Time{})}, allRights)
 	want := "page: it has gone back\n    when you have dealt with it: guesthand acknowledge " + restored.ID +
 		"\n\njob: it lacks a package\n\nnote: slow starts\n"
 	if err != nil || text.String() != want {
@@ -125,4 +126,21 @@ func problemsSoon(t *testing.T, client *admin.Client) ([]host.Problem, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	return selectProblems(ctx, client, problemFilter{}, false)
+}
+
+func TestAdviceStaysWithinTheToken(t *testing.T) {
+	reader := api.Caller{Roles: api.Read, Places: []string{"q/job"}}
+	team := api.Caller{Roles: api.Read | api.Operate | api.Deploy, Places: reader.Places}
+	for _, tt := range []struct {
+		kind               host.ProblemKind
+		forReader, forTeam string
+	}{
+		{host.DeadLetter, "to list them: guesthand dead list q", "to try one: guesthand dead replay q --cause c --limit 1"},
+		{host.NoHandler, "", "to add one: guesthand deploy job.wasm"},
+		{host.Paused, "", "to resume it: guesthand resume q/job"},
+	} {
+		p := host.Problem{Kind: tt.kind, Past: true}
+		p.ID, p.Queue, p.Job, p.Example = "c", "q", "job", "m"
+		checktest.Equal(t, string(tt.kind), []string{advice(p, reader), advice(p, team), toAcknowledge(p, team)}, []string{tt.forReader, tt.forTeam, ""})
+	}
 }

@@ -59,7 +59,7 @@ func readFile(name string, part []byte, yield func(*Run, error) bool) (more bool
 		}
 		var run *Run
 		if err == nil {
-			run, err = decode(line)
+			run, err = Decode(line)
 		}
 		var torn *json.SyntaxError
 		if errors.As(err, &torn) { // the disk was full
@@ -75,8 +75,8 @@ func readFile(name string, part []byte, yield func(*Run, error) bool) (more bool
 	}
 }
 
-// decode reads a line of any format up to version. A line without a number has format 1.
-func decode(line []byte) (*Run, error) {
+// Decode reads a line of any format up to version. A line without a number has format 1.
+func Decode(line []byte) (*Run, error) {
 	run := &Run{Version: 1}
 	err := json.Unmarshal(line, run)
 	if err != nil { // a newer format may have other types, at which Unmarshal can stop before the number

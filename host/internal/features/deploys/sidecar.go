@@ -29,6 +29,10 @@ func showSidecar(r *api.Request, shipper *shipping.Shipper, job string) (any, er
 	return Sidecar{job, version, string(text)}, err
 }
 
+func showSettings(r *api.Request, shipper *shipping.Shipper, job string) (any, error) {
+	return shipper.Settings(r.Context(), job, r.URL.Query().Get("plan"))
+}
+
 // SidecarRequest is the body of a change of settings. A field that it leaves out keeps its value.
 type SidecarRequest struct {
 	Sidecar *string `json:"sidecar,omitempty"`

@@ -36,11 +36,12 @@ const (
 // client disconnects. A letter that arrives after the batch was created does not belong to the batch.
 type Batch struct {
 	ID     string     `json:"id"`
-	Worker string     `json:"worker"` // the host that carries it out
+	Worker string     `json:"worker"`          // the host that carries it out
+	Token  string     `json:"token,omitempty"` // the token that has started it, if that lacks the whole queue
 	Verb   Verb       `json:"verb"`
 	Queue  string     `json:"queue"`
 	Cause  string     `json:"cause"`
-	Job    string     `json:"job"`  // the job of the selected cause
+	Job    string     `json:"job"`  // the selected job, or that of the selected cause
 	Text   string     `json:"text"` // the text of the selected cause
 	State  BatchState `json:"state"`
 	Begins time.Time  `json:"begins"`

@@ -16,6 +16,12 @@ import (
 // MaxBatches is how many batches a host remembers.
 const MaxBatches = 20
 
+// Tokens that lack the whole queue must leave room for each other, and for the operator. So these are their most unfinished batches.
+const (
+	maxOfOneToken  = 4
+	maxOfAllTokens = MaxBatches * 3 / 4
+)
+
 // Batches are the batches of a host. The zero value is ready to use.
 type Batches struct {
 	running sync.WaitGroup
@@ -154,8 +160,11 @@ func (bs *Batches) start(b *batch, run func()) (Batch, error) {
 	if bs.closed {
 		return Batch{}, drivers.ErrClosed
 	}
+	if err := bs.checkShare(b.Token); err != nil {
+		return Batch{}, err
+	}
 	if len(bs.all) == MaxBatches {
-		old := slices.IndexFunc(bs.all, func(b *batch) bool { return b.State == BatchEnded || b.State == BatchStopped })
+		old := slices.IndexFunc(bs.all, (*batch).isOver)
 		if old < 0 {
 			return Batch{}, fmt.Errorf("%w: %d batches are running already", drivers.ErrInvalid, MaxBatches)
 		}
@@ -164,6 +173,25 @@ func (bs *Batches) start(b *batch, run func()) (Batch, error) {
 	bs.all = append(bs.all, b)
 	bs.running.Go(run) // under the lock, so that Close waits for it
 	return b.Batch, nil
+}
+
+func (b *batch) isOver() bool { return b.State == BatchEnded || b.State == BatchStopped }
+
+// checkShare refuses a further batch of a token, which is "" if it has no limit. The caller holds the lock.
+func (bs *Batches) checkShare(token string) error {
+	own, all := 0, 0
+	for _, b := range bs.all {
+		if b.Token != "" && !b.isOver() {
+			all++
+			if b.Token == token {
+				own++
+			}
+		}
+	}
+	if token != "" && (own >= maxOfOneToken || all >= maxOfAllTokens) {
+		return fmt.Errorf("%w: too many replays and drops have not ended, %d of them yours; try again when one has", drivers.ErrInvalid, own)
+	}
+	return nil
 }
 
 func (bs *Batches) beginDownload(b *batch) error {

@@ -45,6 +45,26 @@ func (s Selection) validate() error {
 	return nil
 }
 
+// Reach is what a token that lacks the whole queue may select.
+type Reach struct {
+	Token string
+	Has   func(drivers.DeadLetter) bool
+}
+
+type reachKey struct{}
+
+// Within returns a context under which a new batch gets only the letters within a reach.
+func Within(ctx context.Context, r Reach) context.Context {
+	return context.WithValue(ctx, reachKey{}, r)
+}
+
+func reachIn(ctx context.Context) Reach {
+	if r, limited := ctx.Value(reachKey{}).(Reach); limited {
+		return r
+	}
+	return Reach{Has: func(drivers.DeadLetter) bool { return true }}
+}
+
 // chosenLetter is a dead letter without its content.
 type chosenLetter struct {
 	entry  string
@@ -54,6 +74,8 @@ type chosenLetter struct {
 
 // choose adds the selected dead letters to a batch, without their content.
 func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Selection) error {
+	reach := reachIn(ctx)
+	b.Token = reach.Token
 	add := func(l drivers.DeadLetter) {
 		b.First = cmp.Or(b.First, l.ID)
 		b.letters = append(b.letters, chosenLetter{l.Entry, keyOfReplay(s.Queue, l.ID, l.Replays+1), l.Size() >= smallDead})
@@ -64,7 +86,9 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 			return err
 		}
 		for _, l := range letters {
-			add(l)
+			if reach.Has(l) {
+				add(l)
+			}
 		}
 	}
 	if len(s.Entries) > 0 {
@@ -73,7 +97,7 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	groups := &causes.Groups{}
 	selected := at.selects(s.Queue, Filter{Job: s.Job, Customer: s.Customer})
 	err := at.Turns.read(ctx, d, s.After, func(l drivers.DeadLetter) bool {
-		if (s.Cause != "" && !causes.Selects(s.Cause, l)) || (!s.Before.IsZero() && !l.Died.Before(s.Before)) {
+		if !reach.Has(l) || (s.Cause != "" && !causes.Selects(s.Cause, l)) || (!s.Before.IsZero() && !l.Died.Before(s.Before)) {
 			return true
 		}
 		if id, _ := l.Headers.Get(abi.HeaderCohort); s.Cohort != "" && id != s.Cohort {
@@ -91,6 +115,7 @@ func (at Site) choose(ctx context.Context, d drivers.DeadLetters, b *batch, s Se
 	if err != nil {
 		return err
 	}
+	b.Job = s.Job
 	list := groups.List()
 	if s.Cause != "" && len(list) > 0 {
 		b.Job = list[0].Job

@@ -20,7 +20,7 @@ import (
 const outage = "the service has a problem; try again later"
 
 // ownFields have a customer's data, or names that it has chosen. All that is below them stays as it is.
-var ownFields = strings.Fields(`payload payload_base64 result result_base64 value value_base64 key key_base64 headers sidecar
+var ownFields = strings.Fields(`payload payload_base64 result result_base64 value value_base64 key key_base64 headers sidecar settings
 	request answer target url id job queue customer owner name label earlier_labels subject alias awaits match progress definition
 	schedule times ticket entry next after example tree links message sends secrets canary_secrets waited not_woken merged_into`)
 

@@ -19,6 +19,7 @@ type Shipping interface {
 	// Try runs an upload once. message is a drafts.Message in JSON.
 	Try(ctx context.Context, u shipping.Upload, message []byte) (drafts.Report, error)
 	Sidecar(ctx context.Context, job string) (deploys.Sidecar, error)
+	Settings(ctx context.Context, job, plan string) (shipping.Settings, error)
 	ChangeSidecar(ctx context.Context, job string, req deploys.SidecarRequest) (shipping.Change, error)
 	Rollback(ctx context.Context, job string, version shipping.Name) (shipping.Change, error)
 	Decide(ctx context.Context, job, id string, accept bool) (shipping.Change, error)

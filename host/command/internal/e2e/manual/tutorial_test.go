@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers/drivertest"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
+	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 )
 
@@ -32,6 +33,7 @@ type reader struct {
 	ports   *strings.Replacer
 	running []*exec.Cmd // the programs in other terminals
 	canary  *exec.Cmd   // a deploy that waits in another terminal
+	printed string      // by the typed commands
 }
 
 func newReader(t *testing.T) *reader {
@@ -97,6 +99,11 @@ func (r *reader) typeIn(command, shown string) {
 		r.dir = filepath.Join(r.dir, folder)
 		return
 	}
+	if strings.HasPrefix(command, "export ") {
+		all := checktest.Must(r.shell(command + "; env -0").Output())(r.t)
+		r.env = strings.Split(strings.TrimSuffix(string(all), "\x00"), "\x00")
+		return
+	}
 	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	want := regexp.MustCompile("^" + regexp.MustCompile(` ?\\\.\\\.\\\. ?`).ReplaceAllString(regexp.QuoteMeta(squeeze(shown)), ".*") + "$")
 	var out []byte
@@ -108,7 +115,10 @@ func (r *reader) typeIn(command, shown string) {
 		}
 		return want.MatchString(squeeze(string(out)))
 	}
-	defer func() { r.t.Logf("$ %s\n%s", command, out) }()
+	defer func() {
+		r.t.Logf("$ %s\n%s", command, out)
+		r.printed += string(out)
+	}()
 	if showsHistory.MatchString(command) {
 		hosttest.Eventually(r.t, sitetest.Patience, command+" to print "+shown, works)
 	} else if !works() {
