@@ -36,9 +36,9 @@ func pageScripts() []string {
 	return append(all, last)
 }
 
-// commentLines are the comments that have their lines to themselves. Browsers do not need them. No string of the scripts
-// spans lines, so none can match.
-var commentLines = lazy.Regexp(`(?m)^ *(//.*|/\*\*.*\*/|/\*\*(\n \* .*)*\n \*/)\n`)
+// forReaders matches indentation, and the comments that have their lines to themselves. Browsers do not need them. No string of the
+// scripts spans lines, so none can match.
+var forReaders = lazy.Regexp(`(?m)^ *(//.*|/\*\*.*\*/|/\*\*(\n \* .*)*\n \*/)\n|^ +|^\n`)
 
 // dashboard returns the page and its policy, which lets the browser run only the page's script, so that text from
 // handlers and producers stays text. Most commands never need it.
@@ -48,7 +48,7 @@ func buildPage() (document []byte, policy string) {
 	var b bytes.Buffer
 	script, style := "", pageFile("style.css")
 	for _, name := range pageScripts() {
-		script += commentLines.ReplaceAllString(pageFile(name), "")
+		script += forReaders.ReplaceAllString(pageFile(name), "")
 	}
 	// These files are part of the program, so they need no escaping.
 	err := template.Must(template.New("page").Parse(pageFile("index.html"))).Execute(&b, map[string]any{

@@ -9,8 +9,11 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
+	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 )
+
+func TestMain(m *testing.M) { os.Exit(loopbacktest.Confine(m).Run()) }
 
 func write(t *testing.T, text string) string {
 	file := filepath.Join(t.TempDir(), "config.toml")
@@ -23,7 +26,7 @@ const onTheHost = `
 [limits]
 memory = "128MiB"
 [databases.main]
-url = "postgres://app:hidden@hidden.internal/app"
+url = "env:hidden"
 [handlers.another]
 config = { A = "hidden" }
 [handlers.job]

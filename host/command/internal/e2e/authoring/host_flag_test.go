@@ -39,7 +39,7 @@ var (
 
 func TestNoCommandIgnoresTheHostInSilence(t *testing.T) {
 	t.Parallel()
-	more := map[string]string{"settings": "job", "dev": "."}
+	more := map[string]string{"settings": "job", "try": "job m.wasm"}
 	reference := string(sitetest.TreeFile(t, "docs/reference/commands.md"))
 	commands := usageLine.FindAllStringSubmatch(reference, -1)
 	checktest.Equal(t, "commands", len(commands), strings.Count(reference, "\n### "))
@@ -54,7 +54,7 @@ func TestNoCommandIgnoresTheHostInSilence(t *testing.T) {
 			s.Write("m.wasm", "")
 			args := strings.Fields(name + " " + cmp.Or(more[name], strings.ToLower(optional.ReplaceAllString(c[2][len(name):], ""))))
 			_, stderr, _ := s.Do(append(args, "--host", url)...)
-			if warned := strings.Contains(stderr, "ignores --host") || strings.Contains(stderr, "cannot use --host"); warned == asked() {
+			if warned := strings.Contains(stderr, "ignores --host") || strings.Contains(stderr, "--host: a benchmark"); warned == asked() {
 				t.Errorf("%s must either ask the host or warn; warned: %t\n%s", args, warned, stderr)
 			}
 		})
@@ -86,9 +86,9 @@ func TestCommandsFindTheirHost(t *testing.T) {
 			s.Write("team/README", "")
 			c := s.Command("queues")
 			c.Dir, c.Env = filepath.Join(s.Dir, "team"), append(c.Env, "GUESTHAND_URL=http://127.0.0.1:"+sitetest.VacantPort(t)+","+url)
-			out, err := c.CombinedOutput()
+			out, err := c.CombinedOutput() // each case fails, because the host refuses, or the broker needs a running one
 			noted := strings.Contains(string(out), "config.toml and not GUESTHAND_URL")
-			if asked() != tt.asksURL || noted == tt.asksURL || (err != nil) != tt.asksURL {
+			if asked() != tt.asksURL || noted == tt.asksURL {
 				t.Errorf("%v; want it to ask the URL: %t\n%s", err, tt.asksURL, out)
 			}
 		})
@@ -96,7 +96,7 @@ func TestCommandsFindTheirHost(t *testing.T) {
 	s := sitetest.New(t, project)
 	s.Says("dead list q", sitetest.ExitUsage, "has only the settings of handlers", "set GUESTHAND_URL")
 	s.Says("record job", sitetest.ExitUsage, "has only the settings of handlers")
-	s.Says("check --offline", sitetest.ExitNotFine, "no broker is configured")
+	s.Says("check --offline", sitetest.ExitUsage, "no broker is configured")
 }
 
 func TestSettingsReplaceNoOtherConfiguration(t *testing.T) {

@@ -36,7 +36,7 @@ func TestTeams(t *testing.T) {
 	}
 	for i, own := range teams {
 		other := teams[1-i]
-		other.typeIn("guesthand send default "+other.name+" --payload '' --id order-7 --wait; guesthand dead list default --json | wc -l", "... 1")
+		other.typeIn("guesthand send default "+other.name+" --payload '' --wait; guesthand dead list default --json | wc -l", "... 1")
 		cause := "$(GUESTHAND_URL= guesthand dead list -c ../host/config.toml --by-cause | awk '/ " + other.name + " / { print $1 }')"
 
 		own.printed = ""
@@ -49,7 +49,7 @@ func TestTeams(t *testing.T) {
 		if strings.Contains(own.printed, other.name) {
 			t.Errorf("%s has heard of %s:\n%s", own.name, other.name, own.printed)
 		}
-		for _, command := range []string{"settings JOB", "record JOB", "replay order-7 --job JOB", "compare " + own.name + ".wasm --job JOB",
+		for _, command := range []string{"settings JOB", "record JOB", "replay $ID --job JOB", "compare " + own.name + ".wasm --job JOB",
 			"deploy " + own.name + ".wasm --job JOB", "rollback JOB", "dead drop default --job JOB", "dead replay default --job JOB"} {
 			own.typeIn("guesthand "+strings.ReplaceAll(command, "JOB", other.name), "... is limited to default/"+own.name+" ...")
 		}

@@ -83,7 +83,7 @@ func TestDeployNamesWhatTheJobLacks(t *testing.T) {
 	says("settings stock", 0, `+ handlers.stock.timeout = "9s"`)
 	team.Write("config.toml", string(checktest.Must(os.ReadFile(filepath.Join(team.Dir, "config.toml")))(t))+"[handlers.stock.http]\nallow = ['api.example.com']\n")
 	says("settings --check", 1, `- handlers.stock.http.allow = ["api.example.com"]`)
-	says("deploy stock.wasm --strict", 1, `http = { allow = ["https://api.example.com"] }`)
+	says("deploy stock.wasm --strict", 1, `http = { allow = ["api.example.com"] }`)
 
 	host.Write("config.toml", fmt.Sprintf(teamsConfig, address)+"http = { allow = ['api.example.com'] }\nsecrets = { API_KEY = 'env:KEY' }\n")
 	host.Must("reload")
@@ -110,7 +110,7 @@ func TestCustomerTestsWithinItsPlan(t *testing.T) {
 	customer.Write("sync.toml", "timeout = '8s'\nhttp = { allow = ['api.example.com'] }")
 	says("build sync.js -o sync.wasm", 0)
 	says("invoke sync.wasm", 0, "is more than plan basic allows", "x")
-	says("inspect sync.wasm", 0, "granted    http https://api.example.com, secret TOKEN")
+	says("inspect sync.wasm", 0, "granted    http api.example.com, secret TOKEN")
 }
 
 func TestPageOfAJob(t *testing.T) {
@@ -135,7 +135,6 @@ func TestPageOfAJob(t *testing.T) {
 	checktest.Equal(t, "whether the page names another job", strings.Contains(b.Text(), "mail"), false)
 	b.Click("Try one")
 	b.Sees("Replayed 1 of 1: 1 died again")
-	b.Shot("job")
 	b.Inspect("#/dead", "#/handlers/stock")
 
 	b.Follow("All dead letters")
