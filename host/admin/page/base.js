@@ -291,7 +291,8 @@ function hear(o) {
   else if (o.unready.length) state('bad', 'Not ready', o.unready);
   else state('good', 'No problems', []);
   drawPending();
-  const dead = o.queues.reduce((n, s) => n + s.dead, 0);
+  const own = (s) => sum(o.problems.filter((p) => p.kind === 'dead' && p.queue === s.queue).map((p) => p.count));
+  const dead = sum(o.queues.map((s) => (may('read', s.queue) ? s.dead : own(s))));
   fill($('dead-count'), dead ? [document.createTextNode(count(dead))] : []);
   $('footer').textContent = `guesthand ${o.version} on ${o.worker}, up ${age(o.started)}. Times are in ${timeOfDay.resolvedOptions().timeZone}.` +
     (o.ledger_dropped ? ` The ledger could not keep up, so ${count(o.ledger_dropped)} runs are missing from it.` : '');

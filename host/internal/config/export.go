@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+	"golang.org/x/net/publicsuffix"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
@@ -169,19 +170,26 @@ func (e *export) http(h map[string]any, forCustomer bool) {
 	if !forCustomer || table["allow_private"] == nil {
 		return
 	}
-	e.withhold(table, "allow_private", "the plan also allows private servers")
+	e.withhold(table, "allow_private", "the plan may also allow private servers, which tests report as not allowed")
 	allow, _ := table["allow"].([]any)
 	table["allow"] = slices.DeleteFunc(slices.Clone(allow), isPrivateServer)
 }
 
-// isPrivateServer reports whether an entry of allow shows a private address.
+// isPrivateServer reports whether an entry of allow shows a private address, or a name outside the public DNS.
 func isPrivateServer(entry any) bool {
 	t, err := egress.ParseTarget(fmt.Sprint(entry))
 	if err != nil { // it has a variable, and the rest may be a part of such an address
 		return true
 	}
-	addr, literal := t.Addr()
-	return literal && (egress.Networks{}).Refuses(addr) != ""
+	if addr, literal := t.Addr(); literal {
+		return (egress.Networks{}).Refuses(addr) != ""
+	}
+	name, wild := t.Wildcard()
+	if !wild {
+		name = t.URL().Hostname()
+	}
+	_, public := publicsuffix.PublicSuffix(name[strings.LastIndex(name, ".")+1:])
+	return !public
 }
 
 // ProjectFolders is where a project keeps the folders that stand in for those of the host.

@@ -85,6 +85,8 @@ func TestPurposes(t *testing.T) {
 		"[handlers.a]\n[queues.q]":          config.OfOthers,
 		"data = 'x'\n[handlers.a]":          config.OfOthers,
 		"version = 1\n[handlers.console]\n": config.OfOthers,
+		"[limits]\nmax_upload = 5":          config.OfOthers,
+		"[handlers.console]\nclass = 'x'":   config.OfOthers,
 		"[plans.gold]":                      config.OfOthers,
 	} {
 		checktest.Equal(t, text, config.PurposeOf(write(t, text)), want)

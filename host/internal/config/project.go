@@ -52,10 +52,22 @@ func PurposeOf(file string) Purpose {
 			return OfOthers
 		}
 	}
-	if keys["handlers"] == nil && keys["limits"] == nil {
+	jobs := slices.Collect(maps.Values(tableOf(keys["handlers"])))
+	if len(jobs) == 0 || slices.ContainsFunc(jobs, isForeign) {
 		return OfOthers
 	}
 	return OfProject
+}
+
+// isForeign reports whether a value below [handlers] has nothing in common with the settings of a job.
+func isForeign(value any) bool {
+	table, known := tableOf(value), handlerFields(new(Handler))
+	for key := range table {
+		if known[key] != nil {
+			return false
+		}
+	}
+	return table == nil || len(table) > 0
 }
 
 // tableOf returns nil unless a value of a document is a table.

@@ -143,7 +143,7 @@ func replayer(ctx context.Context, from recordings, file, job string, log *slog.
 		return nil, nil, err
 	}
 	granted, closeHTTP := plugindir.WithHTTP(plugindir.EngineConfig(h), h, nil)
-	p = &records.Replayer{Engine: e, Wasm: wasm, Config: granted}
+	p = &records.Replayer{Engine: e, Wasm: wasm, Config: granted, OtherSecrets: from.config() == nil}
 	return p, func() {
 		p.Close()
 		closeHTTP()

@@ -17,6 +17,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/admin"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/secrets"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/records"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
@@ -33,7 +34,7 @@ type recordings interface {
 	find(ctx context.Context, job, id string) (*records.Run, error)
 	// serving returns the settings of a job, and its module if that is wanted.
 	serving(ctx context.Context, job string, withModule bool) (config.Handler, []byte, error)
-	// config may return nil.
+	// config returns nil if the runs come from other machines.
 	config() *config.Config
 }
 
@@ -182,10 +183,13 @@ func secretsHere(names config.Secrets) (config.Secrets, error) {
 		if err != nil {
 			return nil, err
 		}
-		here[name] = cmp.Or(value, "standin"+config.VariableFor(name)+"standin") // no encoding changes it
+		if secrets.Of(map[string]string{name: value}) == nil { // it is too short to get a mark
+			value = "standin" + config.VariableFor(name) + "standin"
+		}
+		here[name] = value
 	}
 	if len(here) > 0 {
-		fmt.Fprintln(os.Stderr, "note: the host keeps its secrets, so what the handler computes from them, such as a signature, can differ")
+		fmt.Fprintln(os.Stderr, "note: the host keeps its secrets, so what the handler computes from them, such as a signature or Base64, can differ")
 	}
 	return here, nil
 }

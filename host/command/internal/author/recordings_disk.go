@@ -42,7 +42,7 @@ func (d onDisk) summaries(ctx context.Context, job string) iter.Seq2[records.Sum
 		for run, err := range d.runs(ctx, job) {
 			var s records.Summary
 			if err == nil {
-				s = run.Summary()
+				s = records.SummaryOf(run)
 			}
 			if !yield(s, err) {
 				return

@@ -163,6 +163,9 @@ func (r *rollout) unmetNeeds(ctx context.Context, g *cli.Globals, builder Builde
 			needs.servers = nil
 		}
 	}
+	for _, w := range has.Warnings { // the host itself refuses a sidecar that asks for more than its plan allows
+		needs.Keys = slices.DeleteFunc(needs.Keys, func(key string) bool { return s.Plan != "" && strings.HasPrefix(w.Key+".", key+".") })
+	}
 	return needs.beyond(has.Handler).remedy(r.job, s.Plan), nil
 }
 

@@ -30,8 +30,8 @@ func NewSettings(g *cli.Globals) *cobra.Command {
 	var plan string
 	c := &cobra.Command{
 		Use: "settings [JOB]...", Short: "Copy the settings of jobs from the host into a project, for its tests",
-		Long: "Write the limits, grants and config of jobs into the project's config.toml, for build, test, invoke and dev. The jobs\n" +
-			"that the file already has are updated too. It gets no secret, but the names of variables that stand in for them.\n" +
+		Long: "Write the limits, grants and config of jobs into the project's config.toml, for build, test, invoke and dev. Without\n" +
+			"JOB, update all jobs of that file. It gets no secret, but the names of variables that stand in for them.\n" +
 			"The command needs a token that may deploy the jobs. It never replaces or hides a configuration that has a broker.\n" +
 			"With --check, it only compares, and the exit status is 1 if the file differs from the host.",
 		Example: "  guesthand settings stock\n  guesthand settings --check",
@@ -59,18 +59,29 @@ func copySettings(ctx context.Context, g *cli.Globals, out io.Writer, jobs []str
 	if err != nil {
 		return err
 	}
-	here, err := readTables(file)
+	here, text, err := readTables(file)
 	if err != nil {
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
 	known, _ := here["handlers"].(tables)
-	if jobs = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(jobs, maps.Keys(known))))); len(jobs) == 0 {
+	if len(jobs) == 0 {
+		jobs = slices.Collect(maps.Keys(known))
+	}
+	if jobs = slices.Compact(slices.Sorted(slices.Values(jobs))); len(jobs) == 0 {
 		return cli.Fail(cli.ExitUsage, "name one, as in: guesthand settings stock", fmt.Errorf("%s has no job yet", file))
 	}
 	g.ChooseHost(ctx)
 	there, withheld, err := fetchSettings(ctx, g, jobs, plan)
 	if err != nil {
 		return err
+	}
+	for job := range known {
+		if !slices.Contains(jobs, job) {
+			if err := keepJob(job, here, there); err != nil {
+				return err
+			}
+			withheld = append(withheld, commentsOf(job, text)...)
+		}
 	}
 	changes := differences(nil, here, there)
 	if err := printChanges(g, out, changes); err != nil {
@@ -88,15 +99,49 @@ func copySettings(ctx context.Context, g *cli.Globals, out io.Writer, jobs []str
 	return err
 }
 
-func readTables(file string) (all tables, err error) {
-	text, err := bounded.Text.Lines(file)
+func readTables(file string) (all tables, text []byte, err error) {
+	text, err = bounded.Text.Lines(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return nil, nil, nil
 	}
 	if err == nil {
 		err = toml.Unmarshal(text, &all)
 	}
-	return all, err
+	return all, text, err
+}
+
+// keepJob copies a job that was not asked for, and the databases that it may use.
+func keepJob(job string, from, to tables) error {
+	plansOf := func(all tables) []string {
+		plans, _ := all["plans"].(tables)
+		return slices.Sorted(maps.Keys(plans))
+	}
+	if !slices.Equal(plansOf(from), plansOf(to)) {
+		return otherPlan(job)
+	}
+	for name, value := range from {
+		if table, ok := value.(tables); ok && name != "limits" && name != "plans" {
+			fresh, _ := to[name].(tables)
+			table = maps.Clone(table)
+			maps.Copy(table, fresh)
+			to[name] = table
+		}
+	}
+	return nil
+}
+
+func otherPlan(job string) error {
+	return cli.Fail(cli.ExitUsage, "run the command in a folder for each plan", fmt.Errorf("%s does not have the plan of the other jobs", job))
+}
+
+// commentsOf returns what an earlier file says that only the host has of a job.
+func commentsOf(job string, text []byte) (all []string) {
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, "# "+job+": ") {
+			all = append(all, strings.TrimSpace(line[1:]))
+		}
+	}
+	return all
 }
 
 // fetchSettings joins the settings of several jobs.
@@ -119,7 +164,7 @@ func fetchSettings(ctx context.Context, g *cli.Globals, jobs []string, plan stri
 			return nil, nil, err
 		}
 		if plans[s.Plan] = true; len(plans) > 1 {
-			return nil, nil, cli.Fail(cli.ExitUsage, "run the command in a folder for each plan", fmt.Errorf("%s and %s do not have the same plan", jobs[0], job))
+			return nil, nil, otherPlan(job)
 		}
 		for name, table := range one {
 			if earlier, ok := all[name].(tables); ok {
@@ -179,10 +224,11 @@ func writeSettings(file string, all tables, withheld []string) error {
 	}
 	head := "# The host's settings of these jobs, for tests. guesthand settings writes this file; the host never reads it.\n" +
 		"# Set the variables that it names in the environment, or in a file .env that you do not commit.\n"
-	for _, line := range withheld {
+	for _, line := range slices.Sorted(slices.Values(withheld)) {
 		head += "# " + cli.Printable(line) + "\n"
 	}
-	for _, h := range all["handlers"].(tables) {
+	jobs, _ := all["handlers"].(tables)
+	for _, h := range jobs {
 		if err := makeFolders(filepath.Dir(file), h); err != nil {
 			return err
 		}

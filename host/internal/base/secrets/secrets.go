@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // shortest is the length from which a secret is replaced wherever it stands. Shorter ones would also hit other text.
@@ -52,6 +54,16 @@ func (s Set) Reveal(b []byte) []byte {
 		b = bytes.ReplaceAll(b, []byte(f.Mark), []byte(f.Text))
 	}
 	return b
+}
+
+var encodedMark = lazy.Regexp(`(\[secret\.[^] ]+) in [^]]+\]`)
+
+// PlainMarks takes the encoding out of each mark. Whether an encoding changes a secret depends on its value.
+func PlainMarks(b []byte) []byte {
+	if !encodedMark.Match(b) {
+		return b
+	}
+	return encodedMark.ReplaceAll(b, []byte("$1]"))
 }
 
 // encodings are the ways in which programs write a text into a body or a URL.

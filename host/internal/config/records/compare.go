@@ -24,6 +24,8 @@ type Replayer struct {
 	Engine *engine.Engine
 	Wasm   []byte
 	Config engine.Config // only says what is granted
+	// OtherSecrets is true if the secrets in Config may not be those of the recorded runs.
+	OtherSecrets bool
 
 	module *engine.Module // started as Config.Origin says
 }
@@ -36,10 +38,13 @@ func (p *Replayer) Replay(ctx context.Context, run *Run, log *slog.Logger) (*eng
 			return nil, engine.Result{}, err
 		}
 	}
+	if p.OtherSecrets {
+		redact.PlainMarks(&run.Record)
+	}
 	did, hidden, from := new(engine.Record), redact.New(run.Redacted, p.Config.Secrets, p.Config.Hidden), run.Record
 	hidden.Reveal(&from)
 	run.Record = from
-	hidden.Redact(&run.Record) // an earlier release has redacted less than this one will in the replay
+	p.redact(hidden, &run.Record) // an earlier release has redacted less than this one will in the replay
 	p.learnTargets(ctx, &from, run.Calls, hidden)
 	in := from.Input()
 	in.Record, in.Logger = did, log
@@ -52,8 +57,15 @@ func (p *Replayer) Replay(ctx context.Context, run *Run, log *slog.Logger) (*eng
 	if did.Incomplete != "" {
 		return nil, result, fmt.Errorf("run %s: %s: %s", run.RunID, did.Incomplete, result.End.Text)
 	}
-	hidden.Redact(did)
+	p.redact(hidden, did)
 	return did, result, nil
+}
+
+func (p *Replayer) redact(hidden redact.Redactor, r *engine.Record) {
+	hidden.Redact(r)
+	if p.OtherSecrets {
+		redact.PlainMarks(r)
+	}
 }
 
 func (p *Replayer) start(ctx context.Context, origin engine.Origin) error {

@@ -30,8 +30,8 @@ type Summary struct {
 	Error   string    `json:"error"`
 }
 
-// Summary returns the run without its data.
-func (r *Run) Summary() Summary {
+// SummaryOf returns a run without its data.
+func SummaryOf(r *Run) Summary {
 	return Summary{r.RunID, r.ID, time.Unix(0, r.Began).UTC(), r.End.Word(), len(r.Calls), r.End.Text}
 }
 
@@ -118,7 +118,7 @@ func (p *pager) add(line []byte) error {
 		return err
 	}
 	if p.Brief {
-		line, err = json.Marshal(run.Summary())
+		line, err = json.Marshal(SummaryOf(run))
 	}
 	p.page.Runs = append(p.page.Runs, bytes.TrimSpace(line))
 	p.size += len(line)

@@ -31,7 +31,7 @@ func (p *Replayer) learnTargets(ctx context.Context, from *engine.Record, stored
 		p.module.Run(&call)
 		stop()
 		asked := did.Calls
-		hidden.Redact(did)
+		p.redact(hidden, did)
 		again = false
 		seen := make([]bool, len(stored))
 		for n, c := range did.Calls {

@@ -12,7 +12,7 @@ import (
 
 func TestATokenGetsOnlyTheSettingsOfItsJobs(t *testing.T) {
 	const more = `
-plans.basic.http = { allow = ["api.example.com", "https://10.1.2.3"], allow_private = ["10.0.0.0/8"] }
+plans.basic.http = { allow = ["api.example.com", "https://10.1.2.3", "billing.internal", "*.corp"], allow_private = ["10.0.0.0/8"] }
 handlers.other.config = { A = "of the team" }
 handlers.planned.config = { A = "of the operator" }
 admin.tokens.reader = { token = "env:READER", roles = ["operate"] }
@@ -31,7 +31,8 @@ admin.tokens.reader = { token = "env:READER", roles = ["operate"] }
 			return found
 		}
 		checktest.Equal(t, "a team", has("OTHER", "other", "of the team", "of the operator", "plans"), []bool{true, false, false})
-		checktest.Equal(t, "a customer", has("ACME", "planned", "api.example.com", "of the operator", "10."), []bool{true, false, false})
+		checktest.Equal(t, "a customer", has("ACME", "planned", "api.example.com", "of the operator", "10.", "internal", "corp"),
+			[]bool{true, false, false, false, false})
 		checktest.Equal(t, "the operator", has("CI", "theirs", "[plans.basic", "10.1.2.3"), []bool{true, true})
 		ask("OTHER", "job", "").Refused(http.StatusForbidden, "is limited to q/other")
 		ask("READER", "job", "").Refused(http.StatusForbidden, "role deploy")

@@ -47,6 +47,11 @@ func (d Redactor) Redact(r *engine.Record) {
 	rewrite(r, d.header, d.incoming, d.Outgoing)
 }
 
+// PlainMarks makes a redacted record comparable with one whose secrets had other values. Like Redact, it changes only r itself.
+func PlainMarks(r *engine.Record) {
+	rewrite(r, func(_ string, value []byte, text change) []byte { return text(value) }, secrets.PlainMarks, secrets.PlainMarks)
+}
+
 // rewrite replaces each text of a record: with in if a replay reads it, else with out.
 func rewrite(r *engine.Record, header func(name string, value []byte, text change) []byte, in, out change) {
 	headers := func(h map[string][]string, text change) map[string][]string {

@@ -20,7 +20,8 @@ func TestTeams(t *testing.T) {
 	checktest.OK(t, "making the host's folder", os.Mkdir(operator.dir, 0o700))
 	setup := section(t, page, "The operator's part")
 	operator.follow(setup)
-	asMail := strings.NewReplacer("stock", "mail", "STOCK", "MAIL")
+	// When the second team's turn comes, its job has failed once before.
+	asMail := strings.NewReplacer("stock", "mail", "STOCK", "MAIL", "1 of 1 messages", "2 of 2 messages")
 	operator.save("config.toml", asMail.Replace(regexp.MustCompile(`(?s)\[handlers\.stock\].*?\n\n`).FindString(setup)), true)
 	operator.typeIn("echo MAIL_KEY=the-real-key-of-mail >> .env && guesthand reload", "")
 

@@ -26,7 +26,7 @@ key = "env:KEY"
 handlers = true
 [plans.basic]
 timeout = "7s"
-http = { allow = ["*.example.com"] }
+http = { allow = ["*.example.com", "10.1.2.3"], allow_private = ["10.1.2.0/24"] }
 [admin]
 listen = %q
 [admin.tokens.stock]
@@ -89,6 +89,14 @@ func TestDeployNamesWhatTheJobLacks(t *testing.T) {
 	host.Must("reload")
 	checktest.Equal(t, "a warning", strings.Contains(says("deploy stock.wasm --strict", 0), "WARN"), false)
 
+	team.Write("config.toml", "# mail: the host has a proxy\n[handlers.mail]\nkv = {}\n") // the job of another token
+	says("settings stock", 0, "has the host's settings of stock")
+	says("settings stock --check", 0)
+	if text := string(checktest.Must(os.ReadFile(filepath.Join(team.Dir, "config.toml")))(t)); !strings.Contains(text, "# mail: the host has a proxy\n") ||
+		!strings.Contains(text, "[handlers.mail.kv]") {
+		t.Errorf("the other job has lost its settings:\n%s", text)
+	}
+
 	team.Write("handler.js", "export default () => {}")
 	team.Write("build.sh", "")
 	says("deploy handler.js", 0, "makes a new job handler; if you mean the project's, add --job ")
@@ -101,7 +109,7 @@ func TestCustomerTestsWithinItsPlan(t *testing.T) {
 	customer, says := repository(t, address, "acme")
 	customer.Write("sync.js", `export default (m) => m.text ? fetch(m.text) : guesthand.secret("TOKEN")`)
 	says("deploy sync.js --plan basic --strict", 1, "deploy it with --secret TOKEN, and add this to sync.toml")
-	customer.Write("sync.toml", "http = { allow = ['api.example.com'] }")
+	customer.Write("sync.toml", "http = { allow = ['10.1.2.3'] }") // the customer's settings lack that address
 	customer.Write("token", "the-real-token")
 	says("deploy sync.js --plan basic --strict --secret-file TOKEN=token", 0)
 
@@ -111,6 +119,25 @@ func TestCustomerTestsWithinItsPlan(t *testing.T) {
 	says("build sync.js -o sync.wasm", 0)
 	says("invoke sync.wasm", 0, "is more than plan basic allows", "x")
 	says("inspect sync.wasm", 0, "granted    http api.example.com, secret TOKEN")
+}
+
+// The team's machine lacks the secret, or has another value, which no encoding changes in the same way.
+func TestCompareWithoutTheSecret(t *testing.T) {
+	t.Parallel()
+	host, address := teamsHost(t)
+	host.Write("key", "ab/cd+ef gh==123456")
+	host.Write("config.toml", fmt.Sprintf(teamsConfig, address)+"record = { share = 1 }\nsecrets = { K = 'file:key' }\n")
+	host.Must("reload")
+	team, says := repository(t, address, "stock")
+	team.Write("stock.js", `export default () => [process.env.K, encodeURIComponent(process.env.K), guesthand.kv.get(new URLSearchParams({k: process.env.K}) + "")]`)
+	says("build stock.js -o stock.wasm", 0)
+	says("deploy stock.wasm", 0)
+	host.Must("send", "q", "stock", "--wait")
+	hosttest.Eventually(t, sitetest.Patience, "the record", func() bool { _, _, status := host.Do("record", "stock"); return status == 0 })
+	for _, env := range []string{"", "K=test", "K=only/for+tests"} {
+		team.Write(".env", env)
+		says("compare stock.wasm", 0, "0 of 1 messages differ", "the host keeps its secrets")
+	}
 }
 
 func TestPageOfAJob(t *testing.T) {
@@ -135,7 +162,13 @@ func TestPageOfAJob(t *testing.T) {
 	checktest.Equal(t, "whether the page names another job", strings.Contains(b.Text(), "mail"), false)
 	b.Click("Try one")
 	b.Sees("Replayed 1 of 1: 1 died again")
-	b.Inspect("#/dead", "#/handlers/stock")
+	b.Until("document.getElementById('dead-count').textContent === '3'")
+	for _, view := range sitetest.Do(b, chromedp.Evaluate[[]string]("[...document.querySelectorAll('nav a:not([hidden])')].map((a) => a.hash)")) {
+		if b.Inspect(view); strings.Contains(b.Text(), "not allowed") {
+			t.Errorf("the navigation offers %s, which says:\n%s", view, b.Text())
+		}
+	}
+	b.Inspect("#/handlers/stock")
 
 	b.Follow("All dead letters")
 	b.Sees("Only those of the job stock")
