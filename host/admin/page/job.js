@@ -48,7 +48,7 @@ const jobRuns = (job, runs) => [heading('Latest runs', link('Runs', address('#/r
 /** @param {JobSetup | undefined} s */
 const jobGrants = (s) => s && [heading('Grants and limits'), el('dl', {key: 'grants', class: 'panel columns'},
   fact('May', s.grants.length ? s.grants.map((grant) => el('div', {}, grant)) : muted('only compute')),
-  fact('Timeout', length(s.timeout_ms)), fact('Memory', bytes(s.memory_bytes)), fact('Concurrency', s.concurrency ? count(s.concurrency) : muted('its queue’s')),
+  fact('Timeout', `${count(s.timeout_ms / 1000)} s`), fact('Memory', bytes(s.memory_bytes)), fact('Concurrency', s.concurrency ? count(s.concurrency) : muted('its queue’s')),
   fact('Rate', [s.rate || 'any', ...s.limits || []].join('; ')), fact('Instances', s.instances), fact('Retry', s.retry || muted('its queue’s')))];
 
 /**

@@ -39,8 +39,8 @@ type export struct {
 
 // Export returns the settings of a job without a plan. trusted is its sidecar if that grants access, and otherwise nil.
 func Export(c *Config, job string, trusted []byte) (Exported, error) {
-	written := tableOf(c.written["handlers"])[job]
-	if _, configured := c.Handlers[job]; configured && written == nil {
+	inFile, configured := c.Handlers[job]
+	if configured && inFile.written == nil {
 		return Exported{}, fmt.Errorf("the settings of %s do not come from a file: %w", job, drivers.ErrUnsupported)
 	}
 	root, ok := (&reader{}).decode(trusted)
@@ -48,7 +48,7 @@ func Export(c *Config, job string, trusted []byte) (Exported, error) {
 		return Exported{}, fmt.Errorf("the sidecar of %s is not valid TOML: %w", job, drivers.ErrInvalid)
 	}
 	h := tableOf(root.Value)
-	for key, value := range tableOf(written) {
+	for key, value := range inFile.written {
 		if shipped := tableOf(h[key]); shipped != nil && (key == "config" || key == "secrets") {
 			maps.Copy(shipped, tableOf(value))
 		} else {
@@ -56,7 +56,7 @@ func Export(c *Config, job string, trusted []byte) (Exported, error) {
 		}
 	}
 	e := &export{job: job, tables: map[string]any{"handlers": map[string]any{job: h}}}
-	if limits := c.written["limits"]; limits != nil {
+	if limits := c.Limits.Default.written; limits != nil {
 		e.tables["limits"] = limits
 	}
 	if h["sha256"] != nil {
@@ -68,14 +68,14 @@ func Export(c *Config, job string, trusted []byte) (Exported, error) {
 	e.http(h, false)
 	e.folders(h)
 	for _, k := range builtin.All {
-		e.grant(h, k, c.Handlers[job].Grants[k.Key])
+		e.grant(h, k, inFile.Grants[k.Key])
 	}
 	return e.result()
 }
 
 // ExportInPlan is Export for a handler of a plan, with the names of its secrets. A customer learns no private address.
 func ExportInPlan(c *Config, plan, job string, secrets []string, forCustomer bool) (Exported, error) {
-	p := maps.Clone(tableOf(tableOf(c.written["plans"])[plan]))
+	p := maps.Clone(c.Plans[plan].Handler.written)
 	if p == nil {
 		return Exported{}, fmt.Errorf("there is no plan %.100q: %w", plan, drivers.ErrNotFound)
 	}

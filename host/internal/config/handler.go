@@ -322,7 +322,7 @@ func (c *Config) Resolve(job string, s *Sidecar) (r Resolved, err error) {
 		return c.resolveInProject(plan, job, s)
 	}
 	h := c.Limits.Default
-	h.Job, h.given = job, nil
+	h.Job, h.given, h.written = job, nil, nil
 	h.Instances = c.Limits.instances()
 	own := c.Handlers[job]
 	redacted := allRedacted(h.Redact, own.Redact)

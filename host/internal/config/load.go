@@ -121,10 +121,6 @@ func parse(file string, data []byte, env *environment, kinds []*drivers.Kind, fe
 	r := &reader{file: file, dir: c.Dir, env: env, kinds: kinds, features: features, part: needed}
 	if root, ok := r.decode(data); ok {
 		c.read(root)
-		c.written = map[string]any{}
-		for _, key := range []string{"handlers", "limits", "plans"} {
-			c.written[key] = tableOf(root.Value)[key]
-		}
 	}
 	if err := r.result(); err != nil {
 		return nil, err

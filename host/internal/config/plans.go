@@ -109,7 +109,7 @@ func readPlans(n Node, c *Config) {
 
 func readPlan(n Node) (plan Plan) {
 	p := defaultPlan()
-	p.Plan = n.Name()
+	p.Plan, p.written = n.Name(), tableOf(n.Value)
 	if !queueName.MatchString(p.Plan) {
 		n.Fail("is not a name for a plan; %s", QueueNameRule)
 	}

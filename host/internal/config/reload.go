@@ -104,7 +104,7 @@ func withLive(old, c *Config) *Config {
 	r := *old
 	r.Plans = c.Plans
 	r.Handlers, r.Limits, r.Log.Level, r.Customer = c.Handlers, c.Limits, c.Log.Level, c.Customer
-	r.customerByDefault, r.written = c.customerByDefault, c.written
+	r.customerByDefault = c.customerByDefault
 	// If the new target is a queue that only opens with the next start, keep the old target until then.
 	if _, open := old.Queues[c.Events]; open || c.Events == "" {
 		r.Events = c.Events

@@ -80,7 +80,7 @@ func (c *Config) read(root Node) {
 		"queues":         Named(c.Queues, readQueue),
 		"handlers":       Named(c.Handlers, readHandler),
 		"plans":          func(n Node) { readPlans(n, c) },
-		"limits":         func(n Node) { limits = n.Table(limitFields(&c.Limits)) },
+		"limits":         func(n Node) { limits, c.Limits.Default.written = n.Table(limitFields(&c.Limits)), tableOf(n.Value) },
 		"admin":          func(n Node) { readAdmin(n, &c.Admin) },
 		"ledger":         func(n Node) { ledger = readLedger(n, &c.Ledger) },
 		"log":            func(n Node) { readLog(n, &c.Log) },
@@ -181,7 +181,7 @@ func readQueue(n Node) Queue {
 }
 
 func readHandler(n Node) Handler {
-	h := Handler{Job: n.Name()}
+	h := Handler{Job: n.Name(), written: tableOf(n.Value)}
 	if !ValidJob(h.Job) {
 		n.Fail("is not a job name; %s", JobNameRule)
 	}

@@ -57,8 +57,6 @@ type Config struct {
 	own  map[string]any // see Keep
 	live map[string]any // see KeepLive
 
-	written map[string]any // the tables that Export needs, as the file has them
-
 	sharedStores      string // see SharedStores
 	customerByDefault bool   // see CustomerIn
 
@@ -150,6 +148,8 @@ type Handler struct {
 	Optimize      bool
 
 	given Keys // the keys that were written, because a written zero also wins over a sidecar
+	// written is its table as the file has it, for Export. It is nil in the result of Config.Handler.
+	written map[string]any
 
 	fromSidecar *sidecarSecrets // nil unless its sidecar refers to secrets
 }

@@ -28,7 +28,7 @@ func (c *Config) ResolveInPlan(plan, job string, sidecar []byte) (r Resolved, ex
 	}
 	w := &withinPlan{plan: p.Handler, handler: p.Handler}
 	w.handler.Job = job
-	w.handler.given = nil
+	w.handler.given, w.handler.written = nil, nil
 	w.handler.Redact = nil
 	w.handler.HTTP = nil // a handler reaches only the servers that it names
 	file := &reader{file: job + ".toml", noEnv: true}

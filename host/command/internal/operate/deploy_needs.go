@@ -108,7 +108,7 @@ func (n Needs) remedy(job, plan string) string {
 		steps = append(steps, "deploy it with --secret "+strings.Join(n.Secrets, " --secret "))
 	}
 	if n.Secrets = nil; n.lines() != nil {
-		steps = append(steps, fmt.Sprintf("add this to %s.toml, as far as plan %s allows it:", job, plan)+indent+strings.Join(n.lines(), indent))
+		steps = append(steps, fmt.Sprintf("add this to %s.toml, if plan %s allows it:", job, plan)+indent+strings.Join(n.lines(), indent))
 	}
 	return strings.Join(steps, ", and ")
 }

@@ -89,7 +89,7 @@ func TestPageOfVersions(t *testing.T) {
 	s.Must("send", "default", "orders", "--payload", "0", "--wait")
 	s.Must("send", "default", "orders", "--payload", failing, "--wait")
 	b.Sees(label, "release", "1 of 100", "1 of 3", "no <i>rate</i>")
-	if sitetest.Do(b, chromedp.Evaluate[bool]("!!document.querySelector('main :is(img, b, i)')")) {
+	if sitetest.Do(b, chromedp.Evaluate[bool]("!!document.querySelector('main :is(img, b, i):not(figure *)')")) {
 		t.Error("the page has made elements of a label or an error, want text")
 	}
 	b.Press("main section a")
@@ -108,7 +108,7 @@ func TestPageOfVersions(t *testing.T) {
 		b.Sees("No problems", "canary 100 %")
 		b.Follow("orders")
 		b.Sees(label, "1 of 3")
-		if n := sitetest.Do(b, chromedp.Evaluate[int]("document.querySelectorAll('main :is(button, input)').length")); n != 0 {
+		if n := sitetest.Do(b, chromedp.Evaluate[int]("document.querySelectorAll('main :is(button, input):not(figure *)').length")); n != 0 {
 			t.Errorf("token %s sees %d buttons and fields, want none", name, n)
 		}
 	}

@@ -157,7 +157,7 @@ func TestPageOfAJob(t *testing.T) {
 	b := sitetest.Browse(t, "http://"+address+"/")
 	sitetest.Do(b, chromedp.SendKeys("#token-value", strings.Repeat("stock", 10)))
 	sitetest.Do(b, chromedp.Click("#token button"))
-	b.Sees("ready", "1 problem", "stock is broken", "Runs per minute", "Latest runs", "succeeded", "Versions of stock", "first", "Grants and limits", "kv", "9.0 s")
+	b.Sees("ready", "1 problem", "stock is broken", "Runs per minute", "Latest runs", "succeeded", "Versions of stock", "first", "Grants and limits", "kv", "9 s")
 	checktest.Equal(t, "the address", sitetest.Do(b, chromedp.Evaluate[string]("location.hash")), "#/handlers/stock")
 	checktest.Equal(t, "whether the page names another job", strings.Contains(b.Text(), "mail"), false)
 	b.Click("Try one")
