@@ -54,7 +54,7 @@ func (s *Server) batchLetters(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Content-Type-Options", "nosniff")
 			begun = true
 		}
-		write, err := encodeLetters([]drivers.DeadLetter{l}, func(one []drivers.DeadLetter) any { return one[0] })
+		write, err := encodeLetters([]drivers.DeadLetter{l}, func(one []drivers.DeadLetter) any { return one[0] }, maskFor(w))
 		if err != nil {
 			return err
 		}

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
+	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/store/causes"
@@ -72,5 +74,30 @@ admin.tokens.b = { token = "env:B", roles = ["operate"], queues = ["q/b"] }
 		s.Pass(2 * time.Minute)
 		left := letters()
 		checktest.Equal(t, "the letters that are left", fmt.Sprint(len(left), left[0].Job, left[1].Job), "2bb")
+	})
+}
+
+// Dead letters are written in pieces, which the mask for customers cannot take one by one.
+func TestCustomerGetsLargeLettersMasked(t *testing.T) {
+	const settings = `
+plans.basic = {}
+admin.tokens.acme = { token = "env:ACME", roles = ["operate"], plans = ["basic"], customer = "acme" }
+`
+	featuretest.Run(t, settings, func(t *testing.T, s *featuretest.Site) {
+		h := s.Start("our-machine")
+		h.DeployFor("basic", "acme", "sync", hosttest.Puppet(t))
+		payload := "12 " + strings.Repeat(" ", 100_000)
+		h.Put(drivers.Message{ID: "m", Job: "sync", Payload: []byte(payload)})
+		h.Ended("m")
+		acme := h.As("ACME")
+		listed := featuretest.Read[api.List[drivers.DeadLetter]](acme.Call("GET /v1/queues/q/dead", nil)).Items
+		batch := featuretest.Read[host.Batch](acme.Call("POST /v1/batches", map[string]string{"verb": "drop", "queue": "q", "wait": "15s"}))
+		saved := featuretest.Read[drivers.DeadLetter](acme.Call("GET /v1/batches/"+batch.ID+"/letters", nil))
+		checktest.Equal(t, "the letters", len(listed), 1)
+		for _, l := range append(listed, saved) {
+			checktest.Equal(t, "whether the payload is whole", string(l.Payload) == payload, true)
+			checktest.Equal(t, "whether the hosts have aliases", strings.HasPrefix(l.Worker, "host-") && l.Worker == batch.Worker, true)
+		}
+		s.Pass(time.Minute)
 	})
 }

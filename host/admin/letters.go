@@ -38,7 +38,7 @@ func (s *Server) inTurn(next http.HandlerFunc) http.HandlerFunc {
 
 // answerLetters answers with the value that around makes of the letters.
 func (s *Server) answerLetters(w http.ResponseWriter, letters []drivers.DeadLetter, around func([]drivers.DeadLetter) any) {
-	write, err := encodeLetters(letters, around)
+	write, err := encodeLetters(letters, around, maskFor(w))
 	if err != nil {
 		s.fail(w, http.StatusInternalServerError, err)
 		return
@@ -52,12 +52,17 @@ func (s *Server) answerLetters(w http.ResponseWriter, letters []drivers.DeadLett
 
 // encodeLetters returns a function that writes around(letters) as a json.Encoder does. But an Encoder holds several copies of each
 // payload, which escapes can make six times as large. So it encodes only the rest, and the payloads are filled in on the way.
-func encodeLetters(letters []drivers.DeadLetter, around func([]drivers.DeadLetter) any) (write func(io.Writer) error, err error) {
+// mask, which may be nil, rewrites that rest.
+func encodeLetters(letters []drivers.DeadLetter, around func([]drivers.DeadLetter) any, mask func([]byte) ([]byte, error)) (
+	write func(io.Writer) error, err error) {
 	bare := slices.Clone(letters)
 	for i := range bare {
 		bare[i].Payload = nil
 	}
 	text, err := json.Marshal(around(bare))
+	if err == nil && mask != nil {
+		text, err = mask(text)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("write dead letters as JSON: %w", err)
 	}

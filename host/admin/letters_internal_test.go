@@ -25,7 +25,7 @@ func TestLettersAreWrittenAsByAnEncoder(t *testing.T) {
 	}
 	for n := range len(letters) + 1 {
 		var got, want bytes.Buffer
-		write, err := encodeLetters(letters[:n], listOfLetters)
+		write, err := encodeLetters(letters[:n], listOfLetters, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +67,7 @@ func TestEscapedPayloadIsNotHeld(t *testing.T) {
 	const size = 4 << 20
 	letters := []drivers.DeadLetter{{Payload: make([]byte, size)}}
 	before := liveHeap()
-	write, err := encodeLetters(letters, listOfLetters)
+	write, err := encodeLetters(letters, listOfLetters, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,12 +9,31 @@ import (
 )
 
 // masked is the writer for a token that is limited to one customer. It stands before all routes, so that none can forget it.
-// Each Write of JSON must have a whole answer or a whole event. Otherwise it fails, and sends nothing.
+// Each Write of JSON must have a whole answer or a whole event. Otherwise it fails, and sends nothing. An answer in pieces uses maskFor.
 type masked struct {
 	http.ResponseWriter
 	server  *Server
 	request *http.Request
 	status  int
+	ahead   bool // the answer was masked before it is written
+}
+
+// maskFor returns a function that masks the JSON of an answer that is then written in pieces, or nil if w has no mask.
+func maskFor(w http.ResponseWriter) func([]byte) ([]byte, error) {
+	for {
+		switch outer := w.(type) {
+		case *masked:
+			return func(text []byte) ([]byte, error) {
+				clean, err := outer.mask().JSON(text)
+				outer.ahead = err == nil
+				return bytes.TrimSuffix(clean, []byte("\n")), err
+			}
+		case interface{ Unwrap() http.ResponseWriter }:
+			w = outer.Unwrap()
+		default:
+			return nil
+		}
+	}
 }
 
 func (w *masked) WriteHeader(status int) {
@@ -39,6 +58,8 @@ func (w *masked) Write(b []byte) (int, error) {
 
 func (w *masked) clean(b []byte) ([]byte, error) {
 	switch kind := w.Header().Get("Content-Type"); {
+	case w.ahead:
+		return b, nil
 	case kind == "text/event-stream":
 		const field = "data: "
 		head, data, _ := bytes.Cut(b, []byte(field))

@@ -125,7 +125,7 @@ func TestLimitsOfAWholeCustomer(t *testing.T) {
 	m := p.members[1]
 	m.Restless("delayed messages stay")
 	m.Says("send q eve-a", sitetest.ExitNotFine, "raise waiting under [plans.basic.customer]")
-	m.Says("status", sitetest.ExitNotFine, "the customer eve has over 256KiB")
+	m.Says("status --customer eve", sitetest.ExitNotFine, "the customer eve has over 256KiB")
 	m.Must("send", "q", "acme-a", "--payload", "later 200000", "--wait")
 
 	for _, m := range p.members {
