@@ -18,8 +18,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -71,11 +69,6 @@ type Site struct {
 // The value false removes a table or a text.
 func Run(t *testing.T, text string, test func(*testing.T, *Site)) {
 	t.Helper()
-	// Go 1.26 gives all timers of a bubble one context of the race detector, which crashes if two of them fire at once.
-	// The detector finds the same races on one processor. See https://go.dev/issue/78156.
-	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	}
 	synctest.Test(t, func(t *testing.T) {
 		resttest.Of(t).SetPatience(restPatience)
 		test(t, New(t, text))
