@@ -11,7 +11,7 @@
 # The image has docker.toml as its configuration, which accepts `guesthand deploy`. For your own, add
 # -v $PWD/config.toml:/etc/guesthand/config.toml:ro. See docs/operating/containers.md.
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -34,7 +34,7 @@ var examples = map[string]example{
 			"For deploy, start a host with `guesthand run` in another terminal.",
 		prepare: []string{"migrate"},
 		languages: map[string]variant{
-			"go":         {library: "pgx", needs: "Go 1.25 or later"},
+			"go":         {library: "pgx", needs: "Go 1.27 or later"},
 			"python":     {library: "Django's ORM", needs: "guesthand and pip"},
 			"rust":       {library: "the crate postgres", needs: "a current Rust with its target for WASI 0.2: `rustup target add wasm32-wasip2`"},
 			"typescript": {library: "drizzle", needs: "npm"},

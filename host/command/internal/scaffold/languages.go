@@ -21,7 +21,7 @@ const vendored = "the guest SDK. You can replace this file with a newer version.
 var Languages = []Language{
 	{Name: "go", Title: "Go", commands: true, Source: "main.go",
 		sdk: "guesthand/guesthand.go", embedded: "go/guesthand.go", sdkIs: vendored,
-		Needs: "Go 1.24 or later"},
+		Needs: "Go 1.27 or later"},
 	{Name: "rust", Title: "Rust", commands: true, Source: "handler.rs", ignore: "target/\n",
 		sdk: "guesthand.rs", embedded: "rust/guesthand.rs", sdkIs: vendored,
 		Needs: "Rust 1.63 or later with its target for WASI: `rustup target add wasm32-wasip1` (Debian: `apt-get install rustc libstd-rust-dev-wasm32`)"},

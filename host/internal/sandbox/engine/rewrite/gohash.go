@@ -15,10 +15,16 @@ var blockFunctions = []struct {
 	steps       int
 	fingerprint string
 }{
+	// Go 1.26
 	{crypto.MD5, 1621, "c09d929c622b872fe4d1a814a0c2abb1"},
 	{crypto.SHA1, 856, "5aebd72057a7bc21a48184fb97c6431c"},
 	{crypto.SHA256, 608, "78751f571b7f0e013778965a3cb9c69e"},
 	{crypto.SHA512, 602, "26ca32d084d2f9163395fbe39d8e7829"},
+	// Go 1.27
+	{crypto.MD5, 1624, "44099481db5751820e2ee1d75cabbedc"},
+	{crypto.SHA1, 830, "86ceaa1e3143c04c6a8da1a7553e275f"},
+	{crypto.SHA256, 604, "1fa8e0eb79c5f86e1bd3c315bb31ed87"},
+	{crypto.SHA512, 598, "d5e753ed90e018fcb1a291c57a661c8d"},
 }
 
 // firstGoFunc is the number of a module's first function in Go's return addresses.

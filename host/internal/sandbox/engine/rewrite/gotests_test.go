@@ -56,7 +56,7 @@ func buildTests(t *testing.T, what ...string) []byte {
 // buildQuickTests builds some files of Go's tests as one package. They need nothing internal, so the standard
 // library is not compiled again for them.
 func buildQuickTests(t *testing.T) []byte {
-	files := []string{"testdata/gotests/hashes_test.go"}
+	files := []string{"testdata/gotests/hashes_test.go", "testdata/gotests/helpers_test.go"}
 	src, dir := goSources(), t.TempDir()
 	for _, name := range []string{"runtime/defer", "runtime/chanbarrier", "sync/cond", "sync/once", "sync/rwmutex",
 		"reflect/iter"} {

@@ -17,7 +17,7 @@ const (
 )
 
 // goVersions are the versions of Go whose own tests pass on optimized code: see make test-go.
-var goVersions = []string{"go1.26"}
+var goVersions = []string{"go1.26", "go1.27"}
 
 // LevelOf returns the highest level for a module that still has its custom sections.
 func LevelOf(wasm []byte) Level {

@@ -283,7 +283,7 @@ func TestFarAccessIsNotCheckedEarly(t *testing.T) {
 func TestLevelOf(t *testing.T) {
 	for release, want := range map[string]rewrite.Level{
 		"go1.26.0": rewrite.GoCode, "go1.26rc1": rewrite.GoCode, "go1.26.3-X:jsonv2": rewrite.GoCode,
-		"go1.21.0": rewrite.AnyCode, "go1.260": rewrite.AnyCode, "": rewrite.AnyCode,
+		"go1.27.5": rewrite.GoCode, "go1.21.0": rewrite.AnyCode, "go1.260": rewrite.AnyCode, "": rewrite.AnyCode,
 	} {
 		body := "\x09producers\x01\x08language\x01\x02Go" + string(rune(len(release))) + release
 		if got := rewrite.LevelOf([]byte(rewrite.Header + "\x00" + string(rune(len(body))) + body)); got != want {
