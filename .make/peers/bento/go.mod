@@ -2,7 +2,7 @@
 // downloads it.
 module github.com/guesthand/guesthand/peers/bento
 
-go 1.26.0
+go 1.27.0
 
 require github.com/warpstreamlabs/bento v1.4.0
 

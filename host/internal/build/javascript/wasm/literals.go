@@ -66,7 +66,9 @@ func (f *Finder) findInCode(s guest.Script) {
 	code := string(s.Code)
 	for _, l := range literals {
 		for _, at := range offsets(s.Code, l.start) {
-			add(l.read(code[at:]), at, false)
+			if !insidePacked(code, at) {
+				add(l.read(code[at:]), at, false)
+			}
 		}
 	}
 	for _, at := range numbers.FindAllStringIndex(code, -1) {
@@ -75,6 +77,13 @@ func (f *Finder) findInCode(s guest.Script) {
 			add(wasm, at[0], true)
 		}
 	}
+}
+
+// insidePacked reports whether an offset is that of a module which gzip has stored without compression. Its header then
+// shows in the packed literal, after the 15 bytes with which gzip begins.
+func insidePacked(code string, at int) bool {
+	const before = len(`"`) + 15*4/3
+	return at >= before && strings.HasPrefix(code[at-before:], `"H4sI`)
 }
 
 // offsets returns the offsets of all occurrences of a text in the code.

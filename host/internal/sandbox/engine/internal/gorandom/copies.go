@@ -16,6 +16,8 @@ const (
 	twins     = 12 // the variant of a UUID has two random bits, and they must tell its byte from all others
 	fewTwins  = 3  // enough to see that something is no copy
 	maxCopies = 128 << 10
+	// chachaSpill is the offset of the 32 bits of a ChaCha8's numbers that Go 1.27 leaves on the stack when it computes them.
+	chachaSpill = 12
 )
 
 var errComputed = errors.New("the start computes something from its random bytes")
@@ -90,7 +92,11 @@ func (s *Start) plan(chosen []int, round int) (plan [][]byte) {
 // compare adds the bytes in which a twin differs to places. It returns false if they are too many.
 func (s *Start) compare(twin []byte, generators []generator, places map[uint32]*history, round int) bool {
 	const step = 512 // divides a page
+	spills := map[[2]uint64]bool{}
 	for _, g := range generators {
+		if at := uint64(g.at) + chachaSpill; g.kind == chacha8 {
+			spills[[2]uint64{view(s.Memory).half(at), view(twin).half(at)}] = true
+		}
 		copy(twin[g.at:], s.Memory[g.at:g.seed().to])
 	}
 	for from := 0; from < len(twin) && len(places) <= maxCopies; from += step {
@@ -98,7 +104,10 @@ func (s *Start) compare(twin []byte, generators []generator, places map[uint32]*
 			continue
 		}
 		for at := uint32(from); at < uint32(from+step); at++ {
-			if twin[at] != s.Memory[at] && places[at] == nil {
+			if twin[at] == s.Memory[at] || places[at] != nil {
+				continue
+			}
+			if half := uint64(at &^ 3); !spills[[2]uint64{view(s.Memory).half(half), view(twin).half(half)}] {
 				places[at] = new(history)
 				copy(places[at][:], bytes.Repeat(s.Memory[at:at+1], round))
 			}
