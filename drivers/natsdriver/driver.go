@@ -208,20 +208,13 @@ func (d *Driver) connect(ctx context.Context) error {
 	if d.o.CA != "" || d.o.Cert != "" {
 		opts = append(opts, d.o.tlsFiles())
 	}
-	// If it has certificate authorities, the client uses TLS even for ws:// addresses. So those addresses get none.
-	if d.o.TLS == nil && d.o.CA == "" && !strings.Contains(d.o.URL, "ws://") {
-		opts = append(opts, func(o *nats.Options) error {
-			o.RootCAsCB = connect.SystemRoots
-			return nil
-		})
-	}
 	if d.o.Credentials != "" {
 		opts = append(opts, nats.UserCredentials(d.o.Credentials))
 	}
 	if d.o.InProcess != nil {
 		opts = append(opts, nats.InProcessServer(d.o.InProcess))
 	}
-	nc, err := nats.Connect(servers, opts...)
+	nc, err := d.o.dial(servers, opts)
 	if err != nil {
 		return fmt.Errorf("connect to NATS at %s: %w", d.where(), err)
 	}

@@ -1,6 +1,7 @@
 package natsdriver
 
 import (
+	"errors"
 	"net/url"
 	"strings"
 
@@ -36,6 +37,28 @@ func (o Options) tlsFiles() nats.Option {
 		return nats.ClientTLSConfig(files.Certificate, nil)
 	}
 	return nats.ClientTLSConfig(files.Certificate, files.Roots)
+}
+
+// dial connects, and follows the system's certificate authorities if the settings name none. A client that has authorities
+// insists on TLS. So if neither the address nor the settings ask for TLS, a first connection finds out whether the server does.
+func (o Options) dial(servers string, opts []nats.Option) (*nats.Conn, error) {
+	if o.TLS != nil || o.CA != "" {
+		return nats.Connect(servers, opts...)
+	}
+	if o.Cert == "" && !strings.Contains(servers, "tls://") && !strings.Contains(servers, "wss://") {
+		nc, err := nats.Connect(servers, opts...)
+		if err == nil && nc.TLSRequired() {
+			nc.SetDisconnectErrHandler(nil)
+			nc.SetClosedHandler(nil)
+			nc.Close()
+		} else if !errors.Is(err, nats.ErrTLS) {
+			return nc, err
+		}
+	}
+	return nats.Connect(servers, append(opts, func(o *nats.Options) error {
+		o.RootCAsCB = connect.SystemRoots
+		return nil
+	})...)
 }
 
 // currentLogin follows the client's rules: the login in the URLs wins, and a user without a password there is a token.
