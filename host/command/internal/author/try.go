@@ -156,6 +156,7 @@ func placeInJSON(file string, text []byte, err error) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	want := map[reflect.Kind]string{reflect.Int: "a whole number without quotes", reflect.String: "a string"}
-	return fmt.Errorf("%s:%d: %s is a JSON %s; write %s", file, line(wrong.Offset), cmp.Or(wrong.Field, "an answer"), wrong.Value,
+	field := strings.TrimPrefix(strings.TrimLeft(wrong.Field, "0123456789"), ".") // the line says which answer it is
+	return fmt.Errorf("%s:%d: %s is a JSON %s; write %s", file, line(wrong.Offset), cmp.Or(field, "an answer"), wrong.Value,
 		cmp.Or(want[wrong.Type.Kind()], "an object"))
 }

@@ -185,7 +185,7 @@ func TestACustomersMessageIsMaskedInItsSlot(t *testing.T) {
 // Each string of the payload unpacks to 7 MB. A whole search would take many seconds.
 func TestCostlyPayloadOfACustomerHidesTheLog(t *testing.T) {
 	var packed bytes.Buffer
-	z := gzip.NewWriter(&packed)
+	z := checktest.Must(gzip.NewWriterLevel(&packed, gzip.BestCompression))(t) // so that the payload stays below readForLog
 	_, err := z.Write(bytes.Repeat([]byte("c"), 7<<20))
 	checktest.OK(t, "gzip", errors.Join(err, z.Close()))
 	payload := checktest.Must(json.Marshal(slices.Repeat([][]byte{packed.Bytes()}, 100)))(t)
