@@ -104,7 +104,8 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		handler := http.Handler(http.HandlerFunc(s.route))
 		servers[i] = &http.Server{ReadHeaderTimeout: 10 * time.Second, ReadTimeout: readBudget,
 			WriteTimeout: writeBudget, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: maxHeader,
-			ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
+			MaxHeaderValueCount: maxHeader, // only their bytes bound a message's headers
+			ErrorLog:            slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
 		servers[i].ConnContext = withConn
 		if _, onlyWebhooks := l.(api.WebhookListener); onlyWebhooks {
 			handler = s.withWebhooks(http.HandlerFunc(s.onlyProbes))
