@@ -82,6 +82,7 @@ def slow(way, url=None):
         while way == "loop":
             if url:
                 break
+            url = None  # if a loop ends with an if, CPython 3.14 raises a signal's exception outside the try
         if way == "helper":
             spin()
         if way == "request":
