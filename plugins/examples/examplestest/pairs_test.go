@@ -118,7 +118,7 @@ func TestValidator(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			m := load(t, "validator"+ending, engine.Config{Values: map[string]string{"required": "id, email"}})
 			for payload, missing := range map[string]string{
-				`{"id": 1, "email": null}`:                                        "",
+				`{"id": 1, "email": null}`: "",
 				` {"id":[1.5e-3,-0,{"x":"\u00e9\ud83d\ude00\n"}],"email":"a@b"} `: "",
 				`{"\u0069d": true, "email": false}`:                               "",
 				`{"id": 1}`:                                                       "email",

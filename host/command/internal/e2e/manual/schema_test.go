@@ -73,8 +73,8 @@ func TestEditorsFindTheSchemas(t *testing.T) {
 		t.Error(err)
 	}
 	for text, named := range map[string]string{
-		"drian = 1":                                      "drian",
-		"[handlers.a]\ntimeot = 1":                       "timeot",
+		"drian = 1":                "drian",
+		"[handlers.a]\ntimeot = 1": "timeot",
 		"[handlers.a]\nlimits = [{ runing = 1 }]":        "runing",
 		"[handlers.a]\nsql = { transactoin = true }":     "transactoin",
 		"[handlers.a]\ninstances = 'new'":                "instances",

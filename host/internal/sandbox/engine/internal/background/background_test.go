@@ -99,9 +99,9 @@ func TestRoundIsOver(t *testing.T) {
 	const ms = time.Millisecond
 	type round = background.Round
 	for r, want := range map[round]bool{
-		{NextTimer: -1}:                 true,
-		{NextTimer: 0}:                  false,
-		{NextTimer: -1, Runnable: true}: false,
+		{NextTimer: -1}:                                               true,
+		{NextTimer: 0}:                                                false,
+		{NextTimer: -1, Runnable: true}:                               false,
 		{NextTimer: -1, Writing: true, Took: 4000 * ms}:               false,
 		{NextTimer: -1, Writing: true, Took: 4001 * ms}:               true,
 		{NextTimer: -1, Reading: true, Took: 2000 * ms}:               false,

@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-recorded="rustc 1.99.1"
+recorded="rustc 1.99.1 and wasm-component-ld 0.5.30"
 check=no
 [ "${1-}" = --check ] && check=yes
 if [ ! -x "${GUESTHAND_TEST_RUST-}/bin/rustc" ]; then
@@ -16,9 +16,11 @@ if [ ! -x "${GUESTHAND_TEST_RUST-}/bin/rustc" ]; then
 fi
 PATH=$GUESTHAND_TEST_RUST/bin:$PATH
 version=$(rustc --version | cut -d' ' -f1,2)
-# The stand-in for Rust's linker writes other bytes too.
+# Another linker writes other bytes too, and so does the stand-in for it.
 if cmp -s "$GUESTHAND_TEST_RUST/bin/wasm-component-ld" ../../../../../../.make/rust.d/wasm-component-ld; then
 	version+=" without its own linker"
+else
+	version+=" and $(wasm-component-ld --version)"
 fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
