@@ -12,9 +12,9 @@ import (
 
 // Files contains the SDKs as LANGUAGE/FILE, and the parts of the script platforms that a build adds to a handler.
 //
-//go:embed go all:python/lib/guesthand rust/guesthand.rs c/guesthand.h assemblyscript/guesthand.ts zig/guesthand.zig wat/handler.wat javascript/guesthand.d.ts
+//go:embed go all:python/lib/guesthand rust/*.rs c/guesthand.h assemblyscript/guesthand.ts zig/guesthand.zig wat/handler.wat javascript/guesthand.d.ts
 //go:embed all:python/packages all:javascript/packages javascript/platforms all:javascript/stdlib/lib
-//go:embed python/native/*/*.zip javascript/npm/client.cjs javascript/npm/client.d.ts javascript/npm/lib
+//go:embed python/native/*/*.zip javascript/npm
 var Files embed.FS
 
 //go:embed javascript/engine/runtime.wasm

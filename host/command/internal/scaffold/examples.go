@@ -73,7 +73,7 @@ func (p *Project) useExample(name string) error {
 
 // testsGreeter reports whether a file is a sample message or a test of the greeter.
 func testsGreeter(file string) bool {
-	return path.Dir(file) == "payloads" || file == "main_test.go" || file == "test_handler.py"
+	return path.Dir(file) == "payloads" || slices.Contains([]string{"main_test.go", "test_handler.py", "handler.test.ts", "handler.test.js"}, file)
 }
 
 // renderAll renders the templates in a folder and below it.

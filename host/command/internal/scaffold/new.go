@@ -30,6 +30,9 @@ import (
 //go:embed all:templates
 var templates embed.FS
 
+// noNetwork is the file that the test kits look for in the working directory and above it.
+const noNetwork = ".guesthand-no-network"
+
 // NewCommand returns the command `new`.
 func NewCommand(g *cli.Globals) *cobra.Command {
 	var lang, dialect, example string
@@ -132,13 +135,9 @@ func (p *Project) fill() error {
 		}
 		p.Files[p.lang.sdk] = sdk
 	}
-	if p.lang.Name == "go" {
-		if err := p.addGoSDK(); err != nil {
-			return err
-		}
-	}
-	if p.lang.Name == "python" {
-		if err := p.addPythonSDK(); err != nil {
+	if k, ok := kits[p.lang.Name]; ok {
+		p.Files[noNetwork] = []byte("Because of this file, the test kit refuses a unit test's HTTP requests that go neither to a mock nor to loopback.\n")
+		if err := k.add(p); err != nil {
 			return err
 		}
 	}

@@ -1,25 +1,20 @@
 package scaffold
 
 import (
-	"io/fs"
-	"strings"
+	"path/filepath"
 
-	"github.com/guesthand/guesthand/abi/guest"
+	"github.com/guesthand/guesthand/host/internal/build/golang"
 )
 
-// embedded returns the files that match some patterns, by their paths below a folder.
-func embedded(folder string, patterns ...string) (map[string][]byte, error) {
-	all := map[string][]byte{}
-	for _, pattern := range patterns {
-		files, err := fs.Glob(guest.Files, folder+pattern)
-		for i := 0; i < len(files) && err == nil; i++ {
-			all[strings.TrimPrefix(files[i], folder)], err = guest.Files.ReadFile(files[i])
-		}
-		if err != nil {
-			return nil, err
-		}
+func copyPython(folder string) (copied, error) {
+	files, err := pythonSDK()
+	if err != nil {
+		return copied{}, err
 	}
-	return all, nil
+	files["py.typed"] = nil
+	dir := filepath.Join(folder, golang.SDKFolder)
+	return copied{dir, "guesthand.client", "use it with: from guesthand.client import Client"},
+		writeSDK(dir, files, "__init__.py", "_guesthand")
 }
 
 // pythonSDK returns the files of the package guesthand, with its client.
