@@ -134,8 +134,10 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 	group("See what happens", operate.NewStatus(g), operate.NewAcknowledge(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewLogs(g),
 		operate.NewUsage(g), operate.NewHosts(g), operate.NewMessages(g), operate.NewSchedules(g), operate.NewCohorts(g),
 		operate.NewSignals(g))
+	dead := operate.NewDead(g)
+	dead.AddCommand(author.NewDeadSave(g))
 	group("Send and control messages", operate.NewSend(g), operate.NewResend(g), operate.NewSignal(g), operate.NewCancel(g),
-		operate.NewPromote(g), operate.NewPause(g), operate.NewResume(g), operate.NewDead(g))
+		operate.NewPromote(g), operate.NewPause(g), operate.NewResume(g), dead)
 	root.AddCommand(local(newVersion(g)), local(cli.NewCompile()), local(bench.NewAnswer()))
 	// Scripts find the commands between the heading and the next empty line, so the groups stand within these.
 	root.SetUsageTemplate(strings.NewReplacer(

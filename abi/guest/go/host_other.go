@@ -4,6 +4,7 @@ package guesthand
 
 import (
 	"context"
+	"sync"
 	"time"
 	"unsafe"
 )
@@ -103,9 +104,24 @@ func stateRead(dst unsafe.Pointer, size uint32) int32 { return fill(dst, size, h
 func stateWrite(src unsafe.Pointer, size uint32) int32 { return here().SetState(bytesAt(src, size)) }
 
 func kvGet(key string, dst unsafe.Pointer, size uint32) int32 {
-	value, n := here().KVGet(key)
-	if n < 0 {
-		return n
+	return fillOnce(dst, size, "kv_get "+key, func() ([]byte, int32) { return here().KVGet(key) })
+}
+
+// cut has the answers that did not fit, by their call. The SDK repeats such a call with a larger buffer, and a mock must not
+// count that as another call.
+var cut sync.Map
+
+func fillOnce(dst unsafe.Pointer, size uint32, call string, ask func() ([]byte, int32)) int32 {
+	kept, _ := cut.LoadAndDelete(call)
+	value, again := kept.([]byte)
+	if !again {
+		var n int32
+		if value, n = ask(); n < 0 {
+			return n
+		}
+	}
+	if len(value) > int(size) {
+		cut.Store(call, value)
 	}
 	return fill(dst, size, value)
 }
@@ -121,11 +137,13 @@ func kvCreate(key string, value unsafe.Pointer, size uint32, ttl int64) int32 {
 func kvDelete(key string) int32 { return here().KVDelete(key) }
 
 func signalAwait(name string, dst unsafe.Pointer, size uint32, _ int64) int32 {
-	payload, ok := here().Signal(name)
-	if !ok {
-		return int32(ErrTimedOut)
-	}
-	return fill(dst, size, []byte(payload))
+	return fillOnce(dst, size, "signal_await "+name, func() ([]byte, int32) {
+		payload, ok := here().Signal(name)
+		if !ok {
+			return nil, int32(ErrTimedOut)
+		}
+		return []byte(payload), 0
+	})
 }
 
 // A test has no background work.

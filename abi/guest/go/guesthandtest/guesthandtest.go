@@ -11,7 +11,7 @@
 //	}
 //
 // The outcomes are those of a real host. What a module cannot do is not tested: the handler runs with the memory,
-// files and network of your machine, and its deadline does not stop it.
+// files and sockets of your machine, and its deadline does not stop it. [Samples] runs the samples of `guesthand test`.
 //
 // There is no database. The functions of guestsql return an error that says so, and a driver connects to the server that
 // its URL names. `guesthand test` runs the module on the real database, and rolls back.
@@ -20,15 +20,13 @@ package guesthandtest
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,8 +53,10 @@ type Message struct {
 
 	Config, Secrets, Sections map[string]string
 
-	// HTTP answers the requests of the handler. If it panics with http.ErrAbortHandler, there is no response. If HTTP
-	// is nil, requests are not granted.
+	// HTTP answers the requests of the handler: those of the SDK, and those of every http.Transport. If it panics with
+	// http.ErrAbortHandler, there is no response. If HTTP is nil, the SDK's requests are not granted, and those of net/http are
+	// real. One that does not go to loopback then gets a warning, or is refused if the working directory or a folder above it
+	// has the file .guesthand-no-network.
 	HTTP http.Handler
 	// KV has the stored values. They never expire. The run changes the map. If it is nil, values are not granted.
 	KV map[string]string
@@ -67,6 +67,9 @@ type Message struct {
 	// Call answers guesthand.Call, except for the names that KV, Send and Signals stand for. Its error may wrap a
 	// guesthand.HostError. If it is nil, those other calls are not granted.
 	Call func(name, target string, body []byte) ([]byte, error)
+	// Members makes the message the closing one of a cohort with these members, unless its Header names a cohort already. An
+	// empty Payload then becomes the cohort's counts. A Number of 0 stands for the index, and an empty State for succeeded.
+	Members []guesthand.Member
 }
 
 // Result is how a run ended.
@@ -79,6 +82,9 @@ type Result struct {
 	Sends   []guesthand.Outgoing // the host sends them only after a success
 	SentNow []guesthand.Outgoing // the messages of SendNow, which leave whatever the outcome is
 	Log     []string             // lines such as "INFO greeting Ada"
+	Stack   string               // of a panic
+	// Mismatch is what a sample expected instead of this run, or "".
+	Mismatch string
 }
 
 // export puts values into the environment, except those that it cannot hold, as in a host.
@@ -109,18 +115,26 @@ var running sync.Mutex
 
 // Run passes a message to a handler and returns how the run ended. A panic of the handler is a retry, as in a host.
 // Runs in parallel tests wait for each other.
-func Run(handle func(*guesthand.Message) error, m Message) (r Result) {
+func Run(handle func(*guesthand.Message) error, m Message) Result { return (&host{m: m}).run(handle) }
+
+func (h *host) run(handle func(*guesthand.Message) error) (r Result) {
+	h.closeCohort()
+	m := h.m
 	running.Lock()
 	defer running.Unlock()
 	defer export(m.Secrets)()
 	defer export(m.Config)()
-	h := &host{m: m, deadline: time.Now().Add(cmp.Or(m.Timeout, 30*time.Second)), state: m.State}
+	defer divert(h)()
+	h.deadline, h.state = time.Now().Add(cmp.Or(m.Timeout, 30*time.Second)), m.State
 	defer func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if p := recover(); p != nil {
 			r.Outcome, h.failure = "retry", fmt.Sprintf("panic: %v%s", p, place())
-			h.state = m.State
+			h.state, r.Stack = m.State, string(debug.Stack())
+		}
+		if h.refusal != "" && strings.Contains(h.failure, guesthand.ErrNotGranted.Error()) {
+			h.failure += " (" + h.refusal + ")"
 		}
 		r.Error, r.Output, r.State, r.Sends, r.Log = h.failure, h.output.String(), h.state, h.sends, h.log
 		r.SentNow = h.sentNow
@@ -170,10 +184,14 @@ func place() string {
 type host struct {
 	m        Message
 	deadline time.Time
+	sample   *sample // may be nil
+	members  []member
+	warned   sync.Map // the origins of real requests
 
 	mu      sync.Mutex // goroutines of the handler may call the host at the same time
 	output  bytes.Buffer
 	failure string
+	refusal string
 	state   []byte
 	sends   []guesthand.Outgoing
 	sentNow []guesthand.Outgoing
@@ -268,56 +286,6 @@ func (h *host) SetState(b []byte) int32 {
 	return 0
 }
 
-func (h *host) HTTP(ctx context.Context, head string, body []byte) (r *guesthand.Response, err error) {
-	if h.m.HTTP == nil {
-		return nil, guesthand.ErrNotGranted
-	}
-	first, lines := parse(head)
-	method, url, _ := strings.Cut(first, " ")
-	request, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
-	if err != nil || request.URL.Host == "" {
-		return nil, guesthand.ErrMalformed
-	}
-	request.RequestURI = request.URL.RequestURI()
-	for name, values := range lines { // the SDK writes them as the handler does, in upper or lower case
-		for _, value := range values {
-			request.Header.Add(name, value)
-		}
-	}
-	defer func() {
-		if p := recover(); p == http.ErrAbortHandler {
-			r, err = nil, guesthand.ErrUnavailable
-		} else if p != nil {
-			panic(p)
-		}
-	}()
-	answer := httptest.NewRecorder()
-	h.m.HTTP.ServeHTTP(answer, request)
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	got := answer.Result()
-	wholeSeconds(got.Header)
-	return &guesthand.Response{Status: got.StatusCode, Headers: got.Header, Body: answer.Body.Bytes()}, nil
-}
-
-// wholeSeconds rewrites Retry-After like a host, which gives handlers whole seconds.
-func wholeSeconds(h http.Header) {
-	value := h.Get("Retry-After")
-	seconds, err := strconv.ParseFloat(value, 64)
-	if until, e := http.ParseTime(value); e == nil {
-		now, e := http.ParseTime(h.Get("Date"))
-		if e != nil {
-			now = time.Now()
-		}
-		seconds, err = max(0, until.Sub(now).Seconds()), nil
-	}
-	h.Del("Retry-After")
-	if err == nil && seconds >= 0 {
-		h.Set("Retry-After", strconv.Itoa(int(math.Ceil(seconds))))
-	}
-}
-
 // parse splits a first line from the `Name: value` lines that follow it.
 func parse(head string) (first string, h http.Header) {
 	first, rest, _ := strings.Cut(head, "\n")
@@ -341,6 +309,9 @@ func (h *host) checkKey(key string) int32 {
 }
 
 func (h *host) KVGet(key string) (value []byte, n int32) {
+	if value, n, ok := h.sample.listed("kv_get", key, nil); ok {
+		return value, n
+	}
 	if n := h.checkKey(key); n < 0 {
 		return nil, n
 	}
@@ -357,6 +328,12 @@ func (h *host) KVPut(key string, value []byte, ttl time.Duration, create bool) i
 	if ttl < 0 {
 		return int32(guesthand.ErrMalformed)
 	}
+	if _, n, ok := h.sample.listed(map[bool]string{false: "kv_put", true: "kv_create"}[create], key, value); ok {
+		if create && n == int32(guesthand.ErrAbsent) {
+			return 1
+		}
+		return n
+	}
 	if n := h.checkKey(key); n < 0 {
 		return n
 	}
@@ -370,6 +347,9 @@ func (h *host) KVPut(key string, value []byte, ttl time.Duration, create bool) i
 }
 
 func (h *host) KVDelete(key string) int32 {
+	if _, n, ok := h.sample.listed("kv_delete", key, nil); ok {
+		return n
+	}
 	if _, n := h.KVGet(key); n < 0 {
 		return n
 	}
@@ -380,6 +360,9 @@ func (h *host) KVDelete(key string) int32 {
 }
 
 func (h *host) Signal(name string) (payload string, ok bool) {
+	if answer, n, listed := h.sample.listed("signal_await", name, nil); listed {
+		return string(answer), n == 0
+	}
 	payload, ok = h.m.Signals[name]
 	return payload, ok
 }
@@ -404,6 +387,10 @@ func (h *host) Call(name, target string, body []byte, d time.Duration) ([]byte, 
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return fmt.Appendf(nil, "%024x", len(h.sends)), n
+	case "cohort_members":
+		if h.m.Call == nil || h.members != nil || h.m.Members != nil {
+			return h.listMembers(target)
+		}
 	case "signal_await":
 		if payload, ok := h.Signal(target); ok {
 			return []byte(payload), 0
@@ -426,7 +413,7 @@ func (h *host) Send(head string, body []byte) int32 {
 	first, lines := parse(head)
 	out := guesthand.Outgoing{Payload: bytes.Clone(body), Header: map[string]string{}}
 	out.Queue, out.Job, _ = strings.Cut(first, " ")
-	if !slices.Contains(h.m.Send, out.Queue) {
+	if !slices.Contains(h.m.Send, out.Queue) && (h.sample == nil || h.m.Send != nil) {
 		return int32(guesthand.ErrNotGranted)
 	}
 	for name, values := range lines {
@@ -449,6 +436,9 @@ func (h *host) Send(head string, body []byte) int32 {
 		default:
 			out.Header[name] = values[0]
 		}
+	}
+	if n := h.sample.refusal(out); n < 0 {
+		return n
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -6,7 +6,7 @@
 // connections, so a transport's trusted certificates have no effect. A dialer's Control is called only if the URL has an
 // IP address; the log warns of a dialer that is skipped.
 //
-// Outside of a module the import does nothing. For guesthandtest, set http.DefaultTransport = guesthttp.Transport{}.
+// Outside of a module the import does nothing. In a test, guesthandtest diverts the transports itself.
 //
 // It is a package of its own because net/http makes a module some megabytes larger.
 package guesthttp

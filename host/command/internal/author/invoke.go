@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -32,7 +31,7 @@ import (
 
 type invokeFlags struct {
 	job, queue, subject, payload, timeout, deadLetter string
-	headers                                           []string
+	headers, signals                                  []string
 	attempt                                           int
 	commit, profile                                   bool
 }
@@ -45,7 +44,8 @@ func NewInvoke(g *cli.Globals) *cobra.Command {
 		Use: "invoke m.wasm", Short: "Run one message through a module, without a broker", Args: cobra.ExactArgs(1),
 		Long: "Run one message through a module as the host would, and print the outcome. If there is a configuration,\n" +
 			"its section [handlers.JOB] applies, and only that handler's secrets are needed. The exit status is 0 for\n" +
-			"success, 1 for any other outcome, and 2 if the module cannot be loaded." + rollBackHelp + saveHelp,
+			"success, 1 for any other outcome, and 2 if the module cannot be loaded. A durable handler has no journal\n" +
+			"here, and skips its long sleeps." + rollBackHelp + saveHelp,
 		Example: `  guesthand invoke plugins/orders.wasm --payload '{"id": 1}'
   guesthand invoke plugins/orders.wasm --dead-letter dead.json
   guesthand invoke orders.wasm --payload '{"id": 2}' --save second.json`,
@@ -69,7 +69,8 @@ func (f *invokeFlags) declare(c *cobra.Command) {
 	fl.StringArrayVar(&f.headers, "header", nil, "a header `NAME=VALUE`; may be repeated")
 	fl.IntVar(&f.attempt, "attempt", 1, "the `number` of the attempt; earlier attempts count as failures")
 	fl.StringVar(&f.timeout, "timeout", "", "end the run after this `duration`, instead of the handler's timeout")
-	fl.StringVar(&f.deadLetter, "dead-letter", "", "run the dead letter in this `FILE`, the output of dead show --json")
+	fl.StringVar(&f.deadLetter, "dead-letter", "", "run the dead letter in this `FILE`, the output of dead show --json; - is standard input")
+	fl.StringArrayVar(&f.signals, "signal", nil, "a signal `NAME=PAYLOAD` that a durable handler gets at once; may be repeated")
 	commitFlag(c, &f.commit)
 }
 
@@ -114,18 +115,19 @@ func invoke(ctx context.Context, g *cli.Globals, out io.Writer, file string, f i
 		return err
 	}
 	err = printInvocation(g, out, m.Info(), r, used)
+	save.letter, save.members = f.deadLetter != "", in.members
 	switch {
 	case save.name == "":
 		return err
-	case err != nil:
-		fmt.Fprintln(os.Stderr, "note: nothing is saved, because --save takes only a message that succeeds")
+	case err != nil && !(save.letter && errors.Is(err, cli.ErrNotFine)):
+		fmt.Fprintln(os.Stderr, "note: nothing is saved, because --save takes only a dead letter, or a message that succeeds")
 		return err
 	}
-	return save.write(*in.Record, m.handler)
+	return cmp.Or(save.write(*in.Record, m.handler), err)
 }
 
 // open loads the module, and builds the message that the flags describe. The caller must close the module.
-func (f invokeFlags) open(ctx context.Context, g *cli.Globals, file string) (m *localModule, in engine.Input, err error) {
+func (f invokeFlags) open(ctx context.Context, g *cli.Globals, file string) (m *localModule, in message, err error) {
 	if f.job == "" {
 		f.job = strings.TrimSuffix(filepath.Base(file), ".wasm")
 	}
@@ -217,17 +219,25 @@ func routedJob(c *config.Config, job, file string) string {
 	return job
 }
 
-func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handler) (in engine.Input, err error) {
+func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handler) (in message, err error) {
 	if c == nil {
 		c = config.Defaults()
 	}
-	in = engine.Input{ID: uuid.NewString(), Job: f.job, Queue: cmp.Or(f.queue, "invoke"), EnqueuedAt: time.Now(),
+	in.Input = engine.Input{ID: uuid.NewString(), Job: f.job, Queue: cmp.Or(f.queue, "invoke"), EnqueuedAt: time.Now(),
 		MaxAttempts: c.Policy("", h).MaxAttempts}
 	in.Subject = f.subject
 	if f.attempt < 1 {
 		return in, cli.Fail(cli.ExitUsage, "", fmt.Errorf("attempt: %d is less than 1", f.attempt))
 	}
 	in.Tally = drivers.Tally{Failures: f.attempt - 1}
+	in.signals = map[string]string{}
+	for _, s := range f.signals {
+		name, payload, _ := strings.Cut(s, "=")
+		in.signals[name] = payload
+	}
+	if f.signals != nil && h.Durable == nil {
+		return in, cli.Fail(cli.ExitUsage, "", fmt.Errorf("--signal needs durable = true under [handlers.%s]", f.job))
+	}
 	if f.deadLetter != "" {
 		l, err := readLetter(f.deadLetter)
 		if err != nil {
@@ -240,6 +250,7 @@ func (f invokeFlags) input(ctx context.Context, c *config.Config, h config.Handl
 		in.Headers = l.Headers
 		in.Payload = l.Payload
 		in.Tally = l.Tally.Replayed()
+		in.members = l.Members
 		return in, nil
 	}
 	if in.Headers, err = cli.ReadHeaders(f.headers); err != nil {
@@ -326,16 +337,4 @@ func printInvocationText(w io.Writer, v Invocation) error {
 		v.Database.print(w)
 	}
 	return nil
-}
-
-// readLetter reads a file with the output of `dead show --json`.
-func readLetter(file string) (l drivers.DeadLetter, err error) {
-	b, err := bounded.Text.Lines(file)
-	if err != nil {
-		return l, err
-	}
-	if err := json.Unmarshal(b, &l); err != nil {
-		return l, fmt.Errorf("%s is not the output of `guesthand dead show --json`: %w", file, err)
-	}
-	return l, nil
 }

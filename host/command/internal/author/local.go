@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
@@ -21,6 +22,8 @@ import (
 	"github.com/guesthand/guesthand/host/internal/pipeline/kvstage"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/kv"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
+	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 // localModule is a module that a command runs itself, with the settings that a host would give it.
@@ -82,9 +85,22 @@ func loadModule(ctx context.Context, file string, wasm []byte, c *config.Config,
 	return &localModule{m, handler, resources, func() { m.Close(); closeAll() }, func(run func()) { run() }}, nil
 }
 
+// message is what a local run gets.
+type message struct {
+	engine.Input
+	listed  *standin.StandIn // the calls of a sample; may be nil
+	members []cohort.Member  // of its cohort; nil if they are unknown
+	signals map[string]string
+}
+
 // run runs one message. The handler's key-value store begins empty. The handler's database writes are kept only if commit is
 // true. used is nil unless the handler has a database.
-func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r engine.Result, used *databaseUse, err error) {
+func (m *localModule) run(ctx context.Context, local message, commit bool) (r engine.Result, used *databaseUse, err error) {
+	in, durable := local.Input, m.handler.Durable != nil
+	in.StandIn = standin.Host{Listed: local.listed, Headers: in.Headers, Members: local.members, Durable: durable, Signals: local.signals}
+	if durable {
+		in.Record, in.Sample = cmp.Or(in.Record, new(engine.Record)), true
+	}
 	in.Bucket = m.Config().Home.Bucket
 	if in.Bucket == nil {
 		if in.Bucket, err = cli.MemoryBucket(ctx, m.handler); err != nil {
@@ -106,6 +122,9 @@ func (m *localModule) run(ctx context.Context, in engine.Input, commit bool) (r 
 	call := engine.Call{Input: in}
 	defer context.AfterFunc(ctx, func() { call.Stop(abi.Cancelled) })()
 	m.around(func() { r = m.Run(&call) })
+	if durable && len(in.Record.Sleeps) > 0 {
+		in.Logger.Info("skipped the sleeps for which a host would end the run", "sleeps", drivers.Abridge(fmt.Sprint(in.Record.Sleeps), 200))
+	}
 	if trial.Seat == nil {
 		return r, nil, nil
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/profiles"
 	"github.com/guesthand/guesthand/host/internal/base/firstuse"
 	"github.com/guesthand/guesthand/host/internal/build"
-	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 type profileFlags struct {
@@ -78,7 +77,7 @@ func profile(ctx context.Context, g *cli.Globals, out io.Writer, file string, f 
 
 // sample runs the message under the profiler, and returns the number of runs in the profile. A failed run counts too,
 // because a timeout is a good reason to make a profile.
-func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Input, record func(func()),
+func (f profileFlags) sample(ctx context.Context, m *localModule, in message, record func(func()),
 	uses *firstUses) (runs int, err error) {
 	runtime.GC() // otherwise the garbage from loading the module would count against the handler
 	if f.start {
@@ -90,7 +89,7 @@ func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Inpu
 	}
 	runtime.GC()
 	m.around = record
-	uses.prepare(&in)
+	uses.prepare(&in.Input)
 	for runs < f.runs {
 		r, _, err := m.run(ctx, in, f.commit)
 		if err != nil {
@@ -101,7 +100,7 @@ func (f profileFlags) sample(ctx context.Context, m *localModule, in engine.Inpu
 			return runs, fmt.Errorf("run %d ended with %s: %s", runs, r.End.Word(), runError(r.End))
 		}
 		if in.Record != nil { // one run is enough
-			uses.measure(ctx, in, r)
+			uses.measure(ctx, in.Input, r)
 			in.Record, in.Sample = nil, false
 			runtime.GC()
 		}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
@@ -21,18 +22,23 @@ import (
 	"github.com/guesthand/guesthand/host/internal/build"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/builtin"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability/signal"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability/web"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 const saveHelp = "\n\nWith --save, a message that succeeds becomes a sample for test: a file in the folder payloads, beside the module,\n" +
 	"and an entry in " + ExpectedFile + " with the HTTP responses that it got. Values that look like secrets are masked and\n" +
-	"listed. Read both files before test --warm, because every message can see what a warm image keeps."
+	"listed. Read both files before test --warm, because every message can see what a warm image keeps.\n" +
+	"A dead letter is saved also if it fails again. Its entry then expects a success."
 
 // sampleSaver writes a run as a sample.
 type sampleSaver struct {
 	dir, name string // name is "" if the run is not saved
 	masks
+	letter  bool            // the message is a dead letter, so that its id, queue and job may matter
+	members []cohort.Member // of the cohort that it closes; may be nil
 }
 
 func (s sampleSaver) file() string     { return filepath.Join(s.dir, s.name) }
@@ -48,7 +54,7 @@ func (s sampleSaver) check() error {
 	case s.name == "":
 		return nil
 	case filepath.Base(s.name) != s.name || !filepath.IsLocal(s.name) || s.name[0] == '.' || strings.EqualFold(s.name, ExpectedFile):
-		return fmt.Errorf("--save %q: write a file's name such as order.json, without a folder or a leading dot, and not %s", s.name, ExpectedFile)
+		return fmt.Errorf("the sample %q: write a file's name such as order.json, without a folder or a leading dot, and not %s", s.name, ExpectedFile)
 	}
 	want, err := readExpected(s.expected())
 	if err != nil {
@@ -69,7 +75,7 @@ func (s sampleSaver) write(r engine.Record, h config.Handler) error {
 	if r.Incomplete != "" {
 		return cli.Fail(cli.ExitNotFine, "", errors.New("nothing is saved: "+r.Incomplete))
 	}
-	r, masked := s.apply(r, h)
+	r, members, masked := s.applyWithMembers(r, s.members, h)
 	if err := errors.Join(s.check(), os.MkdirAll(s.dir, 0o755)); err != nil { // the files may have changed during the run
 		return err
 	}
@@ -80,12 +86,15 @@ func (s sampleSaver) write(r engine.Record, h config.Handler) error {
 	if err := build.ReplaceFile(s.file(), r.Payload); err != nil {
 		return err
 	}
-	if err := build.ReplaceFile(s.expected(), withEntry(old, member(s.name, entryOf(r, s.keep)))); err != nil {
+	if err := build.ReplaceFile(s.expected(), withEntry(old, member(s.name, s.entryOf(r, members)))); err != nil {
 		return errors.Join(err, os.Remove(s.file()))
 	}
 	fmt.Fprintf(os.Stderr, "saved %s, and its entry in %s\n"+
 		"WARN after test --warm, the module contains this data, and every later message can see it; read both files first\n",
 		cli.Printable(s.file()), cli.Printable(s.expected()))
+	if s.letter {
+		fmt.Fprintln(os.Stderr, "note: a dead letter has real data, so read them also before you commit them")
+	}
 	noteMasked(masked)
 	for _, name := range liveCapabilities(r.Calls) {
 		fmt.Fprintf(os.Stderr, "note: a sample cannot hold the answers of %s, so test asks the real server\n", name)
@@ -117,29 +126,50 @@ func withEntry(object []byte, entry string) []byte {
 	return []byte(before + "\n  " + entry + "\n}\n")
 }
 
-// entryOf returns the JSON of a run's expectation. It leaves out the result and what the run has sent, which may have times
-// and ids. Stored values need no entry, because invoke and test both begin without any.
-func entryOf(r engine.Record, keep []string) string {
-	members := []string{member("outcome", quote(r.End.Word()))}
+// entryOf returns the JSON of a run's expectation, which is a success. It leaves out the result and what the run has sent,
+// which may have times and ids. Stored values need no entry, because invoke and test both begin without any.
+func (s sampleSaver) entryOf(r engine.Record, ofCohort []cohort.Member) string {
+	members := []string{member("outcome", quote(abi.Success.String()))}
+	if s.letter {
+		members = append(members, member("id", quote(r.ID)), member("queue", quote(r.Queue)), member("job", quote(r.Job)))
+	}
 	if r.Subject != "" {
 		members = append(members, member("subject", quote(r.Subject)))
 	}
 	if len(r.Headers) > 0 {
-		members = append(members, member("headers", headersOf(r.Headers)))
+		members = append(members, member("headers", headersOf(firstValues(r.Headers))))
 	}
-	if len(keep) > 0 {
-		members = append(members, member("keep", listOf(keep)))
+	if len(s.keep) > 0 {
+		members = append(members, member("keep", listOf(s.keep)))
 	}
-	var calls []string
+	lists := map[string][]string{}
 	for _, c := range r.Calls {
-		if kind, _ := builtin.Of(c.Name); kind == web.Kind {
-			calls = append(calls, "\n    "+callOf(c))
+		switch kind, _ := builtin.Of(c.Name); {
+		case kind == web.Kind:
+			lists[kind.Name] = append(lists[kind.Name], callOf(c))
+		case kind == signal.Kind && c.Answer != nil && c.Answer.Error == "":
+			lists[kind.Name] = append(lists[kind.Name], "{"+member("target", quote(c.Target))+", "+bodyOf(c.Answer)+"}")
 		}
 	}
-	if calls != nil {
-		members = append(members, member(web.Kind.Name, "["+strings.Join(calls, ",")+"\n  ]"))
+	if ofCohort != nil {
+		lists["members"] = []string{}
+	}
+	for _, m := range ofCohort {
+		lists["members"] = append(lists["members"], quote(m))
+	}
+	for _, name := range slices.Sorted(maps.Keys(lists)) {
+		members = append(members, member(name, "[\n    "+strings.Join(lists[name], ",\n    ")+"\n  ]"))
 	}
 	return "{" + strings.Join(members, ", ") + "}"
+}
+
+// firstValues returns a message's headers as its handler sees them.
+func firstValues(h map[string][]string) map[string][]string {
+	first := map[string][]string{}
+	for name, values := range h {
+		first[name] = values[:min(1, len(values))]
+	}
+	return first
 }
 
 func callOf(c capability.Call) string {
@@ -207,11 +237,11 @@ func headersOf(h map[string][]string) string {
 
 func member(name, value string) string { return quote(name) + ": " + value }
 
-// quote returns a JSON string, which has base64 for bytes.
-func quote[T string | []byte](text T) string {
+// quote returns JSON, which has base64 for bytes.
+func quote[T string | []byte | cohort.Member](text T) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(text) // both types always fit
+	_ = e.Encode(text) // these types always fit
 	return strings.TrimSpace(b.String())
 }

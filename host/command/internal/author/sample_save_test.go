@@ -60,7 +60,7 @@ func TestSaveReplacesNothing(t *testing.T) {
 	}
 	for name, want := range map[string]string{"listed": "has listed already", "file": "exists already", "": "without --save",
 		"../up": "a file's name", ".hidden": "a file's name", ExpectedFile: "a file's name"} {
-		if err := (sampleSaver{dir, name, masks{redact: []string{"iban"}}}).check(); err == nil || !strings.Contains(err.Error(), want) {
+		if err := (sampleSaver{dir: dir, name: name, masks: masks{redact: []string{"iban"}}}).check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--save %q: %v, want %q", name, err, want)
 		}
 	}
@@ -74,7 +74,7 @@ func TestSavedURLEndsBeforeAMask(t *testing.T) {
 
 func TestSecretsOfASavedSample(t *testing.T) {
 	dir := t.TempDir()
-	s := sampleSaver{filepath.Join(dir, "payloads"), "a.json", masks{keep: []string{"api_key"}}}
+	s := sampleSaver{dir: filepath.Join(dir, "payloads"), name: "a.json", masks: masks{keep: []string{"api_key"}}}
 	r := engine.Record{Payload: []byte(`{"apiKey": "made-up"}`), End: abi.End{Cause: abi.Returned, Outcome: abi.Outcome{Kind: abi.Success}},
 		Calls: []capability.Call{{Name: "GET", Target: "https://a.test/keys/LEAK/x",
 			Answer: &capability.Answer{Status: 200, Body: []byte(`{"secret": "LEAK", "API-KEY": "made-up"}`)}}}}

@@ -14,6 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/sandbox/redact"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 // This file masks the secrets in new samples, and warns of those in samples that exist.
@@ -32,6 +33,32 @@ type masks struct{ redact, keep []string }
 // apply returns a record for a sample, and the fields that it has masked without being asked.
 func (m masks) apply(r engine.Record, h config.Handler) (engine.Record, []string) {
 	return redact.New(m.redact, h.Secrets, h.Injected()).Sample(r, m.keep)
+}
+
+// applyWithMembers is apply for a message that may close a cohort. The members are searched together with the record, so that a
+// value which is a secret in one place is masked in all.
+func (m masks) applyWithMembers(r engine.Record, members []cohort.Member, h config.Handler) (engine.Record, []cohort.Member, []string) {
+	own := len(r.Calls)
+	r.Calls = slices.Concat(r.Calls, asCalls(members))
+	r, masked := m.apply(r, h)
+	members = slices.Clone(members)
+	for i, c := range r.Calls[own:] {
+		if members[i].Error = c.Answer.Error; members[i].Binary != nil {
+			members[i].Binary = c.Answer.Body
+		} else {
+			members[i].Result = string(c.Answer.Body)
+		}
+	}
+	r.Calls = r.Calls[:own]
+	return r, members, masked
+}
+
+// asCalls returns the results and errors of members in a form that the search for secrets knows.
+func asCalls(members []cohort.Member) (calls []engine.OutsideCall) {
+	for _, m := range members {
+		calls = append(calls, engine.OutsideCall{Name: "GET", Answer: &engine.Answer{Body: append([]byte(m.Result), m.Binary...), Error: m.Error}})
+	}
+	return calls
 }
 
 // secretsIn returns the fields that a new sample would mask.
@@ -76,7 +103,7 @@ func (s sample) checkSecrets(expectedFile string, keep []string) []string {
 	if len(s.payload) <= maxSearched {
 		inPayload = secretsIn(engine.Record{Payload: s.payload}, keep)
 	}
-	entry := engine.Record{Headers: drivers.Header{}}
+	entry := engine.Record{Headers: drivers.Header{}, Calls: asCalls(s.want.members)}
 	for name, value := range s.want.Headers {
 		entry.Headers[name] = []string{value}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 // sampled returns the capabilities whose calls a sample can list, each with its possible errors. sql is not among them,
@@ -35,7 +36,7 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 	}
 	e.calls = map[string][]standin.Call{}
 	fields := map[string]any{"outcome": &e.Outcome, "result": &e.Result, "error": &e.Error, "headers": &e.Headers, "subject": &e.Subject,
-		"keep": &e.Keep}
+		"keep": &e.Keep, "id": &e.ID, "queue": &e.Queue, "job": &e.Job}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		name := strings.ToLower(key)
 		into, plain := fields[name]
@@ -44,8 +45,10 @@ func (e *expectation) UnmarshalJSON(b []byte) error {
 		switch {
 		case plain:
 			err = decodeStrictly(keys[key], into)
+		case name == "members":
+			e.members, err = readMembers(keys[key])
 		case !isCapability: // a misspelt key must be an error, or the sample would silently expect nothing
-			return fmt.Errorf("unknown field %q; a sample has outcome, result, error, headers, %s, subject, and keep", key, capabilityKeys())
+			return fmt.Errorf("unknown field %q; a sample has outcome, result, error, headers, %s, subject, id, queue, job, members, and keep", key, capabilityKeys())
 		case string(keys[key]) == "null":
 			err = errors.New("null is not a list; write [] to expect no calls")
 		case name == sendCapability:
@@ -66,6 +69,14 @@ func readCalls(list json.RawMessage, known []error) (calls []standin.Call, err e
 		err = calls[i].Check(known)
 	}
 	return calls, err
+}
+
+func readMembers(list json.RawMessage) ([]cohort.Member, error) {
+	var listed []standin.Member
+	if err := decodeStrictly(list, &listed); err != nil || listed == nil {
+		return nil, err
+	}
+	return standin.Members(listed)
 }
 
 func decodeStrictly(text []byte, into any) error {

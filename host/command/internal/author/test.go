@@ -28,6 +28,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
 )
 
 // ExpectedFile is the name of the file that says how the sample messages in its folder must end.
@@ -56,7 +57,8 @@ func NewTest(g *cli.Globals) *cobra.Command {
 			`   "tea.json":  {"result": {"total": 14}, "http": [{"url": "/prices", "body": {"price": 7}}]}}` + "\n\n" +
 			"`result` is the whole result, as text or JSON, and `error` a part of the error text. Without `outcome` and\n" +
 			"`error`, the message must succeed. The exit status is 1 if a message ends differently. The handler gets\n" +
-			"`headers` and `subject` with the message.\n\n" +
+			"`headers`, `subject`, `id`, `queue` and `job` with the message. With `members`, such as\n" +
+			`[{"result": 7}, {"state": "dead", "error": "no such row"}], it closes a cohort that has those members.` + "\n\n" +
 			"With `http`, no server is called, and the message must make exactly the listed requests. `method`, `url` (a\n" +
 			"part of it) and `sent` (the body) describe a request; `status`, `headers` and `body` are its response.\n" +
 			"A binary response has `body_base64`. invoke --save writes such an entry from a real run.\n" +
@@ -90,7 +92,10 @@ type expectation struct {
 	Result  standin.Content
 	Error   string // a substring of the error's text
 	Headers map[string]string
-	Subject string
+
+	ID, Queue, Job, Subject string
+
+	members []cohort.Member           // of the cohort that the message closes; nil if the sample lists none
 	Keep    []string                  // the fields that look like secrets, but are none
 	calls   map[string][]standin.Call // the expected calls, by the name of their capability
 	sends   []sampleSend              // nil if the sample says nothing about follow-up messages
@@ -262,7 +267,13 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		in.Payload = s.payload
 		in.Logger = log
 		outside := standin.New(ExpectedFile, s.want.calls)
-		in.StandIn = outside
+		in.listed = outside
+		in.ID, in.Queue, in.Job = cmp.Or(s.want.ID, in.ID), cmp.Or(s.want.Queue, in.Queue), cmp.Or(s.want.Job, in.Job)
+		if in.members = s.want.members; in.members != nil {
+			if err := standin.Close(&in.Input, in.members); err != nil {
+				return false, err
+			}
+		}
 		outbox := newRefusingOutbox(s.want.sends)
 		in.Outbox = outbox
 		if runs.wanted() {
@@ -270,7 +281,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 			in.Sample = true
 		}
 		forImage := in.Record
-		uses.prepare(&in)
+		uses.prepare(&in.Input)
 		r, used, err := m.run(ctx, in, how.commit)
 		if err != nil {
 			return false, err
@@ -282,7 +293,7 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		if !t.Passed {
 			t.Note = s.encodingNote()
 		} else if !how.warm {
-			t.FirstUse = uses.measure(ctx, in, r)
+			t.FirstUse = uses.measure(ctx, in.Input, r)
 		}
 		passed = passed && t.Passed
 		if used != nil {

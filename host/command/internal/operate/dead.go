@@ -27,7 +27,7 @@ const deadPage = 25
 // NewDead returns the command `dead`.
 func NewDead(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
-		Use: "dead", Short: "List, show, replay or drop dead letters", Args: cobra.NoArgs,
+		Use: "dead", Short: "List, show, save, replay or drop dead letters", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(newDeadList(g), newDeadShow(g),
@@ -130,23 +130,15 @@ func newDeadShow(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "show QUEUE ID", Short: "Show a dead letter with its payload, by entry or message id", Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
-			return withDead(c.Context(), g, args[0], func(d drivers.DeadLetters) error {
-				letters, err := getDead(c.Context(), d, args[0], args[1])
-				if err != nil {
-					return err
+			letters, err := GetLetters(c.Context(), g, args[0], args[1], g.JSON)
+			for i := 0; i < len(letters) && err == nil; i++ {
+				if g.JSON {
+					err = cli.JSONLine(c.OutOrStdout(), letters[i])
+				} else {
+					err = printLetter(c.OutOrStdout(), letters[i].DeadLetter)
 				}
-				for _, l := range letters {
-					if g.JSON {
-						err = cli.JSONLine(c.OutOrStdout(), l)
-					} else {
-						err = printLetter(c.OutOrStdout(), l)
-					}
-					if err != nil {
-						return err
-					}
-				}
-				return nil
-			})
+			}
+			return err
 		},
 	}
 }

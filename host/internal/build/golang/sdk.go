@@ -48,6 +48,8 @@ func withVersion(text string) string {
 	switch tag, ok := strings.CutPrefix(first, "//go:build "); {
 	case !ok:
 		return line + "\n\n" + text
+	case strings.Contains(tag, "||"):
+		line += " && (" + tag + ")"
 	case tag != "ignore":
 		line += " && " + tag
 	}

@@ -101,6 +101,7 @@ type Input struct {
 	// Record, if set, is filled with all that is needed to repeat the run. It is complete when Run has returned.
 	Record *Record
 	// Sample is true if Record will become a Sample for a warm image. The module then needs no Config.Origin.
+	// A durable handler has no warm image. For it, Sample means a local run, which skips long sleeps.
 	Sample bool
 	// Replay, if set, is the record that the run repeats. The run then calls nothing outside.
 	Replay *Record

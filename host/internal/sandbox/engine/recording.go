@@ -49,7 +49,7 @@ func (rec *recording) beginTape() {
 	rec.noteBucket(&given)
 	rec.tape = tape.New((*tapeRun)(c), &given, tape.Options{
 		Record: (*tape.Record)(c.Record), Replay: (*tape.Record)(c.Replay), Journal: c.Journal,
-		Durable: m.cfg.Durable, Timeout: m.cfg.Timeout, Reads: m.cfg.Reads, Secrets: m.scrub,
+		Durable: m.cfg.Durable, Hurried: m.cfg.Durable && c.Sample, Timeout: m.cfg.Timeout, Reads: m.cfg.Reads, Secrets: m.scrub,
 	})
 	// A durable run must see the message as the first run saw it.
 	c.State = given.State

@@ -1,5 +1,5 @@
-// Package standin has what `test`, `invoke` and `try` share: the calls that a sample lists with their answers, and the report of
-// follow-up messages.
+// Package standin has what `test`, `invoke` and `try` share: the calls that a sample lists with their answers, what only a
+// host has, and the report of follow-up messages.
 package standin
 
 import (
@@ -94,6 +94,13 @@ func (s *StandIn) Has(capability string) bool {
 	defer s.mu.Unlock()
 	_, listed := s.left[capability]
 	return listed
+}
+
+// expects reports whether calls of a capability are left.
+func (s *StandIn) expects(capability string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.left[capability]) > 0
 }
 
 // Answer implements engine.StandIn. Among the expected calls that match, it uses up the one with the longest target, or the

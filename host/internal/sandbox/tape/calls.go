@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
@@ -139,7 +138,7 @@ func (t *Tape) Answered(x *Exchange) {
 	}
 	a.At = x.at
 	if !x.Replayed {
-		a.At = time.Now().UnixNano()
+		a.At = t.realTime()
 	}
 	a.At = t.passed(a.At)
 	if t.grow(len(a.Body)+headerSize(a.Header)) && x.index < len(t.record.Calls) {

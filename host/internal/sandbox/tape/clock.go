@@ -10,6 +10,7 @@ type clock struct {
 	now      int64
 	zero     int64 // the time at which the monotonic clock reads 1
 	deadline int64
+	skipped  int64 // the length of the sleeps that Options.Hurried has skipped
 	asked    int64 // when the latest call was made
 	events   int   // how many answers and waits the guest has had so far
 	reads    int   // how often the guest has read the clock since the last answer or wait
@@ -35,11 +36,14 @@ func (t *Tape) Now() int64 {
 		if t.reads > manyReads {
 			t.now += int64(time.Millisecond)
 		}
-	} else if now := time.Now().UnixNano(); now-t.now > int64(lag) {
+	} else if now := t.realTime(); now-t.now > int64(lag) {
 		t.tick(now)
 	}
 	return t.now
 }
+
+// realTime returns the time that the guest's clock follows.
+func (t *Tape) realTime() int64 { return time.Now().UnixNano() + t.skipped }
 
 // Monotonic reads the guest's monotonic clock.
 func (t *Tape) Monotonic() int64 { return t.Now() - t.zero + 1 }

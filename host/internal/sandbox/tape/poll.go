@@ -34,7 +34,7 @@ func (t *Tape) Poll(p *Poll) (due bool) {
 		return t.repeat(p)
 	}
 	due = t.run.Poll(p)
-	w := Wait{At: t.passed(time.Now().UnixNano()), Due: due}
+	w := Wait{At: t.passed(t.realTime()), Due: due}
 	for _, x := range p.Calls {
 		w.Relayed = w.Relayed || !x.Op.Taped()
 		if x.Done {

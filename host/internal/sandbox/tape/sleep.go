@@ -45,6 +45,12 @@ func (t *Tape) sleep(d time.Duration) {
 		t.sleepAtBroker(until)
 	case t.durable != nil && !t.run.Busy():
 		t.ahead = t.ahead || d > 0
+	case t.o.Hurried && d >= t.long():
+		t.skipped += int64(d)
+		t.deadline += int64(d)
+		if t.grow(entrySize) {
+			t.record.Sleeps = append(t.record.Sleeps, d.Round(time.Second))
+		}
 	default:
 		t.run.Poll(&Poll{After: d})
 	}

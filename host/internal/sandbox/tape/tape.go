@@ -54,6 +54,8 @@ type Options struct {
 	Journal Journal // may be nil
 
 	Durable bool // true if the handler is durable, even if this run is a replay
+	// Hurried skips the sleeps for which a host would end the run. It is for a durable handler's run without a journal.
+	Hurried bool
 	Timeout time.Duration
 	Reads   []string // see capability.Op.Changes
 	Secrets *secrets.Scrubber

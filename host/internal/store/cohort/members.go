@@ -49,10 +49,37 @@ const (
 	maxBlobs = 4 * atOnce
 )
 
+// States are those that a member can have.
+var States = []string{"waiting", "succeeded", "dead", "cancelled"}
+
+func (f Filter) check() error {
+	if f.From < 0 || f.State != "" && !slices.Contains(States, f.State) {
+		return Refuse(drivers.ErrInvalid, "members are numbered from 0, and their state is waiting, succeeded, dead or cancelled")
+	}
+	return nil
+}
+
+// PartOf is Store.Members for members that are in memory.
+func PartOf(all []Member, f Filter) (Members, error) {
+	part, size := Members{Items: []Member{}}, 0
+	for _, m := range all {
+		if m.Number < f.From || f.State != "" && m.State != f.State {
+			continue
+		}
+		if len(part.Items) == maxItems || size >= fullItems {
+			part.Next = m.Number
+			break
+		}
+		part.Items = append(part.Items, m)
+		size += len(m.Result) + len(m.Binary) + len(m.Error)
+	}
+	return part, f.check()
+}
+
 // Members lists members in the order in which they were added.
 func (s *Store) Members(ctx context.Context, id string, f Filter) (Members, error) {
-	if f.From < 0 || !slices.Contains([]string{"", "waiting", "succeeded", "dead", "cancelled"}, f.State) {
-		return Members{}, Refuse(drivers.ErrInvalid, "members are numbered from 0, and their state is waiting, succeeded, dead or cancelled")
+	if err := f.check(); err != nil {
+		return Members{}, err
 	}
 	if f.Limit <= 0 || f.Limit > maxItems {
 		f.Limit = maxItems

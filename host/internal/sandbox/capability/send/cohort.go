@@ -70,30 +70,28 @@ func takeSettings(h drivers.Header) (c cohort.Settings, err error) {
 	return c, c.Validate()
 }
 
-// question is the target of listMembers.
-type question struct {
+// Question is the target of listMembers.
+type Question struct {
 	id string
 	cohort.Filter
 }
 
-// admitQuestion needs no grant. But a message can only read the cohort that it closes or belongs to.
-func (s *session) admitQuestion(x *capability.Exchange) (err error) {
-	var q question
+// AskedMembers reads such a target. It needs no grant, but a message can only read the cohort that it closes or belongs to.
+func AskedMembers(target string, header func(name string) (string, bool)) (q Question, err error) {
 	var from string
-	q.id, from, _ = strings.Cut(x.Target, " ")
+	q.id, from, _ = strings.Cut(target, " ")
 	from, q.State, _ = strings.Cut(from, " ")
 	if q.From, err = strconv.Atoi(from); err != nil {
-		return fmt.Errorf("%w: the target is ID FROM, or ID FROM STATE", capability.ErrMalformed)
+		return q, fmt.Errorf("%w: the target is ID FROM, or ID FROM STATE", capability.ErrMalformed)
 	}
-	x.Own = q
-	own, _ := s.run.Header(abi.HeaderCohort)
-	text, _ := s.run.Header(abi.HeaderCohortEnd)
+	own, _ := header(abi.HeaderCohort)
+	text, _ := header(abi.HeaderCohortEnd)
 	var ended cohort.Summary
 	closes := json.Unmarshal([]byte(text), &ended) == nil && q.id == ended.ID
 	if q.id == "" || (q.id != own && !closes) {
-		return fmt.Errorf("%w: a message can only read the cohort that it closes or belongs to", capability.ErrNotGranted)
+		return q, fmt.Errorf("%w: a message can only read the cohort that it closes or belongs to", capability.ErrNotGranted)
 	}
-	return nil
+	return q, nil
 }
 
 // cohortFinder is the outbox of a running host.
@@ -111,7 +109,7 @@ func (s *session) cohortStore() *cohort.Store {
 }
 
 func (s *session) members(ctx context.Context, x *capability.Exchange) (a capability.Answer, err error) {
-	q := x.Own.(question)
+	q := x.Own.(Question)
 	store := s.cohortStore()
 	if store == nil {
 		return a, fmt.Errorf("%w: only a running host has cohorts, and a handler of a plan cannot use them", capability.ErrUnavailable)

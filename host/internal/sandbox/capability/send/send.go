@@ -75,10 +75,11 @@ func begin(k *capability.Kind, r capability.Run, grant any) capability.Session {
 }
 
 // Admit implements capability.Session.
-func (s *session) Admit(x *capability.Exchange) error {
+func (s *session) Admit(x *capability.Exchange) (err error) {
 	switch {
 	case x.Op == listMembers:
-		return s.admitQuestion(x)
+		x.Own, err = AskedMembers(x.Target, s.run.Header)
+		return err
 	case x.Op == flush:
 		return s.admitFlush(x)
 	case s.grant == nil:

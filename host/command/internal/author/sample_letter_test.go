@@ -1,0 +1,54 @@
+package author
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
+	"github.com/guesthand/guesthand/host/internal/store/cohort"
+)
+
+func TestSavedLetterComesBackMasked(t *testing.T) {
+	s := sampleSaver{dir: t.TempDir(), name: "a.json", letter: true, masks: masks{redact: []string{"name"}}, members: []cohort.Member{
+		{Number: 0, State: "succeeded", Result: `{"api_key": "LEAK-0123456789", "name": "LEAK", "n": 1}`},
+		{Number: 1, State: "dead", Error: "the server refused LEAK-0123456789"},
+		{Number: 2, State: "succeeded", Binary: []byte{0xff}},
+	}}
+	const ended = `{"id":"5c1f0e7a9b3d42c8a6e07f19","total":3}`
+	r := engine.Record{ID: "7", Queue: "q", Job: "j", Payload: []byte(ended),
+		Headers: drivers.Header{"Guesthand-Cohort-End": {ended}, "Authorization": {"Bearer LEAK"}, "Via": {"first", "second"}},
+		Calls:   []capability.Call{{Name: "signal_await", Target: "approval", Answer: &capability.Answer{Body: []byte("yes")}}}}
+	if err := s.write(r, config.Handler{}); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := os.ReadFile(s.expected())
+	all, err := readExpected(s.expected())
+	e := all[s.name]
+	if err != nil || strings.Contains(string(text), "LEAK") || e.Outcome != "success" || e.ID+e.Queue+e.Job != "7qj" || e.Headers["Via"] != "first" ||
+		e.Headers["Guesthand-Cohort-End"] != ended || len(e.members) != 3 || len(e.calls["signal"]) != 1 {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	if m := e.members; !strings.Contains(m[0].Result, `"n": 1`) || !strings.HasPrefix(m[1].Error, "the server refused") || string(m[2].Binary) != "\xff" {
+		t.Errorf("the members are %+v", m)
+	}
+	if !strings.Contains(s.members[0].Result, "LEAK") {
+		t.Error("the letter's own members have changed")
+	}
+}
+
+func TestNewestOfSeveralLetters(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "dead.json")
+	for text, want := range map[string]string{`{"id": "old", "members": []}` + "\r\n" + `{"id": "new"}` + "\r\n": "new", "": "", `{"id": "old"} x`: ""} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if l, err := readLetter(file); (err != nil) != (want == "") || err == nil && (l.ID != want || l.Members != nil) {
+			t.Errorf("%q: %+v, %v", text, l, err)
+		}
+	}
+}
