@@ -21,6 +21,7 @@ func wheel(version string) ([]byte, error) {
 	f, err := collect(map[string]string{
 		"abi/guest/python/lib/guesthand/*.py":        "guesthand/",
 		"abi/guest/python/lib/guesthand/client/*.py": "guesthand/client/",
+		"abi/guest/python/lib/guesthand/_kit/*.py":   "guesthand/_kit/",
 		"LICENSE": info,
 	})
 	if err != nil {

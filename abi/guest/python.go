@@ -140,7 +140,8 @@ func PythonSDK() (modules []PythonModule, err error) {
 		}
 		modules = append(modules, found...)
 	}
-	return modules, nil
+	isForTests := func(m PythonModule) bool { return strings.HasPrefix(m.File, "/guesthand/_kit/") }
+	return slices.DeleteFunc(modules, isForTests), nil
 }
 
 // embeddedModules returns the modules and packages in a folder of pythonFiles.

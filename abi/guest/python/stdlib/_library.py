@@ -102,10 +102,22 @@ def later(module: str, function: str) -> Callable[..., Any]:
     return lambda *args, **named: getattr(__import__(module), function)(*args, **named)
 
 
+def no_debugger(*args: object, **named: object) -> None:
+    """Takes the place of a prompt that would get no input. The run goes on."""
+    caller = sys._getframe(1)
+    host.log(4, f"the breakpoint at {caller.f_code.co_filename}:{caller.f_lineno} does not stop in the sandbox; "
+                "put the message into payloads, and run its unit test: python3 -m unittest -k NAME")
+
+
+def adapt_pdb(pdb: Any) -> None:
+    pdb.set_trace = no_debugger
+
+
 def install() -> None:
     # By this name, warnings and tracebacks skip the function like the rest of the import system.
     load.__code__ = load.__code__.replace(co_filename=find_and_load.__code__.co_filename)
     bootstrap._find_and_load_unlocked = load
+    sys.breakpointhook = no_debugger
     sys.path_hooks.insert(0, Folder)
     sys.path_importer_cache.clear()
     adapt.update({
@@ -116,6 +128,7 @@ def install() -> None:
         "gzip": later("_deflate", "adapt_gzip"),
         "threading": _threads.adapt_threading,
         "subprocess": later("_refusals", "adapt_subprocess"),
+        "pdb": adapt_pdb,
         "queue": _threads.adapt_queue,
         "concurrent.futures.thread": later("_executors", "adapt"),
         "concurrent.futures.process": later("_processes", "adapt_executor"),

@@ -158,7 +158,8 @@ func (n *nativeBuilds) candidates(c *adapted.Change, name string, found []guest.
 func (n *nativeBuilds) refuse(found []guest.PythonModule, installed *distribution, w *wheel, conflict error) {
 	what := fmt.Sprintf("%s %s cannot run in a handler: guesthand has version %s, but %s",
 		w.main.name, installed.version, w.main.version, conflict)
-	remedy := "run " + w.installCommand(installed)
+	remedy := "run " + w.installCommand(installed) + ", or give pip and uv the constraints that " +
+		hint.Command("guesthand sdk --constraints").String() + " prints"
 	n.notices.obstacle(what, remedy)
 	for i := range found {
 		if found[i].Binary {

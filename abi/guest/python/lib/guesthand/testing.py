@@ -14,9 +14,14 @@ from __future__ import annotations
 
 import json
 import os
+import sys
+import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field
+from itertools import count
+from pathlib import Path
 from typing import Any
 
 # Gets the method, URL, headers and body of a request. Returns the status, headers and body of the response.
@@ -50,24 +55,64 @@ class Run:
     sent: list[Sent] = field(default_factory=list)
     log: list[tuple[int, str]] = field(default_factory=list)  # level (-4 debug, 0 info, 4 warning, 8 error) and text
     progress: list[tuple[float | None, str]] = field(default_factory=list)
+    mismatch: str = ""  # what a sample expects instead of this run, or ""
+    exception: BaseException | None = field(default=None, compare=False, repr=False)  # what the handler has raised
 
     @property
     def text(self) -> str:
         return self.result.decode()
+
+    def check(self) -> None:
+        """Fails the test if there is a mismatch. The failure has the handler's traceback, so that a debugger's post
+        mortem begins where the handler has failed."""
+        if not self.mismatch:
+            return
+        failure = AssertionError(f"want {self.mismatch}; got {self.outcome}{self.error and ': '}{self.error}")
+        if self.exception is None:
+            raise failure
+        from ._run import cause_of
+        raise failure.with_traceback(self.exception.__traceback__) from cause_of(self.exception)
+
+
+def samples(folder: str | os.PathLike[str] = "payloads") -> list[Path]:
+    """Returns the files of the sample messages in a folder."""
+    from ._kit.sample import listed
+    return listed(Path(folder))
+
+
+def run_sample(handle: Callable[..., Any], file: str | os.PathLike[str], **options: Any) -> Run:
+    """Runs a sample as `guesthand test` does: its entry in expected.json gives the message and answers the calls. The
+    options are those of `run`; a server answers if the entry has no "http". See Run.mismatch and Run.check."""
+    from ._kit import sample
+    return sample.run(handle, Path(file), options)
 
 
 def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str, str] | None = None,
         config: Mapping[str, str] | None = None, secrets: Mapping[str, str] | None = None, state: bytes = b"",
         values: dict[bytes, bytes] | None = None, server: Server | None = None, timeout: float = 30,
         signals: Mapping[str, str] | None = None, calls: Callable[[str, Any, bytes], bytes] | None = None,
-        database: Database | None = None, **attributes: Any) -> Run:
+        database: Database | None = None, members: Iterable[Mapping[str, Any]] | None = None,
+        **attributes: Any) -> Run:
     """Runs a handler for one message, as the host does. A payload that is neither text nor bytes becomes JSON.
-    `values` are what guesthand.kv reads and writes. Without a server, requests are not granted. `signals` has payloads
+    `values` are what guesthand.kv reads and writes. `signals` has payloads
     by name; a wait for any other signal times out at once. `calls` gets the name, target and body of guesthand.call,
     except for the calls of kv, send and signals. `database` answers guesthand.sql, which is not granted without it;
     no SQL is run, and drivers like psycopg use their own connections. Other arguments are attributes of the message,
-    such as attempt=3."""
+    such as attempt=3.
+
+    `server` answers guesthand.fetch, urllib, requests, HTTPX, aiohttp and what is built on them. Without it, fetch is
+    not granted, and the libraries reach loopback. Their other requests print a warning, or are refused if a file
+    .guesthand-no-network is in the project.
+
+    `members` make the message close a cohort: [{"result": {"total": 7}}, {"state": "dead", "error": "no stock"}]."""
     from ._run import run as run_handler
+    host.cohort = None
+    if members is not None:
+        from ._kit.cohort import END, Cohort
+        host.cohort = Cohort(members, headers or {})
+        if host.cohort.end:
+            headers = {**(headers or {}), END: host.cohort.end}
+            payload = host.cohort.end if payload in (b"", "") else payload
     host.payload_bytes = _bytes(payload if isinstance(payload, (str, bytes)) else json.dumps(payload))
     host.attributes = {"id": "test", "job": "test", "queue": "test", "subject": attributes.get("job", "test"), "attempt": 1}
     host.attributes |= attributes | {"headers": "\n".join(headers or {})}
@@ -83,7 +128,11 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
         for name, value in {**(secrets or {}), **(config or {})}.items():
             if name and "=" not in name and "\0" not in f"{name}{value}":
                 os.environ[name] = str(value)
-        number = run_handler(handle)
+        with ExitStack() as undo:
+            if sys.platform != "wasi":  # a module has no kit, and its libraries use the host
+                from ._kit import enter
+                enter(host, undo)
+            number = run_handler(handle, lambda error: setattr(host.run, "exception", error))
     finally:
         os.environ.clear()
         os.environ.update(before)
@@ -101,14 +150,14 @@ class _Host:
     signals: Mapping[str, str] = {}
     calls: Callable[[str, Any, bytes], bytes] | None = None
     database: Database | None = None
-    answer: bytes | int = b""
+    cohort: Any = None
     ends: float = 0
     run = Run()
 
     def __init__(self) -> None:
-        self.last_request = 0
+        self.numbers = count(1)
         self.requests: dict[int, tuple[str, bytes]] = {}
-        self.response: tuple[int, Mapping[str, str], bytes] = (0, {}, b"")
+        self.thread = threading.local()  # has the thread's latest response, and the answer to its latest call
 
     def payload(self) -> bytes:
         return self.payload_bytes
@@ -148,17 +197,17 @@ class _Host:
     def http_start(self, head: str, body: Any) -> int:
         if not self.server:
             return not_granted
-        self.last_request += 1
-        self.requests[self.last_request] = head, _bytes(body)
-        return self.last_request
+        request = next(self.numbers)
+        self.requests[request] = head, _bytes(body)
+        return request
 
     def http_wait(self, request: int) -> int:
         head, body = self.requests.pop(request)
         first, *lines = head.partition("\n:options:")[0].split("\n")
         method, url = first.split(" ", 1)
         assert self.server
-        self.response = self.server(method, url, dict(line.split(": ", 1) for line in lines), body)
-        return self.response[0]
+        self.thread.response = self.server(method, url, dict(line.split(": ", 1) for line in lines), body)
+        return self.thread.response[0]
 
     def wait(self, ms: int, requests: list[int]) -> list[int]:
         if not requests:
@@ -171,10 +220,10 @@ class _Host:
     def http_header(self, name: str) -> bytes | int:
         if name:
             return absent
-        return "\n".join(f"{name}: {value}" for name, value in self.response[1].items()).encode("latin-1")
+        return "\n".join(f"{name}: {value}" for name, value in self.thread.response[1].items()).encode("latin-1")
 
     def http_body(self) -> bytes:
-        return self.response[2]
+        return self.thread.response[2]
 
     def kv_get(self, key: Any) -> bytes | int:
         return self.values.get(_bytes(key), absent) if _is_key(key) else malformed
@@ -206,6 +255,10 @@ class _Host:
             answer = self.message_send(_bytes(target).decode(), body)
         elif name == "cohort_open":  # the closing message is among the sent ones
             answer = self.message_send(_bytes(target).decode(), body) or b"%024x" % len(self.run.sent)
+        elif name == "cohort_members" and self.cohort:
+            answer = self.cohort.answer(_bytes(target).decode())
+        elif name == "cohort_members" and not self.calls:
+            raise _refusal(name, not_granted, 'give the test members: the argument, or "members" in expected.json')
         elif name == "message_flush":
             answer = b""
         elif name == "run_progress":
@@ -215,11 +268,11 @@ class _Host:
             answer = malformed
         else:
             answer = _bytes(self.calls(name, target, _bytes(body))) if self.calls else not_granted
-        self.answer = answer or b""
+        self.thread.answer = answer or b""
         return 1
 
     def call_wait(self, call: int) -> bytes | int:
-        return self.answer
+        return self.thread.answer
 
     def sql(self, text: str, arguments: Sequence[Any]) -> Any:
         from . import HostError, Rows
@@ -232,10 +285,21 @@ class _Host:
         return rows
 
     def message_send(self, head: str, payload: Any) -> int:
-        first, *lines = head.split("\n")
-        queue, job = first.split(" ")
-        self.run.sent.append(Sent(queue, job, dict(line.split(": ", 1) for line in lines), _bytes(payload)))
+        self.run.sent.append(_sent(head, payload))
         return 0
+
+
+def _sent(head: str, payload: Any) -> Sent:
+    first, *lines = head.split("\n")
+    queue, job = first.split(" ")
+    return Sent(queue, job, dict(line.split(": ", 1) for line in lines), _bytes(payload))
+
+
+def _refusal(doing: str, code: int, why: str) -> Exception:
+    from . import HostError
+    error = HostError(doing, code)
+    error.args = (f"{error}: {why}",)
+    return error
 
 
 def _bytes(data: Any) -> bytes:
