@@ -70,6 +70,17 @@ def adapt_loop(network: Network, undo: ExitStack, module: Any) -> None:
     import_module(".loop", __package__)
 
 
+class Broken(io.RawIOBase):
+    def __init__(self, error: Exception) -> None:
+        self.error = error
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        raise self.error
+
+
 class Socket:
     """What http.client, urllib3 and botocore use of a socket."""
 
@@ -86,10 +97,8 @@ class Socket:
             self.error = e
 
     def makefile(self, *args: object, **named: object) -> io.BufferedReader:
-        if self.error:
-            raise self.error
         answer, self.answer = self.answer, b""
-        return io.BufferedReader(io.BytesIO(answer))
+        return io.BufferedReader(Broken(self.error) if self.error else io.BytesIO(answer))
 
     def fileno(self) -> int:
         """Returns a descriptor for which select does not wait."""

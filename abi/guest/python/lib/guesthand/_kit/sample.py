@@ -137,7 +137,8 @@ def sends_mismatch(calls: list[Call], refusals: list[Call], run: Run) -> str:
 
 
 def ending_mismatch(entry: dict[str, Any], run: Run) -> str:
-    outcome, error = entry.get("outcome", ""), entry.get("error", "")
+    outcome: str = entry.get("outcome", "")
+    error: str = entry.get("error", "")
     if not outcome and not error and run.outcome != "success":
         return f"outcome success, or another one in {FILE}"
     if outcome not in ("", run.outcome):

@@ -116,9 +116,16 @@ def test_other_mocking_libraries(server):
 def test_boto3_and_a_thread_that_is_not_joined():
     s3 = boto3.client("s3", endpoint_url=LISTENER, aws_access_key_id="a", aws_secret_access_key="b", region_name="c")
     before, bodies = dict(vars(http.client.HTTPConnection)), []
-    upload = threading.Thread(target=lambda: s3.put_object(Bucket="b", Key="k", Body=io.BytesIO(b"tea")))
-    testing.run(lambda m: upload.start(), server=lambda *request: bodies.append(request[3]) or (200, {}, b""))
-    assert bodies == [b"tea"]
+    begun = threading.Event()
+
+    def upload():
+        for _ in range(3):
+            s3.put_object(Bucket="b", Key="k", Body=io.BytesIO(b"tea"))
+            begun.set()
+
+    testing.run(lambda m: threading.Thread(target=upload).start() or begun.wait(20),
+                server=lambda *request: bodies.append(request[3]) or (200, {}, b""))
+    assert bodies == [b"tea"] * 3
     assert dict(vars(http.client.HTTPConnection)) == before
 
 
