@@ -128,8 +128,7 @@ func addCommands(root *cobra.Command, g *cli.Globals) {
 		cli.ChoosesItsHost(bench.NewCommand(g)))
 	group("Write a handler", local(scaffold.NewCommand(g)), local(author.NewBuild(g)), local(author.NewInvoke(g)), local(author.NewTest(g)),
 		local(author.NewProfile(g)), cli.ChoosesItsHost(author.NewDev(g)), local(author.NewInspect(g)),
-		cli.ChoosesItsHost(operate.NewSettings(g)), author.NewRecord(g), author.NewReplay(g), author.NewCompare(g),
-		local(scaffold.WithConstraints(g, scaffold.NewSDK(g))))
+		cli.ChoosesItsHost(operate.NewSettings(g)), author.NewRecord(g), author.NewReplay(g), author.NewCompare(g), local(scaffold.NewSDK(g)))
 	group("Ship a handler", author.NewTry(g), operate.NewDeploy(g, &author.Source{}), operate.NewCanary(g), operate.NewVersions(g),
 		operate.NewRollback(g), operate.NewSidecar(g), operate.NewSecrets(g), operate.NewValues(g), operate.NewRemove(g), operate.NewCustomers(g))
 	group("See what happens", operate.NewStatus(g), operate.NewAcknowledge(g), operate.NewQueues(g), operate.NewRuns(g), operate.NewLogs(g),

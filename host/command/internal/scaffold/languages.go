@@ -40,7 +40,7 @@ var Languages = []Language{
 	{Name: "typescript", Title: "TypeScript", Source: "handler.ts", ignore: "node_modules/\n",
 		sdk: "guesthand.d.ts", embedded: "javascript/guesthand.d.ts", sdkIs: "the types of everything that a handler can use.",
 		Needs: "only guesthand. npm installs packages, and the compiler that checks types"},
-	{Name: "python", Title: "Python", Source: "handler.py", ignore: "__pycache__/\n.venv/\n",
+	{Name: "python", Title: "Python", Source: "handler.py", ignore: "__pycache__/\n.venv/\npackages/\n",
 		sdk: "guesthand/__init__.py", embedded: "python/lib/guesthand/__init__.py",
 		sdkIs: "the SDK, for your editor and for tests. `guesthand build` uses its own copy.",
 		Needs: "only guesthand. Tests need Python 3.9 or later"},

@@ -18,13 +18,22 @@ import (
 // NewSDK returns the command `sdk`.
 func NewSDK(g *cli.Globals) *cobra.Command {
 	var lang string
+	var constraints bool
 	c := &cobra.Command{
-		Use: "sdk [FOLDER]", Short: "Copy the client for Go, Python or TypeScript into an application", Args: cobra.MaximumNArgs(1),
-		Long: "Copy the client into the folder guesthand of an application, or upgrade that copy. For Go and Python, the SDK for\n" +
-			"handlers comes with it. The copies have no dependencies. For Go, the folder is at the root of the module, and go.mod\n" +
-			"and go.sum stay as they are.",
-		Example: "  guesthand sdk\n  guesthand sdk --lang python\n  guesthand sdk --lang typescript && npm install ./guesthand",
+		Use: "sdk [FOLDER]", Short: "Copy or update the kit for Go, Python, TypeScript or Rust in a project", Args: cobra.MaximumNArgs(1),
+		Long: "Copy a language's kit into a project, or update that copy: the SDK for handlers, its types, the module for unit tests,\n" +
+			"and, except for Rust, the client. The copies have no dependencies. They go into the folder guesthand. For Go, that\n" +
+			"folder is at the root of the module, and go.mod and go.sum stay as they are.",
+		Example: "  guesthand sdk\n  guesthand sdk --lang python\n  guesthand sdk --lang typescript && npm install ./guesthand\n" +
+			"  guesthand sdk --constraints > constraints.txt",
 		RunE: func(c *cobra.Command, args []string) error {
+			if constraints && (len(args) > 0 || c.Flags().Changed("lang") && lang != "python") {
+				return cli.Fail(cli.ExitUsage, "run: guesthand sdk --constraints > constraints.txt",
+					errors.New("--constraints is for Python, and writes to no folder"))
+			}
+			if constraints {
+				return printConstraints(g, c.OutOrStdout())
+			}
 			k, ok := kits[lang]
 			if !ok {
 				return cli.Fail(cli.ExitUsage, "use go, python, typescript, javascript or rust", fmt.Errorf("there is no kit for %q", lang))
@@ -40,7 +49,8 @@ func NewSDK(g *cli.Globals) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().StringVar(&lang, "lang", "go", "the application's `language`: go, python, typescript or javascript")
+	c.Flags().StringVar(&lang, "lang", "go", "the project's `language`: go, python, typescript, javascript or rust")
+	c.Flags().BoolVar(&constraints, "constraints", false, "only print the versions of Python's native packages that run, for -c of pip and uv")
 	return c
 }
 

@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/base/lazy"
@@ -93,27 +92,14 @@ func updatePyproject(file string, constraints []string) error {
 	return err
 }
 
-// WithConstraints adds the flag --constraints to the command `sdk`.
-func WithConstraints(g *cli.Globals, sdk *cobra.Command) *cobra.Command {
-	wanted := sdk.Flags().Bool("constraints", false, "only print the versions of Python packages with machine code that run, for pip -c and uv")
-	copySDK := sdk.RunE
-	sdk.RunE = func(c *cobra.Command, args []string) error {
-		if !*wanted {
-			return copySDK(c, args)
-		}
-		if lang := c.Flag("lang"); len(args) > 0 || (lang.Changed && lang.Value.String() != "python") {
-			return cli.Fail(cli.ExitUsage, "run: guesthand sdk --constraints > constraints.txt",
-				errors.New("--constraints is for Python, and writes to no folder"))
-		}
-		constraints, err := python.Constraints()
-		if err != nil {
-			return err
-		}
-		if g.JSON {
-			return cli.JSONLine(c.OutOrStdout(), map[string][]string{"constraints": constraints})
-		}
-		_, err = c.OutOrStdout().Write(constraintsFile(constraints))
+func printConstraints(g *cli.Globals, out io.Writer) error {
+	constraints, err := python.Constraints()
+	if err != nil {
 		return err
 	}
-	return sdk
+	if g.JSON {
+		return cli.JSONLine(out, map[string][]string{"constraints": constraints})
+	}
+	_, err = out.Write(constraintsFile(constraints))
+	return err
 }

@@ -127,7 +127,8 @@ class Call:
 def read(folder: Path) -> dict[str, str]:
     """Returns the entries by the names of their samples."""
     try:
-        text = (folder / FILE).read_text("utf-8-sig")
+        data = (folder / FILE).read_bytes()
+        text = data.decode(json.detect_encoding(data))
         json.loads(text)
         return pairs(text.strip())
     except FileNotFoundError:
