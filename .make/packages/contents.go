@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"fmt"
 	"strings"
+
+	"github.com/guesthand/guesthand/abi/guest"
 )
 
 const wheelMetadata = `Metadata-Version: 2.1
@@ -38,28 +40,18 @@ func wheel(version string) ([]byte, error) {
 	return f.zip()
 }
 
-// webTypes begins the part of guesthand.d.ts that would clash with the types of Node or the DOM.
-const webTypes = "// ---- The web's API."
-
 func npm(version string) ([]byte, error) {
-	f, err := collect(map[string]string{
-		"abi/guest/javascript/npm/*.*":        "",
-		"abi/guest/javascript/npm/lib/*.cjs":  "lib/",
-		"abi/guest/javascript/guesthand.d.ts": "",
-		"LICENSE":                             "",
-	})
+	f, err := collect(map[string]string{"LICENSE": ""})
 	if err != nil {
 		return nil, err
 	}
-	sdk, web, found := strings.Cut(f["guesthand.d.ts"], webTypes)
-	if !found {
-		return nil, fmt.Errorf("guesthand.d.ts lacks the line %q", webTypes)
+	kit, _, err := guest.NodeKit(version)
+	if err != nil {
+		return nil, err
 	}
-	const reference = "/// <reference path=\"./guesthand.d.ts\" />\n\n"
-	f["guesthand.d.ts"] = sdk
-	f["index.d.ts"] = reference + "export = guesthand;\n"
-	f["globals.d.ts"] = reference + webTypes + web
-	f["package.json"] = strings.Replace(f["package.json"], "0.0.0", version, 1)
+	for name, text := range kit {
+		f[name] = string(text)
+	}
 	return f.tarGzip("package/")
 }
 

@@ -1,6 +1,8 @@
 /** @import { Answer } from "./lib/wire.cjs" */
 
 const { execFile } = require("node:child_process");
+const { load, runNatively } = require("./kit/native.cjs");
+const { runSample, samples } = require("./kit/samples.cjs");
 const { encode, readResult } = require("./lib/wire.cjs");
 
 const maxOutput = 256 << 20;
@@ -28,8 +30,8 @@ function invoke(command, args, input) {
   });
 }
 
-/** @type {typeof import("./testing").run} */
-async function run(module, payload, { command = "guesthand", headers = {}, attempt, job, subject, config } = {}) {
+/** @param {string} module @param {unknown} payload @param {import("./testing").RunOptions} [options] */
+async function runModule(module, payload, { command = "guesthand", headers = {}, attempt, job, subject, config } = {}) {
   const flags = ["--json", "--payload=@-"];
   for (const [name, value] of Object.entries(headers)) flags.push(`--header=${name}=${value}`);
   for (const [name, value] of Object.entries({ attempt, job, subject, config })) {
@@ -41,4 +43,12 @@ async function run(module, payload, { command = "guesthand", headers = {}, attem
   return { outcome, error, delay, log, result: readResult(ended), sent: (ended.sends ?? []).map(readSend) };
 }
 
-module.exports = { run };
+/** @param {any} handler @param {unknown} [payload] @param {any} [options] */
+function run(handler, payload, options) {
+  if (typeof handler !== "string") return runNatively(handler, payload, options);
+  const native = ["server", "members"].find((name) => options?.[name]);
+  if (native) return Promise.reject(new TypeError(`a built module runs without the option ${native}; pass the handler in place of a path`));
+  return runModule(handler, payload, options);
+}
+
+module.exports = { run, load, samples, runSample };

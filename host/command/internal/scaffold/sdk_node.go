@@ -1,30 +1,52 @@
 package scaffold
 
 import (
-	"fmt"
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
 	"path/filepath"
 
+	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/internal/build/golang"
 )
 
-const nodeManifest = `{
-  "name": "guesthand",
-  "version": %q,
-  "license": "Apache-2.0",
-  "exports": { "./client": { "types": "./client.d.ts", "default": "./client.cjs" } }
-}
-`
+// nodeTypes is the file with the types of a handler's globals, beside the handler.
+const nodeTypes = "guesthand.d.ts"
 
 func copyNode(folder string) (copied, error) {
-	files, err := embedded("javascript/npm/", "client.*", "lib/*.cjs")
+	files, types, err := guest.NodeKit(cli.Release)
 	if err != nil {
 		return copied{}, err
 	}
-	files["package.json"] = fmt.Appendf(nil, nodeManifest, cli.Release)
 	dir := filepath.Join(folder, golang.SDKFolder)
-	return copied{dir, "guesthand/client", `add it with npm install ./guesthand, and use it with: import { Client } from "guesthand/client"`},
-		writeSDK(dir, files, "client.cjs", generated)
+	done := copied{dir, "guesthand/client", `add it with npm install ./guesthand, and use it with: import { Client } from "guesthand/client"` + "\n" +
+		`test handlers with: import { run } from "guesthand/testing"`}
+	if err := writeSDK(dir, files, "client.cjs", generated); err != nil {
+		return copied{}, err
+	}
+	file := filepath.Join(folder, nodeTypes)
+	switch old, err := os.ReadFile(file); {
+	case errors.Is(err, fs.ErrNotExist): // an application takes the types from the package
+		return done, nil
+	case err != nil:
+		return copied{}, err
+	case !bytes.Contains(old, []byte("declare const guesthand: {")):
+		done.use += "\nleft " + file + " as it is, because it is not a copy of the SDK's types"
+		return done, nil
+	}
+	done.use = "wrote " + file + "\n" + done.use
+	return done, os.WriteFile(file, append([]byte(headOf(nodeTypes)), types...), 0o644)
 }
 
-func (p *Project) addNodeSDK() error { return nil }
+// addNodeSDK copies the npm package into the project.
+func (p *Project) addNodeSDK() error {
+	files, types, err := guest.NodeKit(cli.Release)
+	for name, text := range files {
+		p.Files[path.Join(golang.SDKFolder, name)] = append([]byte(headOf(name)), text...)
+	}
+	p.Files[nodeTypes] = append([]byte(headOf(nodeTypes)), types...)
+	return err
+}

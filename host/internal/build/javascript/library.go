@@ -17,6 +17,9 @@ const libraryDir = "javascript/stdlib/lib/"
 // entry is the generated module that imports everything else: first the globals, then the handler.
 const entry = "guesthand:entry"
 
+// sdkPackage is the npm package. Its main file is the runtime's global, so a script can import it without npm install.
+const sdkPackage = "guesthand"
+
 // library is a plug-in for esbuild. It provides the entry, and the modules in libraryDir.
 type library struct {
 	adapters *adapters
@@ -38,6 +41,9 @@ func (l *library) setup(bundler api.PluginBuild) {
 // resolveNode resolves the names of Node's built-in modules. As in Node, they take precedence over packages of the same
 // name.
 func (l *library) resolveNode(a api.OnResolveArgs) (api.OnResolveResult, error) {
+	if a.Path == sdkPackage {
+		return api.OnResolveResult{Namespace: "guesthand", Path: sdkPackage}, nil
+	}
 	name := strings.TrimPrefix(a.Path, "node:")
 	file := "node/" + name
 	if _, err := guest.Files.Open(path.Join(libraryDir, file+".js")); err == nil {
@@ -59,6 +65,8 @@ func (l *library) load(a api.OnLoadArgs) (api.OnLoadResult, error) {
 		source = l.entry()
 	case offerWrangler:
 		source = sharedByRuntime + `.wrangler = () => require("adapter:wrangler.js").default;`
+	case "guesthand:" + sdkPackage:
+		source = "module.exports = globalThis.guesthand;"
 	case computedRequire:
 		source = l.require
 	default:
