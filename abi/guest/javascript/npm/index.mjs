@@ -3,18 +3,13 @@ import sdk from "./index.cjs";
 
 export default sdk;
 
-/** @type {unknown} */
-export let retry, retryAfter, delay, permanent, reject, pause, Outcome, HostError, ResponseError, SQLError, config, secret, section, digest,
-  attribute, remaining, fetch, parseRetryAfter, send, sendNow, openCohort, cohortMembers, awaitSignal, progress, call, sql, kv, log;
+const exists = "guesthand" in globalThis;
+const failing = new Proxy({}, { get: (_, name) => () => sdk[name] }); // a call fails with the reason
 
-/** @param {Record<string, unknown>} from */
-function bind(from) {
+export let { retry, retryAfter, delay, permanent, reject, pause, Outcome, HostError, ResponseError, SQLError, config, secret, section, digest,
+  attribute, remaining, fetch, parseRetryAfter, send, sendNow, openCohort, cohortMembers, awaitSignal, progress, call, sql, kv, log } = exists ? sdk : failing;
+
+if (!exists) globalThis.process?.once?.("guesthand:sdk", () => {
   ({ retry, retryAfter, delay, permanent, reject, pause, Outcome, HostError, ResponseError, SQLError, config, secret, section, digest,
-    attribute, remaining, fetch, parseRetryAfter, send, sendNow, openCohort, cohortMembers, awaitSignal, progress, call, sql, kv, log } = from);
-}
-
-if ("guesthand" in globalThis) bind(sdk);
-else {
-  bind(new Proxy({}, { get: (_, name) => () => sdk[name] })); // a call fails with the reason
-  globalThis.process?.once?.("guesthand:sdk", bind);
-}
+    attribute, remaining, fetch, parseRetryAfter, send, sendNow, openCohort, cohortMembers, awaitSignal, progress, call, sql, kv, log } = sdk);
+});

@@ -104,7 +104,10 @@ async function execute(handler, session) {
 /** Writes the place at the end of an error's text as a module does. @param {string} text */
 function withShortPlace(text) {
   const folder = process.cwd() + sep;
-  return text.replace(/ at (?!.* at ).*:\d+\)?$/, (place) => place.replace(pathToFileURL(folder).href, "").replace(folder, "").replace(/(:\d+):\d+/, "$1"));
+  return text.replace(/ at (?!.* at ).*:\d+\)?$/, (place) => {
+    if (place.includes(__dirname) || /[ (]node:/.test(place)) return "";
+    return place.replace(pathToFileURL(folder).href, "").replace(folder, "").replace(/(:\d+):\d+/, "$1");
+  });
 }
 
 /** @param {api.Handler} given @param {unknown} [payload] @param {api.NativeOptions} [own] @param {StandIn} [standIn] @returns {Promise<api.NativeRun>} */
@@ -128,7 +131,10 @@ function runNatively(given, payload, own = {}, standIn) {
   });
 }
 
-/** Finds what `guesthand build` finds, and Node does not. @type {import("node:module").ResolveHookSync} */
+/**
+ * Finds what `guesthand build` finds, and Node does not.
+ * @param {string} specifier @param {{parentURL?: string}} context @param {(specifier: string, context: object) => unknown} next
+ */
 function resolve(specifier, context, next) {
   try {
     return next(specifier, context);
@@ -147,12 +153,12 @@ let isResolving = false;
 /** @type {typeof api.load} */
 function load(importer, settings = {}) {
   return inTurn(async () => {
-    if (!isResolving) modules.registerHooks?.({ resolve }); // since Node 22.15
+    if (!isResolving) Reflect.get(modules, "registerHooks")?.({ resolve }); // since Node 22.15
     isResolving = true;
     now.attributes = attributesOf(withKeys(settings, "config secrets"));
     const undo = replace(process.env, { ...settings.secrets, ...settings.config });
     try {
-      const module = await importer();
+      const module = await withNetwork({ log: [], warned: new Set() }, importer);
       loadedWith.set(functionOf(module), settings);
       return module;
     } finally {

@@ -66,20 +66,34 @@ function hook(owner, name, apply) {
 /** A request for a proxy has the whole URL as its path. @param {string} origin @param {string} path */
 const urlOf = (origin, path) => (/^https?:\/\//i.test(path) ? path : new URL(origin).origin + path);
 
+/** @param {Function} real @param {unknown} agent @param {any[]} args */
+function addRequest(real, agent, args) {
+  const [request, options] = args;
+  const scope = scopeOfCaller();
+  if (!scope || options.socketPath || request.method === "CONNECT") return real.apply(agent, args);
+  const host = request.host.includes(":") ? `[${request.host}]` : request.host;
+  const url = urlOf(`${request.protocol}//${host}:${options.port}`, request.path);
+  if (scope.mock) return request.onSocket(scope.mock.connect(url).setTimeout(request.timeout ?? 0));
+  const own = { scope, origin: new URL(url).origin, isOpen: () => !request.res && !request.destroyed };
+  asked.run(own, () => real.apply(agent, args));
+  const error = request.reusedSocket && refusalOf(own); // a connection to a proxy serves any origin
+  if (error) request.destroy(error);
+}
+
+// Each request of node:http is added to its agent. Agents for proxies have an addRequest of their own.
+Object.defineProperty(http.ClientRequest.prototype, "agent", {
+  configurable: true,
+  set(agent) {
+    Object.defineProperty(this, "agent", { value: agent, configurable: true, enumerable: true, writable: true });
+    if (!agent?.addRequest || !scopeOfCaller()) return;
+    let owner = agent;
+    while (owner && !Object.hasOwn(owner, "addRequest")) owner = Object.getPrototypeOf(owner);
+    hook(owner ?? agent, "addRequest", addRequest);
+  },
+});
+
 // Each run repeats this, because a mocking library that ends puts back the methods that it has found.
-function hookNode() {
-  hook(http.Agent.prototype, "addRequest", (real, agent, args) => {
-    const [request, options] = args;
-    const scope = scopeOfCaller();
-    if (!scope || options.socketPath || request.method === "CONNECT") return real.apply(agent, args);
-    const host = request.host.includes(":") ? `[${request.host}]` : request.host;
-    const url = urlOf(`${request.protocol}//${host}:${options.port}`, request.path);
-    if (scope.mock) return request.onSocket(scope.mock.connect(url).setTimeout(request.timeout ?? 0));
-    const own = { scope, origin: new URL(url).origin, isOpen: () => !request.res && !request.destroyed };
-    asked.run(own, () => real.apply(agent, args));
-    const error = request.reusedSocket && refusalOf(own); // a connection to a proxy serves any origin
-    if (error) request.destroy(error);
-  });
+function hookConnections() {
   hook(dns, "lookup", (real, self, args) => {
     const error = refusalOf(asked.getStore());
     return error ? process.nextTick(args.at(-1), error) : real.apply(self, args);
@@ -96,21 +110,24 @@ function hookNode() {
   }
 }
 
+/** @type {WeakMap<object, Asked>} Requests that have missed a mock. They may find a connection that is open already. */
+const bypassing = new WeakMap();
+
 // Each copy of undici reports here.
 subscribe("undici:request:create", (message) => {
   const { request } = /** @type {any} */ (message);
   const scope = scopeOfCaller();
-  const origin = new URL(request.method === "CONNECT" ? `https://${request.path}` : urlOf(request.origin, request.path)).origin;
-  const isTunnel = request.method === "CONNECT" && asked.getStore()?.isOpen();
-  if (!isTunnel && (scope || asked.getStore())) asked.enterWith(scope && { scope, origin, isOpen: () => !request.completed && !request.aborted });
-  if (scope?.mock) bypassing.set(request, { scope, origin, isOpen: () => true });
+  if (!scope) return void (asked.getStore() && asked.enterWith(undefined));
+  const isTunnel = request.method === "CONNECT";
+  if (isTunnel && asked.getStore()?.isOpen()) return; // the tunnel serves that request
+  const { origin } = new URL(isTunnel && URL.canParse(`https://${request.path}`) ? `https://${request.path}` : urlOf(request.origin, request.path));
+  asked.enterWith({ scope, origin, isOpen: () => !request.completed && !request.aborted });
+  if (scope.mock) bypassing.set(request, { scope, origin, isOpen: () => true });
 });
 
-/** @type {WeakMap<object, Asked>} Requests that have missed a mock. They may find a connection that is open already. */
-const bypassing = new WeakMap();
 subscribe("undici:client:sendHeaders", (message) => {
   const { request, socket } = /** @type {any} */ (message);
-  if (bypassing.has(request)) socket.destroy(refusalOf(bypassing.get(request)));
+  if (bypassing.has(request) && socket.remotePort) socket.destroy(refusalOf(bypassing.get(request)));
 });
 
 /** Adds what a handler's fetch has beyond Node's: other objects as JSON bodies, and the host's errors. @param {typeof fetch} real @returns {typeof fetch} */
@@ -144,25 +161,24 @@ Object.defineProperty(Response.prototype, "check", {
 
 /** Calls work with its requests under the rules above. @template T @param {Scope} scope @param {() => Promise<T>} work */
 async function withNetwork(scope, work) {
-  hookNode();
-  /** @type {Map<string | symbol, any>} */
-  const before = new Map([["fetch", fetch]]);
-  globalThis.fetch = handlersFetch(fetch);
+  hookConnections();
+  /** @type {[key: string | symbol, real: unknown, own: unknown][]} */
+  const replaced = [["fetch", fetch, handlersFetch(fetch)]];
   // Clients keep the fetch that they have found, but each request looks for the dispatcher.
-  for (const key of scope.mock ? [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`)) : []) {
+  for (const key of [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`))) {
     const real = Reflect.get(globalThis, key);
     /** @param {unknown} options @param {unknown} handler */
     const dispatch = (options, handler) => (scopeOfCaller()?.mock ?? real).dispatch(options, handler);
-    before.set(key, real);
-    Reflect.set(globalThis, key, Object.create(real ?? null, { dispatch: { value: dispatch }, isMockActive: { value: false } }));
+    if (scope.mock && real) replaced.push([key, real, Object.create(real, { dispatch: { value: dispatch }, isMockActive: { value: false } })]);
   }
+  for (const [key, , own] of replaced) Reflect.set(globalThis, key, own);
   current = scope;
   try {
     return await begunBy.run(scope, work);
   } finally {
     current = undefined;
     scope.ended = true;
-    for (const [key, value] of before) Reflect.set(globalThis, key, value);
+    for (const [key, real, own] of replaced) if (Reflect.get(globalThis, key) === own) Reflect.set(globalThis, key, real);
   }
 }
 

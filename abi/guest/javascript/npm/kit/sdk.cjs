@@ -110,7 +110,14 @@ shared.sql = (text, ...rest) => {
 const runtime = evaluate("guesthand");
 runtime.tickAtStart(false); // ends the start
 
+// In a module, an adapter gives each message the fields of a job of BullMQ.
+for (const name of ["data", "name", "queueName", "attemptsMade", "opts"]) {
+  Object.defineProperty(globals.guesthand[Symbol.for("guesthand.runtime")].Message.prototype, name, {
+    get() { throw new Error(`a native run has no job.${name}; build a processor for BullMQ, and run its module`); },
+  });
+}
+
 Object.defineProperty(globalThis, "guesthand", { value: globals.guesthand, configurable: true, writable: true });
-process.emit(/** @type {any} */ ("guesthand:sdk"), globals.guesthand); // for index.mjs
+process.emit(/** @type {any} */ ("guesthand:sdk")); // for index.mjs
 
 module.exports = { now, runtime, shared, handlerConsole: globals.console };
