@@ -15,12 +15,14 @@ type Language struct {
 	ignore               string // the lines of .gitignore in addition to the line for the module
 }
 
+const updated = "the guest SDK. `guesthand sdk` updates it."
+
 const vendored = "the guest SDK. You can replace this file with a newer version."
 
 // Languages are the values of --lang.
 var Languages = []Language{
 	{Name: "go", Title: "Go", commands: true, Source: "main.go",
-		sdk: "guesthand/guesthand.go", embedded: "go/guesthand.go", sdkIs: vendored,
+		sdk: "guesthand/guesthand.go", embedded: "go/guesthand.go", sdkIs: updated,
 		Needs: "Go 1.27 or later"},
 	{Name: "rust", Title: "Rust", commands: true, Source: "handler.rs", ignore: "target/\n",
 		sdk: "guesthand.rs", embedded: "rust/guesthand.rs", sdkIs: vendored,

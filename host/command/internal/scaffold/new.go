@@ -24,6 +24,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/hint"
+	"github.com/guesthand/guesthand/host/internal/build/golang"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
@@ -206,6 +207,17 @@ func (p *Project) make() error {
 
 func (p *Project) list() []string { return slices.Sorted(maps.Keys(p.Files)) }
 
+// shortList names the kit's folder in place of its many files.
+func (p *Project) shortList() []string {
+	files := p.list()
+	for i, file := range files {
+		if strings.HasPrefix(file, golang.SDKFolder+"/") {
+			files[i] = golang.SDKFolder + "/"
+		}
+	}
+	return slices.Compact(files)
+}
+
 func (p *Project) next() []string {
 	command := hint.Quote(commandFrom(p.name))
 	build := "./build.sh"
@@ -258,7 +270,7 @@ func printProject(g *cli.Globals, w io.Writer, p *Project) error {
 	if g.JSON {
 		return cli.JSONLine(w, MadeProject{p.name, p.lang.Name, string(p.dialect), p.module(), p.list(), p.lang.Needs, p.next()})
 	}
-	fmt.Fprintf(w, "created %s: %s\n\n", p.name, strings.Join(p.list(), ", "))
+	fmt.Fprintf(w, "created %s: %s\n\n", p.name, strings.Join(p.shortList(), ", "))
 	if p.example.before != "" {
 		fmt.Fprintln(w, p.example.before)
 	}
