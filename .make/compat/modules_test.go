@@ -72,13 +72,6 @@ func TestHandlerSources(t *testing.T) {
 		}
 		compile(t, young.dir, "go", args...)
 	})
-	t.Run("typescript project", func(t *testing.T) {
-		t.Parallel()
-		current.probe(t)
-		dir := t.TempDir()
-		released.must(t, dir, "new", "greet", "--lang", "typescript")
-		current.must(t, dir, "dev", "greet", "--once") // builds it, and tests it with its sample messages
-	})
 }
 
 func expectBehaviour(t *testing.T, what string, old, young facts) {

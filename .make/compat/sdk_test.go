@@ -2,6 +2,8 @@ package compat_test
 
 import (
 	"bytes"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"testing"
 )
@@ -36,5 +38,32 @@ func TestSDKNames(t *testing.T) {
 		if lost := old.lostIn(names(current)); lost != "" {
 			t.Errorf("%s has lost these names:\n%s", file, lost)
 		}
+	}
+}
+
+// A project that the release has made passes its tests as it is, and after the tree has updated its copy of the SDK.
+func TestProjectsOfTheRelease(t *testing.T) {
+	t.Parallel()
+	for language, unitTests := range map[string][]string{"go": {"go", "test", "."}, "python": {"python3", "-m", "unittest"}, "typescript": nil} {
+		t.Run(language, func(t *testing.T) {
+			t.Parallel()
+			current.probe(t)
+			dir := t.TempDir()
+			released.must(t, dir, "new", "greet", "--lang", language)
+			for _, updated := range []bool{false, true} {
+				if updated {
+					current.must(t, dir, "sdk", "greet", "--lang", language)
+				}
+				current.must(t, dir, "dev", "greet", "--once") // builds it, and tests it with its sample messages
+				if unitTests == nil {
+					continue
+				}
+				c := exec.CommandContext(t.Context(), unitTests[0], unitTests[1:]...)
+				c.Dir = filepath.Join(dir, "greet")
+				if out, err := c.CombinedOutput(); err != nil {
+					t.Errorf("%q, with an updated SDK: %t: %v\n%s", unitTests, updated, err, out)
+				}
+			}
+		})
 	}
 }

@@ -160,3 +160,17 @@ func TestClientsOfAWSAvoidHTTP2(t *testing.T) {
 		t.Errorf("Join() = %v and this script, want the plain handler in it:\n%s", err, s.Code)
 	}
 }
+
+func TestImportOfTheSDK(t *testing.T) {
+	for want, files := range map[string]tree{
+		"globalThis.guesthand": {},
+		"= globalThis.guesthand": {"node_modules/guesthand/package.json": `{"exports": {"import": "./index.mjs", "default": "./index.cjs"}}`,
+			"node_modules/guesthand/index.cjs": "", "node_modules/guesthand/index.mjs": "export const send = 'for Node'"},
+		"the author's": {"tsconfig.json": `{"compilerOptions": {"paths": {"guesthand": ["./own.ts"]}}}`, "own.ts": `export const send = "the author's"`},
+	} {
+		dir := buildtest.Plant(t, files, tree{"h.ts": `import { send } from "guesthand"; export default () => send`})
+		if s, err := scriptOf(t, filepath.Join(dir, "h.ts"), false); err != nil || !strings.Contains(string(s.Code), want) {
+			t.Errorf("want %q, got %v:\n%s", want, err, s.Code)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package javascript
 import (
 	"fmt"
 	"path"
+	"path/filepath"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
@@ -34,6 +35,17 @@ func (l *library) setup(bundler api.PluginBuild) {
 	bundler.OnResolve(api.OnResolveOptions{Filter: `^guesthand:`}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
 		return api.OnResolveResult{Namespace: "guesthand", Path: strings.TrimPrefix(a.Path, "guesthand:")}, nil
 	})
+	bundler.OnResolve(api.OnResolveOptions{Filter: "^" + sdkPackage + "$"}, func(a api.OnResolveArgs) (api.OnResolveResult, error) {
+		if a.PluginData == (ownLookup{}) {
+			return api.OnResolveResult{}, nil
+		}
+		// An author may have given the name to a file of their own.
+		found := bundler.Resolve(a.Path, api.ResolveOptions{ResolveDir: a.ResolveDir, Kind: api.ResolveJSRequireCall, PluginData: ownLookup{}})
+		if found.Path != "" && filepath.Base(found.Path) != "index.cjs" {
+			return api.OnResolveResult{}, nil
+		}
+		return api.OnResolveResult{Namespace: "guesthand", Path: sdkPackage}, nil
+	})
 	bundler.OnResolve(api.OnResolveOptions{Filter: `^(node:)?[a-z][a-z0-9_-]*(/[a-z0-9]+)?$`}, l.resolveNode)
 	bundler.OnLoad(api.OnLoadOptions{Filter: ".*", Namespace: "guesthand"}, l.load)
 }
@@ -41,9 +53,6 @@ func (l *library) setup(bundler api.PluginBuild) {
 // resolveNode resolves the names of Node's built-in modules. As in Node, they take precedence over packages of the same
 // name.
 func (l *library) resolveNode(a api.OnResolveArgs) (api.OnResolveResult, error) {
-	if a.Path == sdkPackage {
-		return api.OnResolveResult{Namespace: "guesthand", Path: sdkPackage}, nil
-	}
 	name := strings.TrimPrefix(a.Path, "node:")
 	file := "node/" + name
 	if _, err := guest.Files.Open(path.Join(libraryDir, file+".js")); err == nil {
