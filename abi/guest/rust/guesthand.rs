@@ -1,5 +1,5 @@
 //! The SDK for handlers in Rust. It is one file without dependencies, for Rust 1.63 and later in edition 2021.
-//! Copy it into your project as the module `guesthand`.
+//! `guesthand sdk --lang rust` copies it into a project as the module `guesthand`, with `guesthand::testing` for unit tests.
 //!
 //! A handler is a function that gets a message and returns a [`Result`]:
 //!
@@ -158,7 +158,7 @@ pub fn run_command<E: Cause>(handle: fn(&Message) -> core::result::Result<(), E>
 
 /// Runs the handler and sends its error text to the host. Returns `None` for success.
 fn finish<E: Cause>(handle: fn(&Message) -> core::result::Result<(), E>) -> Option<Error> {
-    #[cfg(not(feature = "no_std"))]
+    #[cfg(all(target_family = "wasm", not(feature = "no_std")))] // in a test, it would hide all failures
     {
         static HOOK: std::sync::Once = std::sync::Once::new();
         HOOK.call_once(|| {
@@ -208,9 +208,9 @@ const PAUSE: u8 = 14;
 
 /// What the host does with the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Outcome {
+pub(crate) struct Outcome {
     code: u8,
-    delay_ms: u64,
+    pub(crate) delay_ms: u64,
 }
 
 impl Display for Outcome {
@@ -288,7 +288,7 @@ impl Error {
         self.answer
     }
 
-    fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> Outcome {
         self.outcome.unwrap_or(Outcome {
             code: RETRY,
             delay_ms: 0,
@@ -489,7 +489,7 @@ fn asked(doing: impl Display, n: i32) -> core::result::Result<usize, Error> {
 // ---- The message
 
 /// The current message. Its methods read the values from the host.
-pub struct Message(());
+pub struct Message(pub(crate) ());
 
 impl Message {
     /// The payload.
@@ -839,7 +839,7 @@ impl Request<'_> {
 
     fn pass_to(
         &self,
-        send: unsafe extern "C" fn(*const u8, usize, *const u8, usize) -> i32,
+        send: host::SendRequest,
         options: &dyn Display,
     ) -> core::result::Result<usize, Error> {
         let mut head = Head::new();
@@ -956,8 +956,7 @@ mod content {
     impl Content {
         /// Prepares for the next response. It saves the latest one if that is still in use.
         pub fn next() -> Content {
-            static LATEST: Mutex<Option<Content>> = Mutex::new(None);
-            let mut latest = LATEST.lock().unwrap();
+            let mut latest = latest().lock().unwrap();
             let latest = latest.get_or_insert_with(Content::default);
             if Arc::strong_count(&latest.0) > 1 {
                 *std::mem::take(latest).saved() = Some(Saved {
@@ -972,6 +971,19 @@ mod content {
         pub fn saved(&self) -> MutexGuard<'_, Option<Saved>> {
             self.0.lock().unwrap()
         }
+    }
+
+    #[cfg(target_family = "wasm")]
+    fn latest() -> &'static Mutex<Option<Content>> {
+        static LATEST: Mutex<Option<Content>> = Mutex::new(None);
+        &LATEST
+    }
+
+    /// Tests run in parallel, and each thread has a host of its own.
+    #[cfg(not(target_family = "wasm"))]
+    fn latest() -> &'static Mutex<Option<Content>> {
+        thread_local!(static LATEST: &'static Mutex<Option<Content>> = Box::leak(Box::default()));
+        LATEST.with(|latest| *latest)
     }
 
     impl Saved {
@@ -1054,7 +1066,7 @@ pub fn parse_retry_after(value: &[u8], date: &[u8]) -> Duration {
 }
 
 /// Converts a date like `Sun, 06 Nov 1994 08:49:37 GMT` to Unix seconds.
-fn http_date(s: &[u8]) -> Option<u64> {
+pub(crate) fn http_date(s: &[u8]) -> Option<u64> {
     if s.len() != 29 || s[16] != b' ' || s[19] != b':' || s[22] != b':' {
         return None;
     }
@@ -1680,7 +1692,7 @@ pub(crate) mod json {
         }
     }
 
-    fn base64(text: &str) -> Vec<u8> {
+    pub(crate) fn base64(text: &str) -> Vec<u8> {
         let digits = text.bytes().filter_map(|c| match c {
             b'A'..=b'Z' => Some(c - b'A'),
             b'a'..=b'z' => Some(c - b'a' + 26),
@@ -2061,57 +2073,107 @@ fn sized(read: impl Fn(*mut u8, usize) -> i32) -> Option<Vec<u8>> {
     }
 }
 
-/// Stands in for the host in `cargo test`. The log goes to stderr, nothing is set, and no call is granted.
+/// Stands in for the host in `cargo test`. Outside of a run of `testing`, the log goes to stderr, nothing is set, and no
+/// call is granted.
 #[cfg(not(target_family = "wasm"))]
-mod host {
-    macro_rules! answers {
-        ($($name:ident($($parameter:ty),*) = $answer:expr;)*) => {
-            $(pub unsafe extern "C" fn $name($(_: $parameter),*) -> i32 { $answer })*
-        };
-    }
+pub(crate) mod host {
+    use core::slice::{from_raw_parts, from_raw_parts_mut};
+
     type In = *const u8;
     type Out = *mut u8;
+    pub type SendRequest = unsafe fn(In, usize, In, usize) -> i32;
     const ABSENT: i32 = -1;
     const NOT_GRANTED: i32 = -2;
 
-    answers! {
-        fd_close(i32) = 0;
-        payload_size() = 0;
-        payload_read(Out, usize, usize) = 0;
-        attribute_read(In, usize, Out, usize) = ABSENT;
-        result_write(In, usize) = 0;
-        error_write(In, usize) = 0;
-        state_read(Out, usize) = 0;
-        state_write(In, usize) = 0;
-        http_send(In, usize, In, usize) = NOT_GRANTED;
-        http_start(In, usize, In, usize) = NOT_GRANTED;
-        http_wait(i32) = ABSENT;
-        http_header_read(In, usize, Out, usize) = ABSENT;
-        http_body_size() = ABSENT;
-        http_body_read(Out, usize, usize) = ABSENT;
-        kv_get(In, usize, Out, usize) = NOT_GRANTED;
-        kv_put(In, usize, In, usize, i64) = NOT_GRANTED;
-        kv_create(In, usize, In, usize, i64) = NOT_GRANTED;
-        kv_delete(In, usize) = NOT_GRANTED;
-        signal_await(In, usize, Out, usize, i64) = NOT_GRANTED;
-        message_send(In, usize, In, usize) = NOT_GRANTED;
-        call_start(In, usize, In, usize, In, usize, i64) = NOT_GRANTED;
-        call_wait(i32, Out, usize) = ABSENT;
+    /// Answers an import of the ABI. It gets the import's name, its texts, its buffer, and its offset or id.
+    pub type StandIn<'a> = dyn Fn(&str, &[&[u8]], &mut [u8], usize) -> i32 + 'a;
+
+    #[cfg(not(feature = "no_std"))]
+    thread_local! {
+        static STAND_IN: std::cell::Cell<Option<*const StandIn<'static>>> = const { std::cell::Cell::new(None) };
+    }
+
+    /// Lets `stand_in` answer this thread's calls while `work` runs.
+    #[cfg(not(feature = "no_std"))]
+    pub fn with_stand_in<'a, T>(stand_in: Option<&StandIn<'a>>, work: impl FnOnce() -> T) -> T {
+        struct Restore(Option<*const StandIn<'static>>);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                STAND_IN.with(|current| current.set(self.0));
+            }
+        }
+        // The pointer does not outlive the reference, because Restore removes it, also after a panic.
+        let pointer = stand_in.map(|s| unsafe { core::mem::transmute::<&StandIn<'a>, *const StandIn<'static>>(s) });
+        let _restore = Restore(STAND_IN.with(|current| current.replace(pointer)));
+        work()
+    }
+
+    #[allow(unused_variables)]
+    fn ask(import: &str, texts: &[&[u8]], buffer: &mut [u8], number: usize) -> Option<i32> {
+        #[cfg(not(feature = "no_std"))]
+        if let Some(stand_in) = STAND_IN.with(std::cell::Cell::get) {
+            return Some(with_stand_in(None, || unsafe { (*stand_in)(import, texts, buffer, number) }));
+        }
+        None
+    }
+
+    /// Each line has an import's parameters: texts; a buffer; an offset, an id or a time. Then follows its answer without a
+    /// stand-in.
+    macro_rules! imports {
+        ($($name:ident($($text:ident $size:ident),*; $($dst:ident $len:ident)?; $($n:ident: $t:ty)?) = $answer:expr;)*) => {$(
+            #[allow(clippy::unnecessary_cast)]
+            pub unsafe fn $name($($text: In, $size: usize,)* $($dst: Out, $len: usize,)? $($n: $t)?) -> i32 {
+                let buffer = [$(from_raw_parts_mut($dst, $len),)? &mut [][..]].into_iter().next().unwrap_or_default();
+                let number = [$($n as usize,)? 0][0];
+                ask(stringify!($name), &[$(from_raw_parts($text, $size)),*], buffer, number).unwrap_or($answer)
+            }
+        )*};
+    }
+
+    imports! {
+        fd_close(;; id: i32) = 0;
+        payload_size(;;) = 0;
+        payload_read(; dst len; offset: usize) = 0;
+        attribute_read(name n; dst len;) = ABSENT;
+        result_write(bytes n;;) = 0;
+        error_write(text n;;) = 0;
+        state_read(; dst len;) = 0;
+        state_write(bytes n;;) = 0;
+        http_send(head h, body b;;) = NOT_GRANTED;
+        http_start(head h, body b;;) = NOT_GRANTED;
+        http_wait(;; id: i32) = ABSENT;
+        http_header_read(name n; dst len;) = ABSENT;
+        http_body_size(;;) = ABSENT;
+        http_body_read(; dst len; offset: usize) = ABSENT;
+        kv_get(key k; dst len;) = NOT_GRANTED;
+        kv_put(key k, value v;; ms: i64) = NOT_GRANTED;
+        kv_create(key k, value v;; ms: i64) = NOT_GRANTED;
+        kv_delete(key k;;) = NOT_GRANTED;
+        signal_await(name n; dst len; ms: i64) = NOT_GRANTED;
+        message_send(head h, body b;;) = NOT_GRANTED;
+        call_start(name n, target t, body b;; ms: i64) = NOT_GRANTED;
+    }
+
+    pub unsafe fn call_wait(id: i32, dst: Out, len: usize) -> i32 {
+        ask("call_wait", &[], from_raw_parts_mut(dst, len), id as usize).unwrap_or(ABSENT)
     }
 
     pub unsafe fn remaining() -> i64 {
         3_600_000
     }
 
-    #[allow(unused_variables)]
-    pub unsafe fn log_write(_level: i32, text: In, len: usize) {
+    pub unsafe fn log_write(level: i32, text: In, len: usize) {
+        let text = from_raw_parts(text, len);
         #[cfg(not(feature = "no_std"))]
-        eprintln!("{}", String::from_utf8_lossy(core::slice::from_raw_parts(text, len)));
+        eprintln!("{}", String::from_utf8_lossy(text));
+        ask("log_write", &[text], &mut [], level as usize);
     }
 }
 
 #[cfg(target_family = "wasm")]
 mod host {
+    pub type SendRequest = unsafe extern "C" fn(*const u8, usize, *const u8, usize) -> i32;
+
     #[link(wasm_import_module = "wasi_snapshot_preview1")]
     extern "C" {
         pub fn fd_close(fd: i32) -> i32;

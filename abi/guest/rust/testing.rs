@@ -1,11 +1,46 @@
-//! Runs a built handler in a test, with `guesthand invoke`. The command must be in `PATH`.
+//! Runs a handler in a test.
+//!
+//! [`run_native`], [`run_sample`] and [`check_samples`] call the handler's function, so a debugger can stop in it:
+//!
+//! ```ignore
+//! let server = |_: &Request| Reply::new(200, "7");
+//! let run = testing::run_native(on_message, &Setup { payload: b"tea", server: Some(&server), ..Setup::default() });
+//! assert_eq!((run.outcome.as_str(), run.text.as_str()), ("success", "14"), "{}", run.error);
+//! ```
+//!
+//! Only the SDK's calls reach the mocks. Crates that open sockets, such as `reqwest`, `ureq` and `postgres`, reach the
+//! real servers. The handler has your machine's files and environment, all grants, and no limits.
+//!
+//! [`run`] runs the built module with `guesthand invoke`. The command must be in `PATH`.
 //!
 //! ```no_run
 //! let run = guesthand::testing::run("hello.wasm", b"Ada", &[]).unwrap();
 //! assert_eq!((run.outcome.as_str(), run.text.as_str()), ("success", "Hello, Ada!"));
 //! ```
+#![allow(unknown_lints, clippy::unnecessary_map_or, clippy::io_other_error)] // Rust 1.63 does not have what they propose
 
-use crate::sdk::json::Value;
+#[path = "testing_http.rs"]
+mod http;
+#[path = "testing_json.rs"]
+mod json;
+#[path = "testing_native.rs"]
+mod native;
+#[path = "testing_samples.rs"]
+mod samples;
+
+/// The SDK is this module's parent in a project, and the parent's contents in the crate.
+mod sdk {
+    pub(super) use super::super::*;
+}
+
+#[allow(unused_imports)] // as a module of a handler, this file exports nothing
+pub use self::{
+    http::Reply,
+    native::{run_native, Member, NativeRun, Setup},
+    samples::{check_samples, run_sample, samples},
+};
+
+use self::sdk::json::Value;
 use std::io::{Error, ErrorKind, Result, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -48,7 +83,7 @@ pub fn run(module: &str, payload: &[u8], flags: &[&str]) -> Result<Run> {
 }
 
 /// A message that a run has passed to the host. Nothing leaves in a test.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Sent {
     pub queue: String,
