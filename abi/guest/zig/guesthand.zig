@@ -20,10 +20,10 @@
 //!
 //! This is a native module. Build it with
 //!
-//!     zig build-exe -fno-entry -rdynamic -O ReleaseSmall -target wasm32-freestanding handler.zig -femit-bin=handler.wasm
+//!     zig build-exe -fno-entry -rdynamic -O ReleaseSafe -target wasm32-freestanding handler.zig -femit-bin=handler.wasm
 //!
 //! (in Zig 0.11, write `build-lib -dynamic` instead of `build-exe -fno-entry`). A command is a program. Build it with
-//! `zig build-exe -O ReleaseSmall -target wasm32-wasi`:
+//! `zig build-exe -O ReleaseSafe -target wasm32-wasi`:
 //!
 //!     pub fn main() void {
 //!         guesthand.runCommand(onMessage);

@@ -40,7 +40,7 @@ func (e *ending) locate(inst *instance, err error) (place string) {
 	})
 	place, e.trap.Stack = profile.Describe(frames)
 	if len(frames) == 0 {
-		e.trap.Stack = p.functions().Stack(calls)
+		place, e.trap.Stack = p.functions().Locate(calls)
 	}
 	return place
 }

@@ -10,10 +10,11 @@ import (
 )
 
 var (
-	symbolHash = lazy.Regexp(`::h[0-9a-f]{16}$`)
+	symbolHash = lazy.Regexp(`(::h[0-9a-f]{16}|__(anon|func)_\d+)$`) // Rust's and Zig's
 	// panicking matches the functions between a panic, or a failed allocation, and the trap.
 	panicking = lazy.Regexp(`^<?(abort$|_*rust(c::|_)|__rg_oom|(std|core)::(panicking|sys|process::abort|alloc|rt::panic)|` +
-		`panic_abort::|core::(result|option)::\w+_failed|alloc::(alloc|raw_vec)::handle_)`)
+		`panic_abort::|core::(result|option)::\w+_failed|alloc::(alloc|raw_vec)::handle_|` +
+		`guesthand\.panic|(lang|builtin|debug)\.\w*[pP]anic)`) // the last line is Zig's
 	ofRustsLibrary = lazy.Regexp(`^[<&]*(std|core|alloc)::`)
 	// placeInLibrary matches the file of a panic in the standard library or in a crate from a registry.
 	placeInLibrary = lazy.Regexp(`panicked at .*(library/(std|core|alloc)|registry)/src/`)
@@ -26,13 +27,13 @@ func PlainName(symbol string) string {
 		symbol = demangle.Filter(symbol, demangle.NoParams, demangle.NoTemplateParams, demangle.MaxLength(longestName))
 	}
 	symbol = strings.ReplaceAll(strings.ReplaceAll(symbol, "::<>", ""), "<>", "") // the places of the omitted types
-	if strings.Contains(symbol, "::h") {
+	if strings.Contains(symbol, "::h") || strings.Contains(symbol, "__") {
 		return symbolHash.ReplaceAllString(symbol, "")
 	}
 	return symbol
 }
 
-// withoutPanic shortens the stack of a panic in Rust, so that the author's functions are among the first maxFrames. Other
+// withoutPanic shortens the stack of a panic in Rust or Zig, so that the author's functions are among the first maxFrames. Other
 // stacks stay as they are.
 func withoutPanic(calls []string) []string {
 	first := slices.IndexFunc(calls, func(name string) bool { return !panicking.MatchString(name) })
@@ -48,10 +49,6 @@ func withoutPanic(calls []string) []string {
 
 // outsideCaller returns the innermost function that is neither in the standard library nor in the crate of the first one, or "".
 func outsideCaller(calls []string) string {
-	crateOf := func(name string) string {
-		crate, _, _ := strings.Cut(strings.TrimLeft(name, "<&"), "::")
-		return crate
-	}
 	for _, name := range calls {
 		if strings.Contains(name, "::") && !ofRustsLibrary.MatchString(name) && crateOf(name) != crateOf(calls[0]) {
 			return name
@@ -60,8 +57,17 @@ func outsideCaller(calls []string) string {
 	return ""
 }
 
-// Caller returns an addition to the text of a panic in Rust that names only a library's line, or "".
+func crateOf(name string) string {
+	crate, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimLeft(name, "<&"), "mut "), "::")
+	return crate
+}
+
+// Caller returns an addition to the text of a panic that names no line of the author's, or "". In Rust, such a text names a
+// library's line, and in Zig no place at all.
 func (t Trap) Caller(text string) string {
+	if t.isZigs && !strings.Contains(text, ".zig:") {
+		return " at " + t.caller
+	}
 	if t.caller == "" || !placeInLibrary.MatchString(text) {
 		return ""
 	}

@@ -25,6 +25,7 @@ type Trap struct {
 	Unreachable bool
 
 	caller string // see outsideCaller
+	isZigs bool   // the stack is that of a module in Zig
 }
 
 // Describe turns wazero's error into a Trap. wazero exports no types for its traps, so Describe must parse the error's
@@ -49,9 +50,13 @@ func (f Functions) Describe(err error) Trap {
 	}
 	all := len(calls)
 	calls = withoutPanic(calls)
+	own := ownCall(calls)
 	t.caller = outsideCaller(calls)
+	t.isZigs = own >= 0 && isZigs(calls[own], calls)
+	if t.isZigs || (authorsCrate(calls) != "" && own >= 0) {
+		t.caller = calls[own]
+	}
 	isPanic := len(calls) < all
-	calls = calls[:min(len(calls), maxFrames)]
 	if len(calls) > 0 {
 		t.Text += " in " + calls[0]
 	}
@@ -59,8 +64,11 @@ func (f Functions) Describe(err error) Trap {
 	if hasCaller {
 		t.Text += ", called by " + calls[1]
 	}
+	if hasCaller && own > 1 {
+		t.Text += " at " + calls[own]
+	}
 	if isPanic || hasCaller {
-		t.Stack = "  at " + strings.Join(calls, "\n  at ") + "\n"
+		t.Stack = stackText(calls, own)
 	}
 	return t
 }
@@ -79,12 +87,30 @@ func (f Functions) Calls(err error) (calls []int) {
 	return calls
 }
 
-// Stack returns Trap.Stack for the result of Calls. It leaves out the functions that have no name.
-func (f Functions) Stack(calls []int) (stack string) {
-	for _, n := range calls[:min(len(calls), maxFrames)] {
+// Locate returns the author's innermost function in the result of Calls as " at total", or "". It also returns Trap.Stack,
+// without the functions that have no name.
+func (f Functions) Locate(calls []int) (place, stack string) {
+	var names []string
+	for _, n := range calls {
 		if name := rewrite.FunctionName(f.Names, uint32(n+f.Outline.ImportedFunctions)); name != "" {
-			stack += "  at " + PlainName(name) + "\n"
+			names = append(names, PlainName(name))
 		}
+	}
+	own := ownCall(names)
+	if own >= 0 {
+		place = " at " + names[own]
+	}
+	return place, stackText(names, own)
+}
+
+// stackText shows maxFrames calls. If the author's call would not be among them, it leaves out calls of libraries.
+func stackText(calls []string, own int) (stack string) {
+	if own >= maxFrames {
+		const inner = maxFrames / 2
+		return stackText(calls[:inner], -1) + "  ...\n" + stackText(calls[own:min(len(calls), own+maxFrames-inner)], 0)
+	}
+	for _, name := range calls[:min(len(calls), maxFrames)] {
+		stack += "  at " + name + "\n"
 	}
 	return stack
 }
