@@ -68,6 +68,8 @@ type run struct {
 	streams    streams    // is the guest's stdin, stdout and stderr
 	log        guestlog.Log
 
+	timers map[string]int64 // when AssemblyScript's console.time was called, by label
+
 	// end says how the run has ended, while the instance's kind and the sessions may still change that. They get a pointer
 	// to this field, because a pointer into the Result would make every run allocate its Result on the heap.
 	end abi.End

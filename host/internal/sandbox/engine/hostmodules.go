@@ -29,6 +29,7 @@ var hostModules = []string{controlModule, rewrite.InnerImports, abi.Module, exti
 const (
 	i32 = api.ValueTypeI32
 	i64 = api.ValueTypeI64
+	f64 = api.ValueTypeF64
 )
 
 // hostFunc is a function that guests import. It reads its parameters from the stack and writes its result
@@ -47,7 +48,8 @@ func hostModule(r wazero.Runtime, name string) wazero.HostModuleBuilder {
 	case rewrite.InnerImports:
 		export(b, innerFuncs)
 	case envModule:
-		export(b, envFuncs)
+		export(b, assemblyScriptFuncs)
+		export(b, emscriptenFuncs)
 	case abi.Module:
 		export(b, nativeFuncs)
 		export(b, capabilityFuncs())
@@ -106,26 +108,10 @@ func hashBlocks(c *Call, mod api.Module, stack []uint64) {
 	}
 }
 
-// envFuncs are the functions that the runtimes of AssemblyScript and Emscripten import by default.
-var envFuncs = []hostFunc{
-	{name: "abort", params: []api.ValueType{i32, i32, i32, i32}, call: assemblyScriptAbort},
+// emscriptenFuncs are the functions that Emscripten's runtime imports by default.
+var emscriptenFuncs = []hostFunc{
 	// Emscripten calls this function after memory.grow, for hosts that keep a view of the memory.
 	{name: "emscripten_notify_memory_growth", params: []api.ValueType{i32}, call: func(*Call, api.Module, []uint64) {}},
-}
-
-// assemblyScriptAbort traps with the guest's message. AssemblyScript strings are UTF-16, and the four bytes
-// before them hold their length in bytes.
-func assemblyScriptAbort(c *Call, mod api.Module, stack []uint64) {
-	message := assemblyScriptString(mod, uint32(stack[0]))
-	file := assemblyScriptString(mod, uint32(stack[1]))
-	text := "trap: abort"
-	if message != "" {
-		text += ": " + message
-	}
-	if file != "" {
-		text += fmt.Sprintf(" at %s:%d:%d", file, uint32(stack[2]), uint32(stack[3]))
-	}
-	c.abort(abi.Trap, text)
 }
 
 // slice returns a range of the guest's memory. If the range is not entirely inside, it ends the run.

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/tetratelabs/wazero/api"
@@ -167,26 +166,4 @@ func stateWrite(c *Call, mod api.Module, stack []uint64) {
 	c.run.output.state = append([]byte{}, b...)
 	c.run.output.stateSet = true
 	result(stack, 0)
-}
-
-// maxAbortText is how much of an AssemblyScript string is shown, in bytes of UTF-16.
-const maxAbortText = 4 << 10
-
-func assemblyScriptString(mod api.Module, ptr uint32) string {
-	if ptr < 4 {
-		return ""
-	}
-	n, ok := mod.Memory().ReadUint32Le(ptr - 4)
-	if !ok {
-		return ""
-	}
-	b, ok := mod.Memory().Read(ptr, min(n, maxAbortText)&^1)
-	if !ok {
-		return ""
-	}
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = uint16(b[2*i]) | uint16(b[2*i+1])<<8
-	}
-	return string(utf16.Decode(units))
 }

@@ -90,19 +90,23 @@ const maxVectors = 1024
 // times as long as copying one.
 const randomStep = 1 << 10
 
-// randomGet fills the buffer in steps, so that a large one does not take longer than the deadline.
 func randomGet(c *Call, mod api.Module, stack []uint64) {
 	b, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1]))
 	if !ok {
 		fail(stack, errnoFault)
 		return
 	}
+	fail(stack, c.drawRandom(mod, b))
+}
+
+// drawRandom fills b for the guest, and notes if its start has asked. It works in steps, so that a large buffer does not take
+// longer than the deadline.
+func (c *Call) drawRandom(mod api.Module, b []byte) errno {
 	drawn := b
 	for len(b) > 0 {
 		n := min(len(b), randomStep)
 		if _, err := io.ReadFull(c.run.recording.random(), b[:n]); err != nil {
-			fail(stack, errnoIO)
-			return
+			return errnoIO
 		}
 		b = b[n:]
 		if len(b) > 0 {
@@ -112,7 +116,7 @@ func randomGet(c *Call, mod api.Module, stack []uint64) {
 	if d := c.run.start.draws; d != nil {
 		d.Drew(drawn, c.run.m.program.goStack(mod))
 	}
-	fail(stack, errnoSuccess)
+	return errnoSuccess
 }
 
 // vectors passes each of the guest's buffers to the function do, until that function wants no more. It returns how many

@@ -66,14 +66,8 @@ func stringsGet(c *Call, mod api.Module, stack []uint64, list []string) {
 }
 
 func clockTimeGet(c *Call, mod api.Module, stack []uint64) {
-	c.run.start.clock = c.run.start.clock || c.run.starting
-	var now int64
-	switch uint32(stack[0]) {
-	case clockRealtime:
-		now = c.run.recording.walltime()
-	case clockMonotonic:
-		now = c.run.recording.monotonic()
-	default:
+	id := uint32(stack[0])
+	if id != clockRealtime && id != clockMonotonic {
 		fail(stack, errnoInval)
 		return
 	}
@@ -82,11 +76,22 @@ func clockTimeGet(c *Call, mod api.Module, stack []uint64) {
 		fail(stack, errnoFault)
 		return
 	}
-	if d := c.run.start.draws; d != nil {
-		now = d.Clock(now, uint32(stack[0]) == clockRealtime, c.run.m.program.goStack(mod))
-	}
-	binary.LittleEndian.PutUint64(b, uint64(now))
+	binary.LittleEndian.PutUint64(b, uint64(c.readClock(mod, id)))
 	fail(stack, errnoSuccess)
+}
+
+// readClock gives the guest the time of clockRealtime or clockMonotonic, in ns, and notes if its start has asked.
+func (c *Call) readClock(mod api.Module, id uint32) (now int64) {
+	c.run.start.clock = c.run.start.clock || c.run.starting
+	if id == clockRealtime {
+		now = c.run.recording.walltime()
+	} else {
+		now = c.run.recording.monotonic()
+	}
+	if d := c.run.start.draws; d != nil {
+		now = d.Clock(now, id == clockRealtime, c.run.m.program.goStack(mod))
+	}
+	return now
 }
 
 // fdClose closes a stream for the rest of the run, or cancels a request. Closing a request whose response was

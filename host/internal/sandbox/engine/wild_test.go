@@ -64,6 +64,7 @@ func newCaller(e *engine.Engine, dialect engine.Dialect) caller {
 // function, with its call after the end.
 func (c *caller) code() []byte {
 	const record, result = 0, 1 // locals
+	const opI64ReinterpretF64, opF64ReinterpretI64 = 0xbd, 0xbf
 	d := []byte{opI32Const, 0, opI32Const, 0x80, 0x20, opI32Const, 0, opCall, byte(c.index["payload_read"]), opDrop,
 		opI32Const, 0x40, opLocalSet, record, // before the first record
 		opLoop, typeVoid, opLocalGet, record, opI32Const, 0xc0, 0, opI32Add, opLocalSet, record}
@@ -77,14 +78,20 @@ func (c *caller) code() []byte {
 		d = append(d, opEnd)
 		for n, t := range f.ParamTypes() {
 			d = append(d, opLocalGet, record, opI64Load, 0, byte(8+8*n))
-			if t == api.ValueTypeI32 {
+			switch t {
+			case api.ValueTypeI32:
 				d = append(d, opI32WrapI64)
+			case api.ValueTypeF64:
+				d = append(d, opF64ReinterpretI64)
 			}
 		}
 		d = append(append(d, opCall), leb(i)...)
 		if results := f.ResultTypes(); len(results) == 1 {
-			if results[0] == api.ValueTypeI32 {
+			switch results[0] {
+			case api.ValueTypeI32:
 				d = append(d, opI64ExtendI32)
+			case api.ValueTypeF64:
+				d = append(d, opI64ReinterpretF64)
 			}
 			d = append(d, opLocalSet, result, opLocalGet, record, opLocalGet, result, opI64Store, 0, 0)
 		}
@@ -123,7 +130,7 @@ func (c *caller) program(r *rand.Rand) []byte {
 
 // inconstant lists functions that end the run, or whose results change from call to call.
 var inconstant = []string{"random_get", "clock_time_get", "remaining", "proc_exit", "abort", "poll_oneoff", "payload_read",
-	"environ_get", "error_write", "http_request", "load_u64", "store_u64"}
+	"environ_get", "error_write", "http_request", "load_u64", "store_u64", "seed", "Date.now", "performance.now"}
 
 // probe returns calls of all other functions with sensible arguments. Their results show the state of the
 // instance.
