@@ -340,7 +340,7 @@ impl<'a> Host<'a> {
     fn call(&mut self, name: &str, target: &str, body: &[u8]) -> Answered {
         let capability = match name {
             "cohort_members" if self.setup.members.is_none() => "send",
-            "kv_put_after" | "kv_expire_after" | "tcp_error" | "tcp_close" => "",
+            "kv_put_after" | "kv_expire_after" | "tcp_error" | "tcp_allowed" | "tcp_unseen" => "",
             _ => name.split('_').next().filter(|&prefix| prefix != "http").unwrap_or_default(),
         };
         if let Some(listed) = self.listed.answer(capability, name, target, body) {
