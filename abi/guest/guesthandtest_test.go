@@ -120,6 +120,36 @@ func TestRequestWithoutMock(t *testing.T) {
 	}
 }
 
+func TestGoroutineOutlastsItsRun(t *testing.T) {
+	real, seen := realServer(t)
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile(".guesthand-no-network", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for to, mock := range map[string]http.Handler{real.URL: http.NotFoundHandler(), "http://pay.invalid": nil} {
+		ended, late := make(chan struct{}), make(chan error)
+		guesthandtest.Run(func(*guesthand.Message) error {
+			go func() {
+				<-ended
+				late <- post(http.DefaultClient, to, io.Discard)
+			}()
+			return nil
+		}, guesthandtest.Message{HTTP: mock})
+		close(ended)
+		if err := <-late; !errors.Is(err, guesthand.ErrNotGranted) || seen.Load() != 0 {
+			t.Errorf("%s: %v, after %d real requests", to, err, seen.Load())
+		}
+	}
+}
+
+func TestSendTakesTheGrantsForm(t *testing.T) {
+	for grant, want := range map[string]int{"mails": 2, "mails/a": 1} {
+		if got := guesthandtest.Run(order, guesthandtest.Message{Payload: []byte("send"), Send: []string{grant}}); len(got.Sends) != want {
+			t.Errorf("%s: %+v", grant, got)
+		}
+	}
+}
+
 func TestMockCanFail(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	for want, mock := range map[error]http.HandlerFunc{

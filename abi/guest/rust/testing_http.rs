@@ -130,3 +130,17 @@ fn resolve(base: &str, location: &str) -> String {
     }
     format!("{server}/{}{query}", parts.join("/"))
 }
+
+/// No mock can see the requests of crates that open their own sockets. A test that has them would pass without a sign.
+pub fn warn_of_socket_clients() {
+    static ONCE: std::sync::Once = std::sync::Once::new();
+    ONCE.call_once(|| {
+        let manifest = std::fs::read_to_string("Cargo.toml").unwrap_or_default(); // cargo runs tests beside it
+        let is_used = |name: &&str| manifest.lines().any(|line| line.trim_start_matches("[dependencies.").split([' ', '=', '.', ']']).next() == Some(name));
+        if let Some(name) = ["ureq", "reqwest", "hyper", "minreq", "attohttpc", "isahc", "curl"].into_iter().find(is_used) {
+            let warning = format!("guesthand: warning: the requests of {name} reach real servers in these tests; only guesthand::fetch has a mock\n");
+            // Cargo would hide the output of eprintln if the test passes.
+            std::io::Write::write_all(&mut std::io::stderr(), warning.as_bytes()).expect("write to stderr");
+        }
+    });
+}

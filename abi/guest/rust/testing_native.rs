@@ -1,6 +1,6 @@
 //! Runs a handler's function with a stand-in for the host.
 
-use super::http::{follow, origin, parse_head, Reply};
+use super::http::{follow, origin, parse_head, warn_of_socket_clients, Reply};
 use super::json::{quote, Json, Kind};
 use super::samples::Listed;
 use super::sdk::{host::with_stand_in, Answer, Cause, Message, Request};
@@ -96,6 +96,7 @@ pub fn run_native<E: Cause>(handler: fn(&Message) -> Result<(), E>, setup: &Setu
 /// Like `run_native`, but the calls that a sample lists come before the setup's mocks.
 pub fn run_with<E: Cause>(handler: fn(&Message) -> Result<(), E>, setup: &Setup, listed: &mut Listed) -> NativeRun {
     note_panics();
+    warn_of_socket_clients();
     let host = RefCell::new(Host::new(setup, listed));
     let is_answering = Cell::new(false);
     let answer = |import: &str, texts: &[&[u8]], buffer: &mut [u8], number| {

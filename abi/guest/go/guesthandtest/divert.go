@@ -43,7 +43,7 @@ func divert(h *host) (undo func()) {
 		http.DefaultTransport = (*diverted)(standard)
 	}
 	active.Store(h)
-	unmark := become(inHandler)
+	unmark := become(map[bool]unsafe.Pointer{false: inHandler, true: inMockedHandler}[h.m.HTTP != nil])
 	return func() {
 		unmark()
 		active.Store(nil)
@@ -76,15 +76,19 @@ type diverted http.Transport
 
 func (d *diverted) RoundTrip(r *http.Request) (*http.Response, error) {
 	real := (*http.Transport)(d).RoundTrip
-	if h := active.Load(); h != nil && r.URL != nil && (r.URL.Scheme == "http" || r.URL.Scheme == "https") {
-		return h.roundTrip(r, real)
+	h, asker := active.Load(), whoAsks()
+	if h == nil && (asker == inHandler || asker == inMockedHandler) { // a goroutine has outlasted its run
+		h = new(host)
 	}
-	return real(r)
+	if h == nil || r.URL == nil || r.URL.Scheme != "http" && r.URL.Scheme != "https" {
+		return real(r)
+	}
+	return h.roundTrip(r, real)
 }
 
 // A goroutine passes its profiling labels on to those that it starts. So labels tell the handler's goroutines from the mock's,
 // and from those of other tests.
-var inHandler, inMock = newLabel("handler"), newLabel("mock")
+var inHandler, inMockedHandler, inMock = newLabel("handler"), newLabel("handler with a mock"), newLabel("mock")
 
 //go:linkname whoAsks runtime/pprof.runtime_getProfLabel
 func whoAsks() unsafe.Pointer

@@ -60,7 +60,7 @@ type Message struct {
 	HTTP http.Handler
 	// KV has the stored values. They never expire. The run changes the map. If it is nil, values are not granted.
 	KV map[string]string
-	// Send lists the queues to which the handler may send messages.
+	// Send lists the queues to which the handler may send messages, each as QUEUE or QUEUE/JOB.
 	Send []string
 	// Signals has the payloads of signals by name. A wait for any other signal times out at once.
 	Signals map[string]string
@@ -413,7 +413,7 @@ func (h *host) Send(head string, body []byte) int32 {
 	first, lines := parse(head)
 	out := guesthand.Outgoing{Payload: bytes.Clone(body), Header: map[string]string{}}
 	out.Queue, out.Job, _ = strings.Cut(first, " ")
-	if !slices.Contains(h.m.Send, out.Queue) && (h.sample == nil || h.m.Send != nil) {
+	if !slices.Contains(h.m.Send, out.Queue) && !slices.Contains(h.m.Send, out.Queue+"/"+out.Job) && (h.sample == nil || h.m.Send != nil) {
 		return int32(guesthand.ErrNotGranted)
 	}
 	for name, values := range lines {

@@ -74,11 +74,15 @@ func (h *host) serve(r *http.Request) (got *http.Response, body []byte, err erro
 // noResponse is the panic by which a sample gives a request an error.
 type noResponse struct{ guesthand.HostError }
 
-// roundTrip answers a request of net/http that begins during the run. real would send it.
+// roundTrip answers a request of net/http. real would send it.
 func (h *host) roundTrip(r *http.Request, real func(*http.Request) (*http.Response, error)) (*http.Response, error) {
 	local, asker := isLoopback(r.URL.Hostname()), whoAsks()
 	switch {
-	case asker == inMock, local && (h.m.HTTP == nil || asker != inHandler): // other tests may run meanwhile, with servers of their own
+	case asker == inMockedHandler && h.m.HTTP == nil:
+		err := fmt.Errorf("%w: the run that had the mock has ended; wait for the handler's goroutines", guesthand.ErrNotGranted)
+		return nil, errors.Join(err, closeBody(r))
+	case asker == inMock, local && (h.m.HTTP == nil || asker != inHandler && asker != inMockedHandler):
+		// Other tests may run meanwhile, with servers of their own.
 		return real(r)
 	case h.m.HTTP != nil:
 		return h.mocked(r)

@@ -15,17 +15,15 @@ type Language struct {
 	ignore               string // the lines of .gitignore in addition to the line for the module
 }
 
-const updated = "the guest SDK. `guesthand sdk` updates it."
-
 const vendored = "the guest SDK. You can replace this file with a newer version."
 
 // Languages are the values of --lang.
 var Languages = []Language{
 	{Name: "go", Title: "Go", commands: true, Source: "main.go",
-		sdk: "guesthand/guesthand.go", embedded: "go/guesthand.go", sdkIs: updated,
+		sdk: "guesthand/guesthand.go", embedded: "go/guesthand.go", sdkIs: "the guest SDK. `guesthand sdk` updates it.",
 		Needs: "Go 1.27 or later"},
 	{Name: "rust", Title: "Rust", commands: true, Source: "handler.rs", ignore: "target/\n",
-		sdk: "guesthand.rs", embedded: "rust/guesthand.rs", sdkIs: vendored,
+		sdk: "guesthand.rs", embedded: "rust/guesthand.rs", sdkIs: "the guest SDK. `guesthand sdk --lang rust` updates it.",
 		Needs: "Rust 1.63 or later with its target for WASI: `rustup target add wasm32-wasip1` (Debian: `apt-get install rustc libstd-rust-dev-wasm32`)"},
 	{Name: "c", Title: "C", commands: true, Source: "handler.c",
 		sdk: "guesthand.h", embedded: "c/guesthand.h", sdkIs: vendored,

@@ -23,7 +23,8 @@ func NewSDK(g *cli.Globals) *cobra.Command {
 		Use: "sdk [FOLDER]", Short: "Copy or update the kit for Go, Python, TypeScript or Rust in a project", Args: cobra.MaximumNArgs(1),
 		Long: "Copy a language's kit into a project, or update that copy: the SDK for handlers, its types, the module for unit tests,\n" +
 			"and, except for Rust, the client. The copies have no dependencies. They go into the folder guesthand. For Go, that\n" +
-			"folder is at the root of the module, and go.mod and go.sum stay as they are.",
+			"folder is at the root of the module, and go.mod and go.sum stay as they are. Rust also gets guesthand.rs, and both\n" +
+			"go into src if the project has that folder.",
 		Example: "  guesthand sdk\n  guesthand sdk --lang python\n  guesthand sdk --lang typescript && npm install ./guesthand\n" +
 			"  guesthand sdk --constraints > constraints.txt",
 		RunE: func(c *cobra.Command, args []string) error {

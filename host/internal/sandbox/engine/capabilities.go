@@ -48,11 +48,15 @@ func Capabilities() map[string][]error {
 // or nil. Compilers drop functions that are never called, so an import shows a need. The runtimes of scripts import
 // everything, so for scripts a word in the source decides.
 func Needs(imports []string, wasm, script []byte) []string {
-	keys := []string{}
+	keys, isGo := []string{}, script == nil && bytes.Contains(wasm, []byte("runtime.goexit"))
 	for _, k := range builtin.All {
 		named := func(text []byte, quote string) bool {
 			return slices.ContainsFunc(k.Ops, func(op *capability.Op) bool {
-				return op.Name != "" && bytes.Contains(text, []byte(quote+op.Name+quote))
+				name := quote + op.Name + quote
+				if op.Name == k.Name && (script != nil || isGo) { // many packages have a word such as sql
+					name = "call(" + name
+				}
+				return op.Name != "" && bytes.Contains(text, []byte(name))
 			})
 		}
 		var uses bool

@@ -199,6 +199,10 @@ func TestNeeds(t *testing.T) {
 		{imports: []string{"extism:host/env.http_request"}, want: []string{"http"}},
 		{imports: []string{"guesthand_v1.kv_get"}, script: "kv_get"},
 		{script: "call('kv_get')", want: []string{"kv"}},
+		{script: `extensions: ["sql"], protocol = new Redis()`},
+		{script: `guesthand.call("sql"); new Redis(url)`, want: []string{"sql", "tcp"}},
+		{imports: []string{"guesthand_v1.call_start"}, wasm: "runtime.goexit database/sql"},
+		{imports: []string{"guesthand_v1.call_start"}, wasm: "runtime.goexit sql_send", want: []string{"sql"}},
 		{script: "guesthand.kv.get()", want: []string{"kv"}},
 	} {
 		var script []byte

@@ -17,8 +17,8 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
@@ -74,6 +74,22 @@ class Run:
         raise failure.with_traceback(self.exception.__traceback__) from cause_of(self.exception)
 
 
+@contextmanager
+def settings(*, config: Mapping[str, str] | None = None, secrets: Mapping[str, str] | None = None) -> Iterator[None]:
+    """Gives settings to the code in a `with` block. Import a handler there if its top level reads them."""
+    for prefix, items in ("config.", config), ("secret.", secrets):
+        host.attributes = host.attributes | {prefix + name: value for name, value in (items or {}).items()}
+    before = dict(os.environ)
+    try:
+        for name, value in {**(secrets or {}), **(config or {})}.items():
+            if name and "=" not in name and "\0" not in f"{name}{value}":
+                os.environ[name] = str(value)
+        yield
+    finally:
+        os.environ.clear()
+        os.environ.update(before)
+
+
 def samples(folder: str | os.PathLike[str] = "payloads") -> list[Path]:
     """Returns the files of the sample messages in a folder."""
     from ._kit.sample import listed
@@ -89,12 +105,12 @@ def run_sample(handle: Callable[..., Any], file: str | os.PathLike[str], **optio
 
 def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str, str] | None = None,
         config: Mapping[str, str] | None = None, secrets: Mapping[str, str] | None = None, state: bytes = b"",
-        values: dict[bytes, bytes] | None = None, server: Server | None = None, timeout: float = 30,
+        values: dict[Any, bytes] | None = None, server: Server | None = None, timeout: float = 30,
         signals: Mapping[str, str] | None = None, calls: Callable[[str, Any, bytes], bytes] | None = None,
         database: Database | None = None, members: Iterable[Mapping[str, Any]] | None = None,
         **attributes: Any) -> Run:
     """Runs a handler for one message, as the host does. A payload that is neither text nor bytes becomes JSON.
-    `values` are what guesthand.kv reads and writes. `signals` has payloads
+    `values` are what guesthand.kv reads and writes; their keys become bytes. `signals` has payloads
     by name; a wait for any other signal times out at once. `calls` gets the name, target and body of guesthand.call,
     except for the calls of kv, send and signals. `database` answers guesthand.sql, which is not granted without it;
     no SQL is run, and drivers like psycopg use their own connections. Other arguments are attributes of the message,
@@ -116,26 +132,19 @@ def run(handle: Callable[..., Any], payload: Any = b"", *, headers: Mapping[str,
     host.payload_bytes = _bytes(payload if isinstance(payload, (str, bytes)) else json.dumps(payload))
     host.attributes = {"id": "test", "job": "test", "queue": "test", "subject": attributes.get("job", "test"), "attempt": 1}
     host.attributes |= attributes | {"headers": "\n".join(headers or {})}
-    for prefix, items in (("header.", headers), ("config.", config), ("secret.", secrets)):
-        host.attributes |= {prefix + name: value for name, value in (items or {}).items()}
+    host.attributes |= {"header." + name: value for name, value in (headers or {}).items()}
     host.values = {} if values is None else values
+    for key in [key for key in host.values if isinstance(key, str)]:
+        host.values[_bytes(key)] = _bytes(host.values.pop(key))
     host.server, host.ends = server, time.monotonic() + timeout
     host.signals, host.calls = signals or {}, calls
     host.database = database
     host.run = Run(state=state)
-    before = dict(os.environ)
-    try:
-        for name, value in {**(secrets or {}), **(config or {})}.items():
-            if name and "=" not in name and "\0" not in f"{name}{value}":
-                os.environ[name] = str(value)
-        with ExitStack() as undo:
-            if sys.platform != "wasi":  # a module has no kit, and its libraries use the host
-                from ._kit import enter
-                enter(host, undo)
-            number = run_handler(handle, lambda error: setattr(host.run, "exception", error))
-    finally:
-        os.environ.clear()
-        os.environ.update(before)
+    with settings(config=config, secrets=secrets), ExitStack() as undo:
+        if sys.platform != "wasi":  # a module has no kit, and its libraries use the host
+            from ._kit import enter
+            enter(host, undo)
+        number = run_handler(handle, lambda error: setattr(host.run, "exception", error))
     host.run.outcome, host.run.delay = outcomes[number & 255], (number >> 8) / 1000
     return host.run
 

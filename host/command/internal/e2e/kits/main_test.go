@@ -2,6 +2,7 @@
 package kits_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
@@ -9,3 +10,12 @@ import (
 )
 
 func TestMain(m *testing.M) { sitetest.Main(loopbacktest.Confine(m)) }
+
+func wantIn(t *testing.T, output string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(output, part) {
+			t.Errorf("the output lacks %q:\n%s", part, output)
+		}
+	}
+}

@@ -27,15 +27,6 @@ def handle(message: guesthand.Message) -> str:
     return requests.post(URL, data=message.text, timeout=20).text + httpx.get(URL).text
 `
 
-func wantInPython(t *testing.T, doing, output string, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		if !strings.Contains(output, text) {
-			t.Errorf("%s: the output lacks %q:\n%s", doing, text, output)
-		}
-	}
-}
-
 func TestPythonKit(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Join(sitetest.Provided(t, "GUESTHAND_TEST_KIT_PYTHON"), "bin")
@@ -54,7 +45,7 @@ func TestPythonKit(t *testing.T) {
 		return s.Shell("cd shop; unset http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY; PATH=$BIN:$PATH\n"+commands,
 			"BIN="+bin, "LISTENER="+listener.URL)
 	}
-	wantInPython(t, "a new project", shell("python -W error -m unittest -v"), "test_busy_txt", "Ran 4 tests")
+	wantIn(t, shell("python -W error -m unittest -v"), "test_busy_txt", "Ran 4 tests")
 
 	s.Write("shop/handler.py", pythonHandler+"\n\nURL = '"+listener.URL+"'\n")
 	shell("rm payloads/*")
@@ -62,11 +53,11 @@ func TestPythonKit(t *testing.T) {
 	s.Write("shop/payloads/end", "")
 	s.Write("shop/payloads/expected.json", `{"end": {"members": [{"result": "a"}, {"result": [1]}], "result": "a[1]"},
 		"hello.txt": {"http": [{"method": "POST", "sent": "Ada", "body": "a"}, {"body": "b"}], "result": "ab"}}`)
-	wantInPython(t, "samples", shell("python -m unittest -k TestSamples; python -m mypy --strict ."), "Ran 2 tests", "Success")
+	wantIn(t, shell("python -m unittest -k TestSamples; python -m mypy --strict ."), "Ran 2 tests", "Success")
 
 	s.Write("shop/payloads/dead-1.txt", "bug")
-	wantInPython(t, "a failing sample", shell("! python -m unittest -k dead_1"), `return prices["tea"]`, "KeyError: 'tea'")
-	wantInPython(t, "a post mortem", shell(`! echo 'p "at", prices' | python -m pytest -k dead_1 --pdb`), "('at', {})")
+	wantIn(t, shell("! python -m unittest -k dead_1"), `return prices["tea"]`, "KeyError: 'tea'")
+	wantIn(t, shell(`! echo 'p "at", prices' | python -m pytest -k dead_1 --pdb`), "('at', {})")
 
 	s.Write("shop/test_kit.py", string(sitetest.Testdata(t, "kits/python/test_kit.py")))
 	shell("python -m pytest -q test_kit.py")
@@ -76,7 +67,7 @@ func TestPythonConstraints(t *testing.T) {
 	t.Parallel()
 	s := sitetest.New(t, "")
 	constraints := s.Must("sdk", "--constraints")
-	wantInPython(t, "sdk --constraints", constraints, "\nregex==", "\npydantic==", "\npsycopg2-binary==", "\npillow<=")
+	wantIn(t, constraints, "\nregex==", "\npydantic==", "\npsycopg2-binary==", "\npillow<=")
 	s.Says("sdk --constraints --lang go", sitetest.ExitUsage, "is for Python")
 
 	s.Must("new", "shop", "--lang", "python")
@@ -88,7 +79,7 @@ func TestPythonConstraints(t *testing.T) {
 		return string(text)
 	}
 	pyproject := read("pyproject.toml")
-	wantInPython(t, "pyproject.toml", pyproject, `"regex==`)
+	wantIn(t, pyproject, `"regex==`)
 	s.Write("shop/pyproject.toml", strings.Replace(pyproject, `"regex==`, `"regex==1`, 1))
 	s.Write("shop/guesthand/constraints.txt", "")
 	s.Must("sdk", "shop", "--lang", "python")

@@ -18,21 +18,12 @@ func rustTools(t *testing.T) (env, begin string) {
 	return "TOOLCHAIN=" + sitetest.Provided(t, "GUESTHAND_TEST_RUST"), `PATH=$TOOLCHAIN/bin:$PATH; unset CARGO_TARGET_DIR RUST_BACKTRACE; cd hello; `
 }
 
-func wantInRustOutput(t *testing.T, out string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(out, part) {
-			t.Errorf("the output lacks %q:\n%s", part, out)
-		}
-	}
-}
-
 func TestRustProjectPassesItsTests(t *testing.T) {
 	env, begin := rustTools(t)
 	for _, dialect := range []string{"native", "command"} {
 		s := sitetest.New(t, sitetest.Quiet)
 		s.Must("new", "hello", "--lang", "rust", "--dialect", dialect)
-		wantInRustOutput(t, s.Shell(begin+"cargo test; cargo clippy --all-targets -- -D warnings", env), "2 passed")
+		wantIn(t, s.Shell(begin+"cargo test; cargo clippy --all-targets -- -D warnings", env), "2 passed")
 	}
 }
 
@@ -55,12 +46,15 @@ func TestRustKit(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(s.Dir, "hello"), os.DirFS("testdata/kits/rust")); err != nil {
 		t.Fatal(err)
 	}
-	wantInRustOutput(t, s.Shell(begin+"cargo test", env, "LISTENER="+listener.URL), "8 passed")
+	wantIn(t, s.Shell(begin+"cargo test", env, "LISTENER="+listener.URL), "8 passed")
+
+	wantIn(t, s.Shell(begin+`tests=$(cargo test --no-run 2>&1 | grep -o 'target/[^)]*'); mkdir other; cd other
+		printf '[dependencies]\nureq = "3"\n' >Cargo.toml; ../$tests --skip samples || true`, env, "LISTENER="+listener.URL), "requests of ureq reach real servers")
 
 	s.Write("hello/payloads/letter", "article")
 	s.Write("hello/payloads/other", "article")
 	out := s.Shell(begin+"! GUESTHAND_SAMPLE=letter cargo test tests::samples -- --exact", env)
-	wantInRustOutput(t, out, "FAIL  letter: retry panicked at 'index out of bounds: the len is 3 but the index is 7', handler.rs:", "handler::price")
+	wantIn(t, out, "FAIL  letter: retry panicked at 'index out of bounds: the len is 3 but the index is 7', handler.rs:", "handler::price")
 	if strings.Contains(out, "FAIL  other") {
 		t.Errorf("GUESTHAND_SAMPLE=letter also runs another sample:\n%s", out)
 	}
@@ -69,5 +63,5 @@ func TestRustKit(t *testing.T) {
 func TestRustKitKeepsTheAuthorsFile(t *testing.T) {
 	s := sitetest.New(t, sitetest.Quiet)
 	s.Shell("mkdir src; echo 'fn own() {}' >src/guesthand.rs")
-	wantInRustOutput(t, s.Shell("! guesthand sdk --lang rust; cat src/guesthand.rs"), "is not a copy of the SDK", "fn own() {}")
+	wantIn(t, s.Shell("! guesthand sdk --lang rust; cat src/guesthand.rs"), "is not a copy of the SDK", "fn own() {}")
 }

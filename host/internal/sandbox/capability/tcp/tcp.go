@@ -22,7 +22,7 @@ const maxConnections = 100
 var Kind = &capability.Kind{
 	Name: "tcp", Key: "tcp", Begin: begin, Prepare: prepare, Errors: knownErrors, ListsAddresses: true,
 	Ops:   []*capability.Op{connectOp, tlsOp, readOp, writeOp, shutdownOp, closeOp, allowedOp, errorOp, unseenOp},
-	Words: `\b(import|from) +(smtplib|pymysql)\b|\b(Redis|createTransport)\(|\brediss?://`,
+	Words: `\b(import|from) +(smtplib|pymysql)\b|\bRedis\(\s*[^)\s]|\bcreateTransport\(|\brediss?://`,
 	Settings: []drivers.Setting{
 		{Name: "allow", Form: drivers.List, Example: exampleServer, Check: checkWith(parseEntry)},
 		{Name: "allow_private", Form: drivers.List, Example: "10.0.0.0/8", Check: checkWith(parseNetwork)},

@@ -49,6 +49,12 @@ class Network:
         self.server = server
         self.warned: set[str] = set()
         self.thread = threading.local()
+        self.failed: AssertionError | None = None
+
+    def check(self) -> None:
+        """An assertion of the mock fails the test, even if the handler has caught it."""
+        if self.failed:
+            raise self.failed
 
     def is_mocked(self) -> bool:
         """The mock may make requests itself, for example to a server on loopback."""
@@ -59,6 +65,9 @@ class Network:
         self.thread.in_mock = True
         try:
             answer = self.server(method, url, headers, body)
+        except AssertionError as e:
+            self.failed = self.failed or e
+            raise
         finally:
             self.thread.in_mock = False
         if not isinstance(answer, (tuple, list)) or len(answer) != 3:

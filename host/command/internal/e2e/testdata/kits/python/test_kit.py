@@ -180,3 +180,25 @@ def test_bad_entry(tmp_path, entry, named):
     (tmp_path / "expected.json").write_text(f'{{"tea": {entry}}}')
     with pytest.raises(ValueError, match=named):
         testing.run_sample(order, tmp_path / "tea")
+
+
+def test_assertion_of_the_mock():
+    def forgiving(message):
+        with contextlib.suppress(Exception):
+            requests.post(LISTENER, timeout=20)
+
+    def server(method, url, headers, body):
+        assert method == "GET"
+
+    with pytest.raises(AssertionError, match="POST"):
+        testing.run(forgiving, server=server)
+
+
+def test_keys_as_text():
+    assert testing.run(lambda message: guesthand.kv.get("k"), values={"k": b"v"}).text == "v"
+
+
+def test_settings_of_the_top_level():
+    with testing.settings(config={"URL": "a"}, secrets={"KEY": "b"}):
+        assert (os.environ["URL"], guesthand.config("URL"), guesthand.secret("KEY")) == ("a", "a", "b")
+    assert "KEY" not in os.environ
