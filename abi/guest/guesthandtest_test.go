@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -57,7 +58,7 @@ func TestEveryTransportUsesTheMock(t *testing.T) {
 		for _, origin := range []string{real.URL, "https://pay.invalid"} {
 			got := guesthandtest.Run(func(m *guesthand.Message) error {
 				done := make(chan error)
-				go func() { done <- post(client, origin+"/old", m) }()
+				time.AfterFunc(0, func() { done <- post(client, origin+"/old", m) })
 				return <-done
 			}, guesthandtest.Message{HTTP: mock})
 			if got.Output != "POST /new text/plain charge" || seen.Load() != 0 {
@@ -72,10 +73,14 @@ func TestRequestsOfOthersStayReal(t *testing.T) {
 	to, _ := url.Parse(real.URL)
 	ask, other := make(chan struct{}), make(chan error)
 	var answers strings.Builder
-	go func() { // as a parallel test does
-		<-ask
-		other <- post(real.Client(), real.URL, &answers)
-	}()
+	var parallel sync.WaitGroup
+	defer parallel.Wait()
+	parallel.Go(func() {
+		t.Run("parallel", func(*testing.T) {
+			<-ask
+			other <- post(real.Client(), real.URL, &answers)
+		})
+	})
 	handle := func(m *guesthand.Message) error { return post(http.DefaultClient, real.URL, m) }
 	beside := guesthandtest.Run(func(*guesthand.Message) error { close(ask); return <-other }, guesthandtest.Message{HTTP: http.NotFoundHandler()})
 	forwarded := guesthandtest.Run(handle, guesthandtest.Message{HTTP: httputil.NewSingleHostReverseProxy(to)})
@@ -246,7 +251,7 @@ func TestSampleRunsNatively(t *testing.T) {
 		{"send", `"error": "too large", "send": [{"job": "b", "error": "too large"}]`, ""},
 		{"who", `"id": "1", "queue": "q", "job": "j", "subject": "s", "headers": {"x": "h"}, "result": "1qjsh"`, ""},
 		{"who", `"error": "x"`, `an error with "x"`},
-		{"", `"members": [{"result": {"a": 1}, "queue": "q"}, {"number": 4, "result_base64": "b2s="}],
+		{"", `"members": [{"result": {"a": 1}, "queue": "q", "reason": "gone"}, {"number": 4, "result_base64": "b2s="}],
 			"result": "0 of 2: 0 succeeded {\"a\": 1} 4 succeeded ok"`, ""},
 		{"", `"members": [], "result": "0 of 0:"`, ""},
 		{"", `"members": [{"too_large": true}], "error": "too large"`, ""},
@@ -264,7 +269,7 @@ func TestSampleRunsNatively(t *testing.T) {
 			t.Errorf("%s: want an error with %s, got %v", entry, want, err)
 		}
 	}
-	if got, err := runSample(t, "who", "\xff\xfe"+strings.Join(strings.Split(`{"a": {"id": "7"}}`, ""), "\x00")+"\x00"); err != nil || got.Output != "7" {
+	if got, err := runSample(t, "who", "\xff\xfe"+strings.Join(strings.Split(`{"a": {"id": "7"}}`, ""), "\x00")+"\x00"); err != nil || got.Output != "7testtesttest" {
 		t.Errorf("UTF-16: %+v, %v", got, err)
 	}
 }

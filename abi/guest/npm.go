@@ -63,7 +63,8 @@ func NodeKit(version string) (files map[string][]byte, projectTypes []byte, err 
 	const reference = "/// <reference path=\"./guesthand.d.ts\" />\n\n"
 	files["guesthand.d.ts"] = []byte(sdk + checkTypes)
 	files["index.d.ts"] = []byte(reference + "export = guesthand;\n")
-	files["globals.d.ts"] = []byte(reference + webTypes + web)
+	// An application's tsc reads all files of a copy but those in such a folder, and these types would replace Node's.
+	files[".types/globals.d.ts"] = []byte(strings.Replace(reference, "./", "../", 1) + webTypes + web)
 	files["testing.d.ts"] = append([]byte(reference), files["testing.d.ts"]...)
 	files["package.json"] = []byte(strings.Replace(string(files["package.json"]), "0.0.0", version, 1))
 	return files, yieldingToNode(sdk+checkTypes, webTypes+web), nil

@@ -212,6 +212,7 @@ fn read_member(object: &Json) -> Result<(Member<'_>, Vec<u8>), String> {
             "result_base64" => result = read_base64(value)?,
             "too_large" => m.too_large = value.raw.parse().map_err(|_| "this is neither true nor false")?,
             "error" => m.error = value.text()?,
+            "reason" | "summary" => {} // the SDK does not show them
             _ => return Err("a member has no such key".into()),
         }
         Ok(())

@@ -87,7 +87,7 @@ func (d *diverted) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // A goroutine passes its profiling labels on to those that it starts. So labels tell the handler's goroutines from the mock's,
-// and from those of other tests.
+// also after their run.
 var inHandler, inMockedHandler, inMock = newLabel("handler"), newLabel("handler with a mock"), newLabel("mock")
 
 //go:linkname whoAsks runtime/pprof.runtime_getProfLabel

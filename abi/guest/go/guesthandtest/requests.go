@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -81,8 +82,7 @@ func (h *host) roundTrip(r *http.Request, real func(*http.Request) (*http.Respon
 	case asker == inMockedHandler && h.m.HTTP == nil:
 		err := fmt.Errorf("%w: the run that had the mock has ended; wait for the handler's goroutines", guesthand.ErrNotGranted)
 		return nil, errors.Join(err, closeBody(r))
-	case asker == inMock, local && (h.m.HTTP == nil || asker != inHandler && asker != inMockedHandler):
-		// Other tests may run meanwhile, with servers of their own.
+	case asker == inMock, local && (h.m.HTTP == nil || isOtherTest()):
 		return real(r)
 	case h.m.HTTP != nil:
 		return h.mocked(r)
@@ -114,6 +114,13 @@ func (h *host) mocked(r *http.Request) (*http.Response, error) {
 		got.ContentLength = int64(len(answer))
 	}
 	return got, nil
+}
+
+// isOtherTest reports whether the caller is a test that runs meanwhile, with a server of its own. Any other goroutine may work for
+// the handler, as a timer or a pool does.
+func isOtherTest() bool {
+	stack := debug.Stack() // it always has the outermost calls
+	return whoAsks() != inMockedHandler && bytes.Contains(stack, []byte("\ntesting.tRunner(")) && !bytes.Contains(stack, []byte(".(*host).run("))
 }
 
 func closeBody(r *http.Request) error {

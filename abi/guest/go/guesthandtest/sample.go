@@ -32,6 +32,15 @@ func Samples(t *testing.T, handle func(*guesthand.Message) error, base Message) 
 	if err != nil {
 		t.Fatal(err)
 	}
+	entries, err := readEntries("payloads")
+	if err != nil {
+		t.Fatalf("payloads/%s: %v", expectedFile, err)
+	}
+	for name := range entries {
+		if !slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() == name }) {
+			t.Errorf("payloads/%s names %s, which does not exist", expectedFile, name)
+		}
+	}
 	for _, f := range files {
 		if f.IsDir() || f.Name() == expectedFile || strings.HasPrefix(f.Name(), ".") {
 			continue
@@ -60,7 +69,8 @@ func RunSample(handle func(*guesthand.Message) error, file string, base Message)
 	if err != nil {
 		return r, fmt.Errorf("%s: %s: %w", filepath.Join(filepath.Dir(file), expectedFile), filepath.Base(file), err)
 	}
-	m.ID, m.Queue, m.Job, m.Subject = cmp.Or(s.ID, m.ID), cmp.Or(s.Queue, m.Queue), cmp.Or(s.Job, m.Job), cmp.Or(s.Subject, m.Subject)
+	m.ID, m.Queue, m.Job = cmp.Or(s.ID, m.ID, "test"), cmp.Or(s.Queue, m.Queue, "test"), cmp.Or(s.Job, m.Job, "test")
+	m.Subject = cmp.Or(s.Subject, m.Subject)
 	m.Header, m.KV = map[string][]string{}, map[string]string{}
 	maps.Copy(m.Header, base.Header)
 	maps.Copy(m.KV, base.KV)
@@ -94,23 +104,27 @@ type sample struct {
 	Members                 []struct {
 		member
 		Text  content `json:"result"`
-		Queue string
+		Queue, Reason, Summary string
 	}
 
 	mu         sync.Mutex
 	unexpected string // the first call that the entry does not list
 }
 
+func readEntries(dir string) (entries map[string]json.RawMessage, err error) {
+	text, err := os.ReadFile(filepath.Join(dir, expectedFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err == nil {
+		err = json.Unmarshal(asUTF8(text), &entries)
+	}
+	return entries, err
+}
+
 func readEntry(file string) (*sample, error) {
 	s := new(sample)
-	text, err := os.ReadFile(filepath.Join(filepath.Dir(file), expectedFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
-	} else if err != nil {
-		return nil, err
-	}
-	var entries map[string]json.RawMessage
-	if err := json.Unmarshal(asUTF8(text), &entries); err != nil || entries[filepath.Base(file)] == nil {
+	entries, err := readEntries(filepath.Dir(file))
+	if err != nil || entries[filepath.Base(file)] == nil {
 		return s, err
 	}
 	d := json.NewDecoder(bytes.NewReader(entries[filepath.Base(file)]))

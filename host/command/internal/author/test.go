@@ -256,13 +256,12 @@ func test(ctx context.Context, g *cli.Globals, out io.Writer, file string, how t
 		keep := union(how.keep, s.want.Keep)
 		inFiles := s.checkSecrets(filepath.Join(filepath.Dir(s.file), ExpectedFile), keep)
 		f.subject = s.want.Subject
-		f.headers = nil
-		for name, value := range s.want.Headers {
-			f.headers = append(f.headers, name+"="+value)
-		}
 		in, err := f.input(ctx, c, handler)
 		if err != nil {
 			return false, err
+		}
+		for name, value := range s.want.Headers { // other producers' headers need not be ones that send accepts
+			in.Headers[name] = []string{value}
 		}
 		in.Payload = s.payload
 		in.Logger = log

@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi/guest"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/base/lazy"
 	"github.com/guesthand/guesthand/host/internal/build/golang"
 )
 
@@ -37,8 +38,24 @@ func copyNode(folder string) (copied, error) {
 		done.use += "\nleft " + file + " as it is, because it is not a copy of the SDK's types"
 		return done, nil
 	}
+	if hidesNodesTypes(folder) {
+		types = []byte(referenceToNode.ReplaceAllString(string(types), ""))
+		done.use += "\nif you add node to the types of tsconfig.json, run this command again"
+	}
 	done.use = "wrote " + file + "\n" + done.use
 	return done, os.WriteFile(file, append([]byte(headOf(nodeTypes)), types...), 0o644)
+}
+
+var (
+	referenceToNode = lazy.Regexp(`(?m)^// @ts-ignore.*\n/// <reference types="node" />\n`)
+	noTypes         = lazy.Regexp(`"types"\s*:\s*\[\s*\]`)
+)
+
+// hidesNodesTypes reports whether a project has @types/node, but keeps it from its handler. A reference would overrule that.
+func hidesNodesTypes(folder string) bool {
+	settings, _ := os.ReadFile(filepath.Join(folder, "tsconfig.json")) // without the file, nothing is hidden
+	_, err := os.Stat(filepath.Join(folder, "node_modules", "@types", "node"))
+	return err == nil && noTypes.Match(settings)
 }
 
 // addNodeSDK copies the npm package into the project.

@@ -76,6 +76,9 @@ func (f *Finder) Copies(text []byte) []Edit {
 
 // InPath replaces the secrets so far in a URL: short ones if they are a whole segment, and long ones everywhere.
 func (f *Finder) InPath(target string) string {
+	if target == "" { // each member of a cohort comes without one, and may have added a secret
+		return ""
+	}
 	for _, value := range slices.Sorted(maps.Keys(f.fields)) {
 		if len(value) >= longSecret {
 			target = strings.ReplaceAll(target, value, Redacted)

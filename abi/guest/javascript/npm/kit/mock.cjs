@@ -68,8 +68,9 @@ class Mock {
   errors = [];
   #server;
 
-  /** @param {Server} server */
-  constructor(server) {
+  /** @param {Server} server @param {boolean} [isFinal] Whether fetch gets a redirect as the response. */
+  constructor(server, isFinal) {
+    this.isFinal = isFinal;
     this.#server = server;
   }
 
@@ -111,7 +112,7 @@ class Mock {
         if (given instanceof Promise || given instanceof Response) throw new TypeError("guesthand.fetch cannot wait: return { status, headers, body }");
         const answer = readAnswer(given, method);
         const location = answer.headers.get("location");
-        if (!location || ![301, 302, 303, 307, 308].includes(answer.status)) return answer;
+        if (this.isFinal || !location || ![301, 302, 303, 307, 308].includes(answer.status)) return answer;
         const next = new URL(location, url);
         if (next.origin !== new URL(url).origin) for (const name of ["authorization", "cookie"]) headers.delete(name);
         if (answer.status === 303 ? method !== "HEAD" : answer.status < 303 && method === "POST") {

@@ -120,7 +120,7 @@ function runNatively(given, payload, own = {}, standIn) {
     const { config, secrets } = loadedWith.get(handler) ?? {};
     const session = new Session(payload, { ...options, config: { ...config, ...options.config }, secrets: { ...secrets, ...options.secrets } }, standIn);
     const { server } = options;
-    const mock = (session.mock = server && new Mock((request) => (now.session === session ? asTest(() => server(request)) : -4)));
+    const mock = (session.mock = server && new Mock((request) => (now.session === session ? asTest(() => server(request)) : -4), standIn?.hasFinalResponses));
     const { number, thrown } = await withNetwork({ mock, log: session.log, warned: new Set() }, () => execute(handler, session));
     if (mock?.errors.length) throw mock.errors[0];
     return {

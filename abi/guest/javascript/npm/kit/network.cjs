@@ -85,6 +85,7 @@ Object.defineProperty(http.ClientRequest.prototype, "agent", {
   configurable: true,
   set(agent) {
     Object.defineProperty(this, "agent", { value: agent, configurable: true, enumerable: true, writable: true });
+    if (!agent && scopeOfCaller()?.mock) process.stderr.write("guesthand/testing: warning: a request with createConnection bypasses the mock\n");
     if (!agent?.addRequest || !scopeOfCaller()) return;
     let owner = agent;
     while (owner && !Object.hasOwn(owner, "addRequest")) owner = Object.getPrototypeOf(owner);
@@ -98,7 +99,10 @@ function hookConnections() {
     const error = refusalOf(asked.getStore());
     return error ? process.nextTick(args.at(-1), error) : real.apply(self, args);
   });
+  const { noDeprecation } = process;
+  Reflect.set(process, "noDeprecation", true);
   const { TCP } = Reflect.get(process, "binding")("tcp_wrap"); // mocking libraries replace all that is above it
+  Reflect.set(process, "noDeprecation", noDeprecation);
   for (const name of ["connect", "connect6"]) {
     hook(TCP.prototype, name, (real, handle, args) => {
       const error = refusalOf(asked.getStore());
@@ -137,6 +141,7 @@ const handlersFetch = (real) => async (input, init) => {
   if (Object(body) === body && !(body[Symbol.toStringTag] || body[Symbol.asyncIterator])) {
     init = { ...init, body: new Blob([JSON.stringify(body)], { type: "application/json" }) };
   } else if (body?.[Symbol.asyncIterator]) init = { duplex: "half", ...init };
+  if (scopeOfCaller()?.mock?.isFinal && (init?.redirect ?? "follow") === "follow") init = { ...init, redirect: "manual" };
   if (init?.dispatcher && scopeOfCaller()?.mock) init = { ...init, dispatcher: undefined };
   try {
     return await real(input, init);

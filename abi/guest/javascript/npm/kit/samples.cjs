@@ -54,16 +54,36 @@ function at(place, read) {
   }
 }
 
+/**
+ * Gives each call and member the field written, with the source of its body or result. A client may check the sum of those bytes.
+ * @param {string} text It must be valid JSON.
+ */
+function withSources(text) {
+  let [depth, isList, start] = [0, false, 0];
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"(\s*:)?|[{}[\],]/g, (token, colon, index) => {
+    const source = depth === 4 && start && (token === "," || token === "}") ? text.slice(start, index).trim() : "";
+    if (source) start = 0;
+    if (colon && depth === 2) isList = /^"(http|kv|send|signal|members)"/i.test(token);
+    if (colon && depth === 4 && isList && /^"(body|result)"/i.test(token)) start = index + token.length;
+    depth += Number(token === "{" || token === "[") - Number(token === "}" || token === "]");
+    return source && !source.startsWith('"') ? `,"written":${JSON.stringify(source)}${token}` : token;
+  });
+}
+
 /** @param {string} folder @returns {Map<string, Entry>} */
 function readExpected(folder) {
   const file = join(folder, expectedFile);
-  return new Map(existsSync(file) ? at(file, () => Object.entries(parse(readFileSync(file, "utf8").replace(/^\ufeff/, "")))) : []);
+  if (!existsSync(file)) return new Map();
+  const bytes = readFileSync(file);
+  const text = new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes);
+  at(file, () => JSON.parse(text));
+  return new Map(Object.entries(parse(withSources(text))));
 }
 
 /** @param {string} capability @param {unknown} list @returns {Entry[]} */
 function readCalls(capability, list) {
   if (!Array.isArray(list)) throw new TypeError("it must be a list; write [] to expect no calls");
-  return list.map((given) => {
+  return list.map(({ written, ...given }) => {
     const call = withKeys(given, capability === "send" ? `${callKeys} queue job key delay` : callKeys);
     for (const [one, other] of [["name", "method"], ["target", "url"], ["body", "body_base64"], ["job", "name"]]) {
       if (one in call && other in call) throw new TypeError(`${one} and ${other} mean the same; write one of them`);
@@ -74,7 +94,7 @@ function readCalls(capability, list) {
     const name = call.name ?? call.method ?? "";
     const isMessage = capability === "send" && name !== "cohort_members";
     if (isMessage && (call.status || "body" in call || "body_base64" in call)) throw new TypeError("a follow-up message gets no status and no body; write its payload as sent");
-    const bytes = call.body_base64 ? Buffer.from(call.body_base64, "base64") : Buffer.from(textOf(call.body));
+    const bytes = call.body_base64 ? Buffer.from(call.body_base64, "base64") : Buffer.from(written ?? textOf(call.body));
     return { ...call, name, target: call.target ?? call.url ?? "", code, bytes, isMessage, job: call.job ?? (name === "message_send" ? "" : name) };
   });
 }
@@ -111,6 +131,11 @@ class StandIn {
     if (best) return left.splice(left.indexOf(best), 1)[0];
     this.#unexpected ||= `no request ${name} ${target} ${abridged(body)}`;
     return { code: plainErrors["not available"] };
+  }
+
+  /** A host follows redirects itself, so a sample has the response that the handler gets. */
+  get hasFinalResponses() {
+    return this.#left.has("http");
   }
 
   /** @param {api.MockRequest} request */
@@ -188,7 +213,8 @@ async function runSample(handler, file, options = {}) {
   });
   /** @type {Entry} */
   const message = { ...options, headers: { ...options.headers, ...entry.headers } };
-  for (const name of ["subject", "id", "queue", "job", "members"]) if (entry[name]) message[name] = entry[name];
+  for (const name of ["subject", "id", "queue", "job"]) if (entry[name]) message[name] = entry[name];
+  if (entry.members) message.members = entry.members.map((/** @type {Entry} */ { written, ...member }) => (written ? { ...member, result: written } : member));
   if (entry.http) message.server = standIn.serve.bind(standIn);
   const run = await runNatively(handler, readFileSync(file), message, standIn);
   const want = standIn.callsMismatch() || endMismatch(entry, run) || standIn.sendsMismatch(run.sent);

@@ -6,6 +6,7 @@
 /**
  * @typedef {object} StandIn The calls that a sample lists.
  * @property {(name: string, target: string, body: Buffer) => Buffer | number | undefined} call
+ * @property {boolean} hasFinalResponses
  * @property {(message: Message) => number | undefined} refuse
  */
 
@@ -30,7 +31,7 @@ function withKeys(object, known) {
 
 /** @param {api.Member} given @param {number} index */
 function readMember(given, index) {
-  const member = { number: index, state: "succeeded", ...withKeys(given, "number state id queue job result result_base64 too_large error") };
+  const member = { number: index, state: "succeeded", ...withKeys(given, "number state id queue job result result_base64 too_large error reason summary") };
   if (!states.includes(member.state)) throw new TypeError(`a member's state ${JSON.stringify(member.state)} is not one of ${states.join(", ")}`);
   if (member.result === undefined) return member;
   if (member.result_base64) throw new TypeError("result and result_base64 mean the same; write one of them");

@@ -75,7 +75,7 @@ def handle(m):
 			s.Says(`invoke h.wasm --header Guesthand-Cohort-End={"id":"a"}`, sitetest.ExitNotFine, "only a host has cohorts")
 			s.Write("payloads/closing.json", "")
 			s.Write("payloads/expected.json", strings.Replace(string(readIn(t, s, "payloads/expected.json")), "{",
-				`{"closing.json": {"members": [{"result": 7}, {"state": "dead", "error": "no row"}], "send": [], "result": "no row"},`, 1))
+				`{"closing.json": {"members": [{"result": 7}, {"state": "dead", "error": "no row"}], "headers": {"a: é": "b\nc"}, "send": [], "result": "no row"},`, 1))
 			s.Says("test h.wasm", 0, "ok    closing.json", "ok    slept.txt: success, 72 yes")
 		})
 	}

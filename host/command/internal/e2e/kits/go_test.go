@@ -68,8 +68,6 @@ func more(m *guesthand.Message) error {
 		}
 	}
 	s.Write("hello/payloads/fresh.txt", "http://pay.invalid/")
-	out = s.Shell("cd hello; if go test -run Samples/fresh .; then exit 1; fi")
-	if !strings.Contains(out, `forbids a unit test's request to http://pay.invalid; list the request under "http"`) {
-		t.Errorf("the request was not refused:\n%s", out)
-	}
+	wantIn(t, s.Shell("cd hello; rm payloads/busy.txt; ! go test -run Samples/fresh ."), "names busy.txt, which does not exist",
+		`forbids a unit test's request to http://pay.invalid; list the request under "http"`)
 }

@@ -67,7 +67,17 @@ func TestTypeScriptTypes(t *testing.T) {
 	run(`cp "$DATA"/web.ts "$DATA"/node.ts .; npm run check
 		rm -r guesthand handler.test.ts; cp "$ROOT"/abi/guest/javascript/guesthand.d.ts .; guesthand sdk --lang typescript
 		ln -sfn "$MODULES"/types-node-24 node_modules/@types/node; ln -sfn "$MODULES"/types-node-24/node_modules/undici-types node_modules
-		npm run check -- --types node
-		rm node.ts node_modules/@types/node; npm run check
+		npm run check
+		rm node.ts; sed -i.old 's/"node"//' tsconfig.json; echo 'export const init: RequestInit = { body: { a: 1 } };' > lenient.ts
+		guesthand sdk --lang typescript; npm run check
+		rm node_modules/@types/node; guesthand sdk --lang typescript; npm run check
 		rm guesthand.d.ts; echo 'import "guesthand/globals";' > globals.ts; npm run check -- --skipLibCheck false`)
+}
+
+// An application that uses only the client keeps Node's types, although its tsc reads every file of the copy.
+func TestTypeScriptApplication(t *testing.T) {
+	t.Parallel()
+	_, run := typeScriptProject(t)
+	run(`rm *.ts; echo '{"compilerOptions": {"module": "nodenext", "types": ["node"], "strict": true, "noEmit": true}}' > tsconfig.json
+		echo 'import { Client } from "guesthand/client"; process.stdout.write(Client.name + performance.mark("a"));' > app.ts; npm run check`)
 }

@@ -12,7 +12,7 @@ from ..testing import _refusal, malformed, not_granted
 END, MEMBER = "Guesthand-Cohort-End", "Guesthand-Cohort"
 STATES = "waiting", "succeeded", "dead", "cancelled"
 FIELDS = {"number": int, "state": str, "id": str, "queue": str, "job": str, "result": object, "result_base64": str,
-          "too_large": bool, "error": str}
+          "too_large": bool, "error": str, "reason": str, "summary": str}
 
 
 def as_json(value: Any) -> str:

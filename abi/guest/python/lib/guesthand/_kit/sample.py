@@ -156,8 +156,8 @@ def run(handle: Callable[..., Any], file: Path, options: dict[str, Any]) -> Run:
     entry = entry_of(file)
     outside = StandIn(entry)
     message = {name: entry[name] for name in ("id", "queue", "job", "subject") if entry.get(name)}
-    options = {"members": entry.get("members"), **message, **options}
-    options["headers"] = {**entry.get("headers", {}), **(options.get("headers") or {})}
+    options = {**options, **message, "members": entry.get("members", options.get("members"))}
+    options["headers"] = {**(options.get("headers") or {}), **entry.get("headers", {})}
     functions = outside.functions(has_members=options["members"] is not None)
     if "http" in entry:
         options["server"] = outside.serve

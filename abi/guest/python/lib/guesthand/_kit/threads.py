@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from concurrent import futures
@@ -29,6 +30,8 @@ def await_threads(undo: ExitStack, deadline: float) -> None:
                 threads[0].join(deadline - time.monotonic())
             else:
                 return
+        print("guesthand: warning: the run's timeout has passed, so the mock no longer serves the handler's threads",
+              file=sys.stderr)
 
     undo.enter_context(patch.object(futures.ThreadPoolExecutor, "submit", submit))
     undo.callback(wait)
