@@ -103,7 +103,7 @@ type sample struct {
 	HTTP, KV, Signal, Send  []call
 	Members                 []struct {
 		member
-		Text  content `json:"result"`
+		Text                   content `json:"result"`
 		Queue, Reason, Summary string
 	}
 
