@@ -71,7 +71,7 @@ func NodeKit(version string) (files map[string][]byte, projectTypes []byte, err 
 }
 
 // yielding is a project's guesthand.d.ts. Of two declarations that clash, TypeScript uses the first, and it reads blocks named global
-// last. Interfaces and functions would merge instead, so those that Node has too become aliases, or stand before Node's.
+// last. Interfaces and functions would merge instead, so the ones that Node has too become aliases, or stand before Node's.
 const yielding = `// @ts-ignore: if @types/node is installed, its types take the place of the web's types below. That needs skipLibCheck.
 /// <reference types="node" />
 

@@ -119,7 +119,7 @@ pub fn run_with<E: Cause>(handler: fn(&Message) -> Result<(), E>, setup: &Setup,
         Err(what) => {
             let text = what.downcast_ref::<&str>().copied().or_else(|| what.downcast_ref::<String>().map(String::as_str));
             run.outcome = "retry".into();
-            run.error = format!("panicked at '{}', {}", text.unwrap_or("something that is no text"), PLACE.with(RefCell::take));
+            run.error = format!("panicked at '{}', {}", text.unwrap_or("something that is not a text"), PLACE.with(RefCell::take));
             run.state = setup.state.into();
         }
     }

@@ -256,7 +256,7 @@ struct Call {
     /// A part of the call's target, or of a message's `QUEUE/JOB`.
     target: String,
     sent: Option<Json>,
-    /// Its headers are those that a message must have.
+    /// A message must have its headers.
     reply: Reply,
     queue: String,
     key: Option<String>,

@@ -86,7 +86,7 @@ func (d *diverted) RoundTrip(r *http.Request) (*http.Response, error) {
 	return h.roundTrip(r, real)
 }
 
-// A goroutine passes its profiling labels on to those that it starts. So labels tell the handler's goroutines from the mock's,
+// A goroutine passes its profiling labels on to the goroutines that it starts. So labels tell the handler's goroutines from the mock's,
 // also after their run.
 var inHandler, inMockedHandler, inMock = newLabel("handler"), newLabel("handler with a mock"), newLabel("mock")
 

@@ -53,7 +53,7 @@ func (c call) check() error {
 	return err
 }
 
-// take uses up the listed call with the longest target among those that match. n is 0 or the error that the call gets.
+// take uses up the matching call with the longest target. n is 0 or the error that the call gets.
 func (s *sample) take(list *[]call, name, target string, body []byte) (c call, n int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

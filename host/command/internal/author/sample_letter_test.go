@@ -1,13 +1,18 @@
 package author
 
 import (
+	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/store/cohort"
@@ -50,5 +55,43 @@ func TestNewestOfSeveralLetters(t *testing.T) {
 		if l, err := readLetter(file); (err != nil) != (want == "") || err == nil && (l.ID != want || l.Members != nil) {
 			t.Errorf("%q: %+v, %v", text, l, err)
 		}
+	}
+}
+
+// oneLetter is a host whose queues have one dead letter.
+type oneLetter struct {
+	*host.Operations
+	drivers.DeadLetters
+	letter drivers.DeadLetter
+}
+
+func (o oneLetter) Dead(context.Context, string) (drivers.DeadLetters, error) { return o, nil }
+
+func (o oneLetter) GetDead(context.Context, string) ([]drivers.DeadLetter, error) {
+	return []drivers.DeadLetter{o.letter}, nil
+}
+
+func TestDeadSave(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("SHOP_KEY", "LEAK-of-the-shop")
+	if err := os.WriteFile("config.toml", []byte("[brokers.b]\ndriver = 'memory'\n[queues.q]\nbroker = 'b'\nhandler = 'shop'\n"+
+		"[handlers.shop]\nsecrets = { A = 'env:SHOP_KEY' }\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	save := func(payload, name string) error {
+		letter := drivers.DeadLetter{ID: "7", Queue: "q", Job: "orders.eu", Payload: []byte(payload)}
+		g := &cli.Globals{Config: "config.toml", Service: oneLetter{letter: letter}}
+		return saveLetter(t.Context(), g, io.Discard, "q", "7", sampleSaver{dir: "payloads", name: name})
+	}
+	if err := save(api.Redacted, "hidden"); err == nil || !strings.Contains(err.Error(), "may not see payloads") {
+		t.Errorf("a payload that the token may not see: %v", err)
+	}
+	if err := save("use LEAK-of-the-shop", "a"); err != nil {
+		t.Fatal(err)
+	}
+	payload, _ := os.ReadFile("payloads/a")
+	all, err := readExpected("payloads/" + ExpectedFile)
+	if e := all["a"]; err != nil || string(payload) != "use [secret.A]" || len(all) != 1 || e.Job != "shop" || e.Subject != "orders.eu" {
+		t.Errorf("the payload %q with %+v, %v", payload, all, err)
 	}
 }

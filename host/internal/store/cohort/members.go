@@ -49,7 +49,7 @@ const (
 	maxBlobs = 4 * atOnce
 )
 
-// States are those that a member can have.
+// States lists the possible states of a member.
 var States = []string{"waiting", "succeeded", "dead", "cancelled"}
 
 func (f Filter) check() error {

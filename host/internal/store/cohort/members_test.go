@@ -20,4 +20,7 @@ func TestPartsOfMembersInMemory(t *testing.T) {
 			t.Errorf("results of %d bytes: %d members, then from %d; %v", size, len(first.Items), first.Next, err)
 		}
 	}
+	if _, err := cohort.PartOf(nil, cohort.Filter{State: "gone"}); err == nil {
+		t.Error("an unknown state is accepted")
+	}
 }

@@ -1,6 +1,7 @@
 package crash
 
 import (
+	"errors"
 	"strings"
 	"testing"
 )
@@ -29,5 +30,14 @@ func TestDeepStackShowsTheAuthor(t *testing.T) {
 	calls := strings.Fields(strings.Repeat("core::slice::quicksort ", 20) + "handler::rank handler::on_message")
 	if got := stackText(calls, ownCall(calls)); !strings.HasSuffix(got, "quicksort\n  ...\n  at handler::rank\n  at handler::on_message\n") {
 		t.Errorf("stackText() = %q, want the innermost calls and the author's", got)
+	}
+}
+
+func TestTrapInALibraryNamesTheAuthor(t *testing.T) {
+	for calls, want := range map[string]string{"strlen printf store handle": "called by printf at store", "strlen store handle": "called by store"} {
+		trace := "wasm error: out of bounds\nwasm stack trace:\n\t." + strings.ReplaceAll(calls, " ", "()\n\t.") + "()"
+		if got := (Functions{}).Describe(errors.New(trace)).Text; !strings.HasSuffix(got, want) {
+			t.Errorf("%s: %q does not end with %q", calls, got, want)
+		}
 	}
 }
