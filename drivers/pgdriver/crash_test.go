@@ -116,16 +116,19 @@ func TestNotifyIsDebounced(t *testing.T) {
 	for i := range 200 {
 		send(t, q, drivers.Message{ID: fmt.Sprint(i)})
 	}
+	if _, err := c.WaitForNotification(t.Context()); err != nil { // a goroutine sends it, maybe after the last message
+		t.Fatal(err)
+	}
 	maximum := int(time.Since(begun)/(100*time.Millisecond)) + 2
 	closeAll(t, q)
 	sql(t, client(t, s.URL), "SELECT pg_notify('guesthand', 'end')")
-	for n := 0; ; n++ {
+	for n := 1; ; n++ {
 		word, err := c.WaitForNotification(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if word.Payload == "end" {
-			if n == 0 || n > maximum {
+			if n > maximum {
 				t.Errorf("%d notifications of 200 messages, want 1 to %d", n, maximum)
 			}
 			return

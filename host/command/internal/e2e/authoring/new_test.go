@@ -294,7 +294,7 @@ func TestHandlersShown(t *testing.T) {
 		_, shown, _ := strings.Cut(handlersSection(t, l.Title), "\n```")
 		_, shown, _ = strings.Cut(shown, "\n")
 		shown, _, _ = strings.Cut(shown, "```")
-		if source := string(p.Files[l.Source]); shown == "" || !strings.HasSuffix(source, shown) {
+		if source, _, _ := strings.Cut(string(p.Files[l.Source]), "\n#[cfg(test)]"); shown == "" || !strings.HasSuffix(source, shown) {
 			t.Errorf("the manual, %s, shows\n%s\nand %s is\n%s", l.Title, shown, l.Source, source)
 		}
 	}
