@@ -41,7 +41,7 @@ func TestAssemblyScriptImports(t *testing.T) {
 	}
 }
 
-func TestAssemblyScriptSeedStaysOutOfWarmImages(t *testing.T) {
+func TestWarmImageRefusesAssemblyScriptsSeed(t *testing.T) {
 	e := newEngine(t, engine.Options{})
 	m := started(t, e, withSamples(t, e, wat(t, "as_env")), patient)
 	if warm := m.Info().Warm; !strings.Contains(warm.Refused, "Math.random would give all messages the same numbers") {

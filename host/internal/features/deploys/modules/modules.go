@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -54,6 +55,8 @@ type Store struct {
 	Keys  seal.Keys
 	// Needed returns the ids of all versions in the store's current records.
 	Needed func(context.Context) (ids []string, err error)
+
+	unannounced sync.Map // has the changes of this host that have ended, although the list does not say so
 }
 
 // looseEnd has the ids whose pieces a change may have left behind.
@@ -84,8 +87,7 @@ func (s *Store) Change(ctx context.Context, ids []string, change func(context.Co
 	}
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), endBudget)
 	defer cancel()
-	// If this fails, the change counts as under way for some more minutes, which only delays the collection.
-	_ = s.edit(ctx, func(all []looseEnd) []looseEnd {
+	unsaid := s.edit(ctx, func(all []looseEnd) []looseEnd {
 		for i := range all {
 			if all[i].Change == own.Change {
 				all[i].Until = time.Time{}
@@ -93,6 +95,10 @@ func (s *Store) Change(ctx context.Context, ids []string, change func(context.Co
 		}
 		return all
 	})
+	if unsaid != nil { // the change's own pieces may have filled the disk, so their collection must not wait until it expires
+		s.unannounced.Store(own.Change, true)
+		time.AfterFunc(time.Until(own.Until), func() { s.unannounced.Delete(own.Change) })
+	}
 	return err
 }
 
@@ -151,7 +157,10 @@ func (s *Store) Rekey(ctx context.Context) error {
 // ErrBusy means that a change or another collection is under way, so pieces are left.
 var ErrBusy = errors.New("another host is changing the modules")
 
-func underWay(e looseEnd) bool { return time.Now().Before(e.Until) }
+func (s *Store) underWay(e looseEnd) bool {
+	_, ended := s.unannounced.Load(e.Change)
+	return !ended && time.Now().Before(e.Until)
+}
 
 // Collect deletes the pieces that changes have left behind.
 func (s *Store) Collect(ctx context.Context) error {
@@ -159,7 +168,7 @@ func (s *Store) Collect(ctx context.Context) error {
 	switch {
 	case err != nil || len(all) == 0:
 		return err
-	case slices.ContainsFunc(all, underWay):
+	case slices.ContainsFunc(all, s.underWay):
 		return ErrBusy
 	}
 	parts, lists, err := s.unneeded(ctx, all)

@@ -104,6 +104,19 @@ func TestCollectRemovesAFailedUpload(t *testing.T) {
 	s.hasOnly(module(1))
 }
 
+func TestHostCollectsAChangeWhoseEndTheStoreRefused(t *testing.T) {
+	s := &site{t: t}
+	c, host := pieces.Cut(module(1)), s.host()
+	s.must(host.Change(t.Context(), []string{c.ID}, func(ctx context.Context) error {
+		s.board.Hook(func(string, string) error { return errors.New("the disk is full") })
+		return c.Put(ctx, &s.shared)
+	}))
+	s.board.Hook(nil)
+	if err := host.Collect(t.Context()); err != nil || s.shared.Size() != 0 {
+		t.Errorf("Collect() = %v, and left %d bytes", err, s.shared.Size())
+	}
+}
+
 func TestCollectWaitsForTheChangeOfAHostThatHasDied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t}
