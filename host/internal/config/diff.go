@@ -163,6 +163,15 @@ func (c *Config) settings() map[string]setting {
 		live(true, "plans", name)
 		live(p.MaxHandlers, "plans", name, "max_handlers")
 		// Older hosts must have the same hash for a plan without these keys.
+		if p.MaxModule > 0 {
+			live(p.MaxModule, "plans", name, "max_module")
+		}
+		if p.OtherCustomers {
+			live(true, "plans", name, "other_customers")
+		}
+		if p.Customer.Dead > 0 {
+			live(p.Customer.Dead, "plans", name, "customer", "dead")
+		}
 		if len(p.Customer.Limits) > 0 {
 			live(p.Customer.Limits, "plans", name, "customer", "limits")
 		}

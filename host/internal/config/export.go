@@ -79,8 +79,9 @@ func ExportInPlan(c *Config, plan, job string, secrets []string, forCustomer boo
 	if p == nil {
 		return Exported{}, fmt.Errorf("there is no plan %.100q: %w", plan, drivers.ErrNotFound)
 	}
-	delete(p, "max_handlers")
-	delete(p, "customer")
+	for _, key := range notOfHandlers {
+		delete(p, key)
+	}
 	h := map[string]any{}
 	if len(secrets) > 0 {
 		h["secrets"] = variables("", secrets)

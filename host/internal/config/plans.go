@@ -19,7 +19,11 @@ type Plan struct {
 	Handler Handler
 	// MaxHandlers is how many handlers one customer may have in the plan; 0: any number.
 	MaxHandlers int
-	Customer    CustomerLimits
+	// MaxModule is how many bytes a new module may have; 0: as many as that of any handler.
+	MaxModule int64
+	// OtherCustomers lets the plan's handlers run messages that name another customer than their owner.
+	OtherCustomers bool
+	Customer       CustomerLimits
 }
 
 // CustomerLimits is [plans.NAME.customer]: what all handlers of one customer may take together, on all hosts.
@@ -33,6 +37,8 @@ type CustomerLimits struct {
 	ScheduleInterval time.Duration
 	// History is how many bytes of texts the customer may add to the history in an hour; nil: the default.
 	History *int64
+	// Dead is how many bytes the customer's dead letters may have in each queue; 0: the default.
+	Dead int64
 }
 
 // LimitsOfCustomer returns the limits that a customer's handlers in a plan share.
@@ -50,6 +56,9 @@ var planCeilings = []string{"timeout", "cpu", "memory", "concurrency", "payload"
 
 // planKeys are the other keys of a plan. A key of handlers that neither list has is not available within a plan.
 var planKeys = []string{"rate", "limits", "retry", "kv", "send", "http", "compile_memory", "compile_time", hidePayload, redact}
+
+// notOfHandlers are the keys of a plan that are not fields of Handler.
+var notOfHandlers = []string{"max_handlers", "max_module", "other_customers", "customer"}
 
 // planCustomerKey is where messages name their customer if the configuration has plans, and names no such place.
 const planCustomerKey limit.Key = "header:Customer"
@@ -118,12 +127,14 @@ func readPlan(n Node) (plan Plan) {
 		return !slices.Contains(planCeilings, key) && !slices.Contains(planKeys, key)
 	})
 	known["max_handlers"] = Integer(&plan.MaxHandlers, 0, maxCount)
+	known["max_module"] = Size(&plan.MaxModule, 1, 1<<40)
+	known["other_customers"] = Boolean(&plan.OtherCustomers)
 	known["customer"] = func(n Node) {
 		var schedules int
 		var history int64
 		given := n.Table(Fields{"limits": sharedLimits(&plan.Customer.Limits), "waiting": Size(&plan.Customer.Waiting, 64<<10, 1<<40),
 			"schedules": Integer(&schedules, 0, maxCount), "schedule_interval": DurationFrom(&plan.Customer.ScheduleInterval, time.Second),
-			"history": Size(&history, 0, 1<<40)})
+			"history": Size(&history, 0, 1<<40), "dead": Size(&plan.Customer.Dead, 64<<10, 1<<40)})
 		if given["schedules"] {
 			plan.Customer.Schedules = &schedules
 		}
@@ -132,8 +143,9 @@ func readPlan(n Node) (plan Plan) {
 		}
 	}
 	p.given = n.Table(known)
-	delete(p.given, "max_handlers") // these are not fields of Handler
-	delete(p.given, "customer")
+	for _, key := range notOfHandlers {
+		delete(p.given, key)
+	}
 	if p.KV != nil && p.KV.Bucket != "" {
 		n.Key("kv", "bucket").Fail("cannot be set in a plan, because each of its handlers has a bucket of its own; remove it")
 	}
