@@ -197,7 +197,7 @@ func (h *Host) open(ctx context.Context, o Options) (err error) {
 	erasures := feature.Of[customers.Customers](h.Features())
 	h.ops.Worker = worker.New(worker.Options{Name: h.name, Config: h.Config, Plugins: h.plugins, Stages: stages, Pauses: pauses,
 		Customers: h.shipping.Owners.CustomerOf, Withheld: h.shipping.Withheld,
-		Past:   stage.Past{Erased: erasures.Erased, LastErasure: erasures.LastErasure, Owners: h.shipping.Owners.Of, RenewKey: erasures.RenewKey},
+		Past:   stage.Past{Erased: erasures.Erased, LastErasure: erasures.LastErasure, Finder: h.shipping.Owners.Finder(), RenewKey: erasures.RenewKey},
 		Events: h.events, Metrics: h.status.Metrics, Ledger: h.ops.Ledger, Tracer: h.tracer, Logger: h.log, Bucket: h.bucket, Limits: h.limitsOf,
 		OnEnd: h.messageEnded, Memory: h.held})
 	if err := h.openStore(ctx, c); err != nil {

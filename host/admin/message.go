@@ -127,7 +127,7 @@ func (s *Server) answerQuestion(ctx context.Context, q question) (Fate, error) {
 		if err != nil && !q.browses { // the ledgers could answer with an earlier message of this id
 			return Fate{}, err
 		}
-		if m != nil && callerIn(ctx).Covers(m.Queue, m.Job) && !callerIn(ctx).inherits(m.Job, m.Sent) {
+		if m != nil && callerIn(ctx).seesLabel(m) {
 			return s.keptFate(ctx, l, q, m)
 		}
 	}

@@ -96,7 +96,8 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request, sel selection)
 		err = s.checkOwner(r.Context(), "the list of problems", sel.customer)
 	}
 	all = keep(all, func(p host.Problem) bool {
-		return s.selectsJob(sel, p.Job) || p.Owner != "" && p.Owner == sel.customer && (sel.job == "" || sel.job == p.Job)
+		ofOthers := sel.customer != "" && p.HasOthersThan(sel.customer)
+		return (s.selectsJob(sel, p.Job) && !ofOthers) || (p.Owner != "" && p.Owner == sel.customer && (sel.job == "" || sel.job == p.Job))
 	})
 	narrowed := sel.job != "" || sel.customer != "" || sel.search != "" || callerOf(r).Limited()
 	if !narrowed && r.URL.Query().Get("all") != "true" {

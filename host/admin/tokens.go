@@ -15,7 +15,10 @@ import (
 )
 
 // caller is the client of a request, with what the server's own routes show it.
-type caller struct{ api.Caller }
+type caller struct {
+	api.Caller
+	settings func() *config.Config // nil if the host does not show them
+}
 
 // ownerRoles are the roles of [admin] token. They need not name inspect, because operate has its rights.
 const ownerRoles = api.Send | api.Read | api.Operate
@@ -47,19 +50,22 @@ type credential struct {
 func (s *Server) SetTokens(c config.Admin) {
 	var all []credential
 	if c.Token != "" {
-		owner := caller{api.Caller{Name: mainToken, Roles: ownerRoles}}
+		owner := caller{Caller: api.Caller{Name: mainToken, Roles: ownerRoles}}
 		if s.config.Deploy {
 			owner.Roles |= api.Deploy
 		}
 		all = append(all, credential{sha256.Sum256([]byte(c.Token)), owner})
 	}
 	for name, t := range c.Tokens {
-		named := caller{api.Caller{Name: name, Roles: api.RolesOf(t), Places: slices.Clone(t.Queues), OwnerOf: s.ownerOf}}
+		named := caller{Caller: api.Caller{Name: name, Roles: api.RolesOf(t), Places: slices.Clone(t.Queues), OwnerOf: s.ownerOf}}
 		if len(t.Plans) > 0 && !named.Limited() { // only a program can make such a Token, and it must not get all rights
 			named.Places = []string{"/"}
 		}
 		if named.Limited() {
 			named.Scope = ownership.Scope{Token: name, Plans: slices.Clone(t.Plans), Customer: t.Customer}
+		}
+		if named.Scope.OnlyCustomer() != "" {
+			named.OwnerOf = s.presentOwnerOf
 		}
 		all = append(all, credential{sha256.Sum256([]byte(t.Token)), named})
 	}
@@ -71,9 +77,9 @@ func (s *Server) identify(r *http.Request) (found caller) {
 	all := *s.credentials.Load()
 	switch {
 	case isLocal(r):
-		return caller{api.Caller{Name: viaSocket, Roles: ownerRoles | api.Deploy}}
+		return caller{Caller: api.Caller{Name: viaSocket, Roles: ownerRoles | api.Deploy}}
 	case len(all) == 0:
-		return caller{api.Caller{Name: noToken, Roles: ownerRoles}}
+		return caller{Caller: api.Caller{Name: noToken, Roles: ownerRoles}}
 	}
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	digest := sha256.Sum256([]byte(given))
@@ -89,6 +95,10 @@ func (s *Server) identify(r *http.Request) (found caller) {
 func (s *Server) withCaller(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := s.identify(r)
+		c.Lives = s.lifeOf
+		if h, ok := s.host.(configuredHost); ok {
+			c.settings = h.Config
+		}
 		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
 		if c.Scope.OnlyCustomer() != "" {
 			w = &masked{ResponseWriter: w, server: s, request: r}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/jobname"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/config/records"
@@ -158,15 +159,18 @@ type lister[T any] func(context.Context, ledger.Filter) (host.Gathered[T], error
 func gather[T any](ctx context.Context, f ledger.Filter, list lister[T], jobOf func(T) string, order func(a, b T) int) (
 	all host.Gathered[T], err error) {
 	c := callerIn(ctx)
-	if !c.Limited() {
-		return list(ctx, f)
-	}
 	// Otherwise the runs of other customers could fill the limit. And a job's name may have belonged to another customer.
 	if only := c.Scope.OnlyCustomer(); only != "" {
 		if f.Customer != "" && f.Customer != only {
 			return all, c.Outside(fmt.Sprintf("the customer %.100q", f.Customer))
 		}
 		f.Customer = only
+	}
+	if life := c.Lives.Of(f.Customer); !life.Began.IsZero() {
+		f.Since, list = clock.Later(f.Since, life.Began), withinLife(life, list)
+	}
+	if !c.Limited() {
+		return list(ctx, f)
 	}
 	err = c.eachPlace(f.Queue, f.Job, func(queue, job string) error {
 		f.Queue = queue
@@ -299,12 +303,16 @@ func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History
 func (v view) historyOf(ctx context.Context, f ledger.HistoryFilter, queue, job string) (host.History, error) {
 	f.Queue = queue
 	if f.Job, f.JobPrefix = jobOrPrefix(job); f.Job == job {
-		return v.host.History(ctx, f)
+		all, err := v.host.History(ctx, f)
+		all.Items = keep(all.Items, func(p ledger.Period) bool { return !callerIn(ctx).inherits(job, p.Time) })
+		return all, err
 	}
 	byJob := f.ByJob
 	f.ByJob = true // a sum would include jobs that the caller does not cover
 	all, err := v.host.History(ctx, f)
-	all.Items = keep(all.Items, func(p ledger.Period) bool { return jobname.Matches(job, p.Job) && callerIn(ctx).Owns(p.Job) })
+	all.Items = keep(all.Items, func(p ledger.Period) bool {
+		return jobname.Matches(job, p.Job) && callerIn(ctx).Owns(p.Job) && !callerIn(ctx).inherits(p.Job, p.Time)
+	})
 	if !byJob {
 		for i := range all.Items {
 			all.Items[i].Job = ""

@@ -111,7 +111,7 @@ func (o *Operations) Journal(queue string) (*journal.Store, error) {
 func (o *Operations) EraseJournal(ctx context.Context, queue string, l drivers.DeadLetter) error {
 	c := o.Config()
 	q := c.Queues[queue]
-	if o.owners(q.Route(l.Job)).Exists() || c.LacksJournals(queue) != "" { // the handler of a plan is never durable
+	if o.features.Owners(q.Route(l.Job)).Exists() || c.LacksJournals(queue) != "" { // the handler of a plan is never durable
 		return nil
 	}
 	// Opening the journals would make their key, which a host without durable handlers does not have.

@@ -12,7 +12,7 @@ import (
 // DeadSite returns what package dead needs to list, replay and drop dead letters.
 func (o *Operations) DeadSite() dead.Site {
 	return dead.Site{Name: o.Brokers.Options.Worker, Running: o.Worker != nil, Config: o.Config, Logger: o.Brokers.Options.Logger,
-		Ledger: o.Ledger, Peers: o.Peers, Owners: o.owners, Turns: o.DeadTurns, Open: o.Dead, Count: o.Count, Journals: o.Journal}
+		Ledger: o.Ledger, Peers: o.Peers, Finder: o.features.Finder(), Turns: o.DeadTurns, Open: o.Dead, Count: o.Count, Journals: o.Journal}
 }
 
 // Dead gives access to a queue's dead letters.

@@ -106,6 +106,6 @@ func (o *Operations) Backlog(ctx context.Context, q peers.BacklogQuery) (peers.B
 // Lookup returns what finds runs and messages on all hosts.
 func (o *Operations) Lookup() peers.Lookup {
 	return peers.Lookup{Config: o.Config, Ledger: o.Ledger, Worker: o.Worker, Peers: o.Peers, Queue: o.Brokers.Queue, Pauses: o.Pauses,
-		Owners: o.owners, Ends: o.Ends, Censuses: &o.censuses, Kept: o.results.StoreOf, Older: o.results.HasOlderHosts,
+		Finder: o.features.Finder(), Ends: o.Ends, Censuses: &o.censuses, Kept: o.results.StoreOf, Older: o.results.HasOlderHosts,
 		Unsent: o.cohorts.Unsent}
 }

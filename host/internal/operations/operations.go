@@ -56,7 +56,6 @@ type Operations struct {
 	cohorts   *cohorts.Cohorts
 	quota     *quota.Quota
 	customers *customers.Customers // nil for a command
-	owners    ownership.Owners
 	// sharedStates has the peers.State that was last read from each broker. It is empty if a host runs.
 	sharedStates sync.Map
 	censuses     peers.Censuses
@@ -80,11 +79,12 @@ func (o *Operations) OpenFeatures(ctx context.Context, running *feature.Host) er
 	if running != nil {
 		known = func() *shipping.Owners { return &feature.Of[shipping.Shipper](o.Features()).Owners }
 	}
-	o.owners = func(job string) ownership.Owner { return known().Of(job) }
 	o.features = feature.Site{Name: b.Options.Worker, Config: o.Config, Log: o.Logger(), Peers: o.Peers, Known: b.Known, Queue: b.Queue,
 		Declared: features.Stores(), Lists: &o.Lists,
 		Bucket: func(broker string, o drivers.BucketOptions) feature.Bucket { return b.Bucket(broker, o) },
-		Send:   o.SendMetered, Publish: o.publish, Lookup: o.Lookup, Owners: o.owners, Stores: o.Stores, Host: running}
+		Send:   o.SendMetered, Publish: o.publish, Lookup: o.Lookup, Stores: o.Stores, Host: running,
+		Owners: func(job string) ownership.Owner { return known().Of(job) },
+		Lives:  func(customer string) ownership.Life { return known().LifeOf(customer) }}
 	err := features.All.Open(ctx, &o.features)
 	o.results = feature.Of[results.Results](o.Features())
 	o.cohorts = feature.Of[cohorts.Cohorts](o.Features())

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 )
@@ -84,6 +85,9 @@ func printUsage(w io.Writer, r meter.Report, by []string) error {
 	err := cli.Table(w, heads, func(add func(...any)) {
 		for _, item := range r.Items {
 			names := map[string]string{"day": item.Day, "queue": item.Queue, "job": item.Job, "customer": item.Customer, "plan": item.Plan}
+			if _, marked := ownership.CutFormer(item.Customer); item.Erased && !marked {
+				names["customer"] = ownership.Former(item.Customer)
+			}
 			var cells []any
 			for _, grouping := range by {
 				cells = append(cells, cli.OrDash(names[grouping]))

@@ -1,5 +1,6 @@
 // Package ownership says which customer a message belongs to: the owner of its job's handler, or else the customer that the message
-// names. The meter, the ledger, the dead letters and the lists of messages all ask here. It also says which customers a token reaches.
+// names. If the handler serves only its owner, a message that names another customer stays that customer's. The meter, the ledger, the
+// dead letters and the lists of messages all ask a Finder. The package also says which customers a token reaches.
 package ownership
 
 import (
@@ -7,71 +8,31 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/store/causes"
-	"github.com/guesthand/guesthand/host/internal/store/limit"
-	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
 // Owners returns the owner of a job's handler, which is zero if the job belongs to no plan. If it is nil, no job has an owner.
 type Owners func(job string) Owner
 
+// At calls owners, unless that is nil.
+func (owners Owners) At(job string) Owner {
+	if owners == nil {
+		return Owner{}
+	}
+	return owners(job)
+}
+
 // Of returns the customer that a job's handler belongs to, or "". A message that was sent before that customer took the job's
 // name is not that customer's. sent may be zero.
 func (owners Owners) Of(job string, sent time.Time) string {
-	if owners == nil {
-		return ""
+	if owner := owners.At(job); !owner.CameAfter(sent) {
+		return owner.Customer
 	}
-	owner := owners(job)
-	if !sent.IsZero() && sent.Before(owner.Since) {
-		return ""
-	}
-	return owner.Customer
-}
-
-// Message returns the customer of a message in a queue, or "".
-func (owners Owners) Message(c *config.Config, q *config.Queue, d *drivers.Delivery) string {
-	job := q.Route(d.Job)
-	if owner := owners.Of(job, tree.FirstSent(d)); owner != "" {
-		return owner
-	}
-	named := Named(c, q, d)
-	if named == "" && owners != nil { // the message may be one of the job's earlier owner
-		return owners(job).Earlier
-	}
-	return named
-}
-
-// Letter is Message for a dead letter.
-func (owners Owners) Letter(c *config.Config, q *config.Queue, l drivers.DeadLetter) string {
-	return owners.Message(c, q, &drivers.Delivery{Job: l.Job, Headers: l.Headers, Payload: l.Payload, EnqueuedAt: l.Enqueued})
-}
-
-// Named returns the customer that a message names at the setting customer or at its queue's setting fair, or "". The key of
-// a limit does not name a customer, because its value may be a secret.
-func Named(c *config.Config, q *config.Queue, d *drivers.Delivery) string {
-	first, second := config.CustomerIn(c, q)
-	if customer := at(first, d); customer != "" {
-		return customer
-	}
-	return at(second, d)
-}
-
-func at(where limit.Key, d *drivers.Delivery) string {
-	if where == "" {
-		return ""
-	}
-	return causes.CustomerAt(where)(drivers.DeadLetter{Headers: d.Headers, Payload: d.Payload})
-}
-
-// InPayload reports whether the messages of a queue may name their customer in their payload.
-func InPayload(c *config.Config, q *config.Queue) bool {
-	isJSON := func(k limit.Key) bool { return strings.HasPrefix(string(k), "json:") }
-	return isJSON(c.Customer) || isJSON(q.Fair)
+	return ""
 }
 
 // Owner is what a job of a plan has beside its versions. So no rollback changes any of it.
@@ -81,11 +42,17 @@ type Owner struct {
 	ID       string `json:"id"`
 	Plan     string `json:"plan"`
 	Customer string `json:"customer"`
-	// Since is when the customer has taken the job's name after another customer, or zero.
+	// Naming says how the handler has got its customer. It is "" in the record of an older host.
+	Naming Naming `json:"naming,omitempty"`
+	Life   Life   `json:"life,omitzero"`
+	// Began is the time of the customer's first deploy of the job, and Removed that of the removal. Older hosts note neither.
+	Began   time.Time `json:"began,omitzero"`
+	Removed time.Time `json:"removed,omitzero"`
+	// Since is when the customer has taken the job's name after another customer, or has begun its life, or zero.
 	Since time.Time `json:"since,omitzero"`
 	// Earlier is that other customer.
 	Earlier string `json:"earlier,omitempty"`
-	// Moved is zero while the handler has its first plan.
+	// Moved.At is zero while the handler has its first plan.
 	Moved Move `json:"moved,omitzero"`
 	// OwnRemoval is true if the customer's own token has removed this handler, or the one before it. That ends no pause of the operator.
 	OwnRemoval bool `json:"own_removal,omitempty"`
@@ -95,9 +62,35 @@ type Owner struct {
 
 // Move is the last change of a handler's plan.
 type Move struct {
-	At time.Time `json:"at"`
+	At time.Time `json:"at,omitzero"`
 	// Schedules is how many the new plan allowed then. If that number is lowered later, no further schedule is held.
 	Schedules int `json:"schedules"`
+	// Whole is the last move of the whole customer that the handler knows of. It may have come before the handler.
+	Whole WholeMove `json:"whole,omitzero"`
+}
+
+// WholeMove gives a customer one plan for all its handlers.
+type WholeMove struct {
+	Plan string    `json:"plan"`
+	At   time.Time `json:"at"`
+}
+
+// Naming says whether a deploy has named the customer of a handler.
+type Naming string
+
+const (
+	Given     Naming = "given"   // by the deploy, or by its token's key customer
+	ByDefault Naming = "default" // the customer has the name of the job or the token, and the handler may serve many tenants
+)
+
+// Exclusive reports whether the handler refuses the messages that name another customer.
+func (o Owner) Exclusive(c *config.Config) bool {
+	return o.Naming == Given && !c.Plans[o.Plan].OtherCustomers
+}
+
+// Is reports whether a name from a message, which may be abridged, is that of the owner.
+func (o Owner) Is(named string) bool {
+	return named == o.Customer || named == drivers.Abridge(o.Customer, causes.MaxCustomer)
 }
 
 // Exists reports whether the job belongs to a plan, or did so until its removal.

@@ -25,7 +25,7 @@ func (c *Cohorts) Erase(ctx context.Context, e cohort.Erasure) (all cohort.Found
 
 func (c *Cohorts) whose(queue string, d *drivers.Delivery) (handler, customer string) {
 	q := c.site.Config().Queues[queue]
-	return q.Route(d.Job), c.site.Owners.Message(c.site.Config(), &q, d)
+	return q.Route(d.Job), c.site.Finder().Message(c.site.Config(), &q, d)
 }
 
 func (c *Cohorts) erased(queue string, d *drivers.Delivery) bool {

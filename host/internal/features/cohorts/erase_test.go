@@ -116,7 +116,8 @@ func TestErasureKeepsToItsLimitAndItsTime(t *testing.T) {
 			a.As("TEAM").Call(eraseEve, nil).OK()
 			checktest.Equal(t, "the members outside the limit", memberList(a, early), []string{"succeeded ID-of-eve0"})
 			open := open(a.Client, cohorts.OpenRequest{Queue: "q"}).ID
-			erasure := cohort.Erasure{Customer: "eve", Until: time.Now(), Covers: func(string, string) bool { return true }}
+			erasure := cohort.Erasure{Has: func(customer string) bool { return customer == "eve" },
+				Until: time.Now(), Covers: func(string, string) bool { return true }}
 			a.Call(eraseEve, nil).OK()
 			late := openFor(a, t, "eve", "eve sleep 10000")
 			checktest.Must(a.AddMembers(t.Context(), open,

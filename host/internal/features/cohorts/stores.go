@@ -32,7 +32,7 @@ var stores = []feature.Store{{
 }}
 
 func erase(ctx context.Context, s *feature.Site, e *feature.Erasure) error {
-	found, err := feature.Of[Cohorts](s.Parts).Erase(ctx, cohort.Erasure{Customer: e.Customer, Until: e.At, DryRun: e.DryRun, Covers: e.Limit.Covers})
+	found, err := feature.Of[Cohorts](s.Parts).Erase(ctx, cohort.Erasure{Has: e.Has, Until: e.At, DryRun: e.DryRun, Covers: e.Limit.Covers})
 	e.Found.Results += found.Results
 	e.Found.Waiting += found.Closing
 	if found.Unowned {

@@ -110,7 +110,7 @@ func TestEraseDeletesAllOfOneCustomerOnAllHosts(t *testing.T) {
 		checktest.Equal(t, "the marks of eve", strings.Count(s.storedList(), "eve"), 1)
 		s.ship(a, "eve-sync", "basic", "eve")
 		s.run(a, effect("again", "eve-sync", ""))
-		contains(t, "the list after eve's return", listed(a.Client, "?customer=eve"), "dead=0 runs=4", true)
+		contains(t, "the list after eve's return", listed(a.Client, "?customer=eve"), "dead=0 runs=1", true)
 	})
 }
 

@@ -46,7 +46,9 @@ func (c *Customers) RenewKey(queue string, m *drivers.Message) {
 		since = taken.UnixMilli()
 	}
 	if erased := c.list.now.Load().erased; len(erased) > 0 {
-		for _, e := range erased[c.site.Owners.Message(settings, &q, &drivers.Delivery{Job: m.Job, Headers: m.Headers, Payload: m.Payload})] {
+		customer := c.site.Finder().Message(settings, &q, &drivers.Delivery{Job: m.Job, Headers: m.Headers, Payload: m.Payload})
+		since = max(since, c.site.Lives.Of(customer).Began.UnixMilli())
+		for _, e := range erased[customer] {
 			// The job's plan must not matter, or a move would change the keys.
 			if (api.Caller{Places: e.Places}).Covers(queue, job) && (len(e.Plans) == 0 || e.follows(job) || len(e.Handlers) == maxFollowed) {
 				since = max(since, e.At)

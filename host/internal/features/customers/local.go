@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
@@ -194,5 +195,6 @@ func (c *Customers) awaitHeld(ctx context.Context) {
 // forget drops what this host has read of a customer's dead letters and waiting messages.
 func (c *Customers) forget(customer string) {
 	c.site.Host.Worker().ForgetCustomer(customer)
+	c.site.Host.Worker().ForgetCustomer(ownership.Former(customer))
 	c.site.Host.Leftovers.ForgetCauses(customer)
 }

@@ -42,7 +42,10 @@ func (c *Customers) Erased(q *stage.Queue, d *drivers.Delivery) bool {
 	if len(now.Erased) == 0 || tree.FirstSent(d).UnixMilli() > now.Erased[len(now.Erased)-1].At {
 		return false
 	}
-	return slices.ContainsFunc(now.erased[q.Customer(d)], func(m mark) bool { return c.means(m, q, d) })
+	customer := q.Customer(d)
+	name, former := ownership.CutFormer(customer)
+	return slices.ContainsFunc(now.erased[customer], func(m mark) bool { return c.means(m, q, d) }) ||
+		(former && slices.ContainsFunc(now.erased[name], func(m mark) bool { return !m.Own && c.means(m, q, d) }))
 }
 
 // ErasedAfter implements shipping.Customers.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/features/usage"
@@ -86,8 +85,9 @@ func (c *Customers) listing(ctx context.Context, only, job string, by api.Caller
 	}
 	now := c.list.now.Load()
 	for _, item := range report.Items {
-		if s.found[item.Customer] != nil || now.erased[item.Customer] == nil { // only `usage` shows a customer that has left
-			s.of(item.Customer).Runs, s.of(item.Customer).CPUMS = item.Runs, item.CPUMS
+		if !item.Erased && (s.found[item.Customer] != nil || now.erased[item.Customer] == nil) { // only `usage` shows a customer that has left
+			s.of(item.Customer).Runs += item.Runs
+			s.of(item.Customer).CPUMS += item.CPUMS
 		}
 	}
 	s.addPauses(jobs)
@@ -150,7 +150,7 @@ func (s *census) addWaiting(ctx context.Context, q *stage.Queue) {
 			one := s.of(name)
 			one.Waiting, one.WaitingBytes = one.Waiting+1, one.WaitingBytes+quotas.Uncounted(job, m)
 			one.PausedPartly = one.PausedPartly || !s.Paused(name, s.site.Owners(job).Plan, q.Name, job)
-		case m.Size > len(m.Payload) && ownership.InPayload(q.Host.Config(), q.Config()):
+		case q.Host.Past.Unsure(q.Host.Config(), q.Config(), m):
 			unread = errors.New("some do not name their customer in the beginning of their payload")
 		}
 		return ctx.Err() == nil

@@ -61,7 +61,7 @@ func (c *Customers) planMove(ctx context.Context, customer, plan string, by api.
 		return m, nil, err
 	}
 	all := c.handlersOf(customer)
-	if len(all) == 0 {
+	if len(all) == 0 && c.keeperOfMove(customer, by) == nil {
 		return m, nil, fmt.Errorf("the customer %.100q has no handler, and gets its plan with its first deploy: %w", customer, drivers.ErrNotFound)
 	}
 	for _, j := range all {
@@ -81,6 +81,20 @@ func (c *Customers) planMove(ctx context.Context, customer, plan string, by api.
 		return shipping.InPlan(c.site.Config(), c.site.Owners(job), plan, at)
 	})...)
 	return m, moving, c.shipper().CheckRoom(customer, plan, len(moving))
+}
+
+// keeperOfMove returns a job whose record can keep a move if no handler changes its plan, or nil. A removed job counts only after
+// an earlier move, which would otherwise hold for ever.
+func (c *Customers) keeperOfMove(customer string, by api.Caller) *shipping.OwnedJob {
+	life := c.shipper().NextLife(customer)
+	jobs := slices.DeleteFunc(c.jobsOf(customer, limitOf(by)), func(j shipping.OwnedJob) bool { return j.Life.ID() != life.ID() })
+	if i := slices.IndexFunc(jobs, func(j shipping.OwnedJob) bool { return !j.Removed }); i >= 0 {
+		return &jobs[i]
+	}
+	if len(jobs) > 0 && c.shipper().Moved(customer) {
+		return &jobs[0]
+	}
+	return nil
 }
 
 func (c *Customers) allowMove(plan string, by api.Caller) error {
@@ -106,6 +120,9 @@ func (c *Customers) move(ctx context.Context, customer, plan string, by api.Call
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTime) // a caller that leaves must not leave two plans
 	defer cancel()
+	if keeper := c.keeperOfMove(customer, by); len(moving) == 0 && keeper != nil {
+		moving = append(moving, *keeper)
+	}
 	for round := 0; len(moving) > 0 && err == nil; round++ {
 		if round == moveRounds {
 			err = errors.New("it keeps getting handlers in other plans")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/canary"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/images"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/runcounts"
@@ -59,6 +60,7 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 		s.Log.Warn(why)
 	}
 	c, meter, plugins := s.Config(), feature.Of[metered.Usage](s.Parts).Meter, s.Host.Plugins
+	meter.NextLife = func(customer string) ownership.Life { return d.shipper.NextLife(customer) }
 	meter.Handlers = func() int { return d.shipper.Plugins.Len() }
 	plugins.Engine, plugins.OnCPU, plugins.Checks = d.engine, meter.Loaded, filepath.Join(shipping.Dir(c), "checked.json")
 	d.openImages(&plugins)

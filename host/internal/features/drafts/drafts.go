@@ -155,7 +155,9 @@ func (d *Drafts) admit(by api.Caller, t *trial) error {
 	}
 	m.Queue = queues[0]
 	ms := []drivers.Message{{Job: h.Job, Headers: m.Headers, Payload: m.Payload}}
-	owner := func(string) ownership.Owner { return ownership.Owner{Customer: h.Customer} }
+	owner := func(job string) ownership.Owner {
+		return ownership.Owner{Customer: h.Customer, Plan: h.Plan, Naming: d.site.Owners(job).Naming}
+	}
 	if err := cmp.Or(m.Headers.CheckProducer(), api.Caller{}.BindCustomers(c, owner, m.Queue, ms)); err != nil {
 		return err
 	}

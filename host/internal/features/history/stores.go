@@ -31,19 +31,29 @@ var stores = []feature.Store{{
 func eraseCopies(ctx context.Context, s *feature.Site, all []*feature.Erasure) (err error) {
 	for i := 0; i < len(all) && err == nil; i++ {
 		if e := all[i]; len(e.Workers) > 0 {
-			_, err = feature.Of[History](s.Parts).Erase(ctx, pghistory.Erasure{Customer: e.Customer, Until: e.Until(), Covers: e.Limit.Covers,
-				Workers: slices.Collect(maps.Keys(e.Workers))})
+			_, err = eraseNames(ctx, s, e, pghistory.Erasure{Until: e.Until(), Workers: slices.Collect(maps.Keys(e.Workers))})
 		}
 	}
 	return err
 }
 
 func eraseShared(ctx context.Context, s *feature.Site, e *feature.Erasure) (err error) {
-	e.Found.History, err = feature.Of[History](s.Parts).Erase(ctx,
-		pghistory.Erasure{Customer: e.Customer, Until: e.At, Covers: e.Limit.Covers, DryRun: e.DryRun})
+	e.Found.History, err = eraseNames(ctx, s, e, pghistory.Erasure{Until: e.At, DryRun: e.DryRun})
 	if err != nil && e.DryRun { // that must not block the erasure of the rest
 		e.Note("the history cannot be read now, so its runs are not counted")
 		return nil
 	}
 	return err
+}
+
+// eraseNames erases runs for each customer that an erasure means.
+func eraseNames(ctx context.Context, s *feature.Site, e *feature.Erasure, runs pghistory.Erasure) (total int, err error) {
+	runs.Covers = e.Limit.Covers
+	for _, runs.Customer = range e.Names() {
+		n, err := feature.Of[History](s.Parts).Erase(ctx, runs)
+		if total += n; err != nil {
+			return total, err
+		}
+	}
+	return total, nil
 }

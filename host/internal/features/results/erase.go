@@ -75,7 +75,7 @@ func selection(s *feature.Site, own bool, all ...*feature.Erasure) resultstore.E
 		Label: func(l resultstore.Label, ended bool) bool {
 			return slices.ContainsFunc(all, func(e *feature.Erasure) bool {
 				sameID := ended || e.Dropped[[2]string{l.Job, l.ID}] // another customer may use it too
-				return !l.Sent.After(e.At) && (hasLabel(s, e, l) || (sameID && cmp.Or(l.Customer, e.Customer) == e.Customer))
+				return !l.Sent.After(e.At) && (hasLabel(s, e, l) || (sameID && e.Has(cmp.Or(l.Customer, e.Customer))))
 			})
 		}}
 }
@@ -83,7 +83,7 @@ func selection(s *feature.Site, own bool, all ...*feature.Erasure) resultstore.E
 // hasLabel reports whether a label's message is of the erased customer, and within the limit.
 func hasLabel(s *feature.Site, e *feature.Erasure, l resultstore.Label) bool {
 	if q := s.Config().Queues[l.In]; l.Customer != "" {
-		return l.Customer == e.Customer && e.Limit.Covers(l.In, q.Route(l.Job))
+		return e.Has(l.Customer) && e.Limit.Covers(l.In, q.Route(l.Job))
 	}
 	for queue := range s.Config().Queues { // such a label does not name its queue
 		if !e.Limit.Covers(queue, l.Job) {

@@ -70,7 +70,7 @@ func (r *Results) ownerOf(queue, job string) string {
 
 func (r *Results) customerOf(queue string, d *drivers.Delivery) string {
 	q := r.site.Config().Queues[queue]
-	return r.site.Owners.Message(r.site.Config(), &q, d)
+	return r.site.Finder().Message(r.site.Config(), &q, d)
 }
 
 func (r *Results) letters(queue string, q drivers.Queue, d drivers.DeadLetters) drivers.DeadLetters {

@@ -165,7 +165,9 @@ func (t *Trees) handlerOf(queue, job string) string {
 	return q.Route(job)
 }
 
-func (q Query) sees(r ledger.Row) bool { return sees(q.Caller, r.Queue, r.Job, r.Customer) }
+func (q Query) sees(r ledger.Row) bool {
+	return sees(q.Caller, r.Queue, r.Job, r.Customer) && !q.Caller.Lives.Of(q.Caller.Scope.OnlyCustomer()).CameAfter(r.Finished)
+}
 
 // sees also compares the customer, because a job's name may have belonged to another one.
 func sees(c api.Caller, queue, handler, customer string) bool {

@@ -39,7 +39,7 @@ func answer(r *api.Request) (any, error) {
 	if !c.Limited() {
 		return s.Usage(r.Context(), q)
 	}
-	q.Visible = VisibleTo(c, r.Host)
+	q.Visible, q.Present = VisibleTo(c, r.Host), c.Scope.OnlyCustomer() != ""
 	report, err := s.Usage(r.Context(), q)
 	report.Silent = api.WithoutReasons(report.Silent) // they name brokers and files
 	return report, err

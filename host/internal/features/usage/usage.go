@@ -45,7 +45,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		return feature.Part{Value: u}, nil
 	}
 	book := meter.NewBook(meter.Options{Process: s.Host.ID, Host: s.Name, Dir: u.dir, Stores: u.stores, Logger: s.Log})
-	u.Meter = &meter.Meter{Book: book, Metrics: s.Host.Metrics, Config: s.Config, Limits: s.Host.Limits}
+	u.Meter = &meter.Meter{Book: book, Metrics: s.Host.Metrics, Config: s.Config, Limits: s.Host.Limits, Lives: s.Lives}
 	return feature.Part{Value: u, Stages: []stage.Stage{meter.Stage(u.Meter)}, Answer: feature.Answers(u.answer),
 		Run:   func(ctx context.Context) error { book.Run(ctx); return nil },
 		Close: func(ctx context.Context) error { book.Close(ctx); return nil }}, nil
@@ -93,6 +93,7 @@ func (u *Usage) Report(ctx context.Context, q meter.Query) (meter.Report, error)
 	}
 	reading, cancel := context.WithTimeout(ctx, reportTime)
 	defer cancel()
+	q.Lives = u.site.Lives
 	report, err := meter.Read(reading, from, q)
 	report.Unshared = u.unshared
 	return report, err

@@ -24,7 +24,8 @@ func (w *Webhooks) deliver(ctx context.Context, h *hook, header drivers.Header, 
 	if err != nil {
 		return Received{}, err
 	}
-	if err := cmp.Or(h.bindCustomer(c, header, &ms[0]), api.Caller{}.BindCustomers(c, w.site.Owners, h.Queue, ms)); err != nil {
+	err = cmp.Or(h.bindCustomer(c, header, &ms[0]), api.Caller{}.BindCustomers(c, w.site.Owners, h.Queue, ms))
+	if err != nil && !errors.Is(err, api.ErrOtherCustomer) { // a provider may not repeat a refused event, and this one becomes a dead letter
 		return Received{}, err
 	}
 	// A broker with keys drops the repeats that come before the store has the id. With any other, the hosts must take turns.

@@ -64,6 +64,8 @@ type Caller struct {
 	// Scope is zero if there is no limit. If it has plans, then only their handlers count within the places, and OwnerOf finds them.
 	Scope   ownership.Scope
 	OwnerOf func(job string) ownership.Owner
+	// Lives may be nil.
+	Lives ownership.Lives
 }
 
 // Has reports whether the caller has at least one of the roles.

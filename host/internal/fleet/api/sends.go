@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/abi"
@@ -30,8 +31,10 @@ func (c Caller) AllowSends(queue string, ms []drivers.Message) error {
 	return nil
 }
 
-// BindCustomers gives each message for a handler of a plan the customer of that handler. So a sender cannot take the turns of
-// another customer in a fair queue, or have its dead letters counted there.
+// ErrOtherCustomer is the drivers.ErrInvalid of a message that names another customer than the owner of its handler.
+var ErrOtherCustomer = fmt.Errorf("%w", drivers.ErrInvalid)
+
+// BindCustomers gives each message for a handler of a plan the customer of that handler, unless it names another.
 func (c Caller) BindCustomers(settings *config.Config, owners ownership.Owners, queue string, ms []drivers.Message) error {
 	q := settings.Queues[queue]
 	for i := range ms {
@@ -40,18 +43,42 @@ func (c Caller) BindCustomers(settings *config.Config, owners ownership.Owners, 
 		if !c.Owns(handler) { // the queue gives the message to another handler than it names
 			return c.Outside(fmt.Sprintf("job %.100q of queue %.100q", m.Job, queue))
 		}
-		customer := owners(handler).Customer
-		if customer == "" {
+		owner := owners(handler)
+		if owner.Customer == "" {
 			continue
 		}
 		if err := c.allowSteering(*m); err != nil {
 			return err
 		}
-		if err := errors.Join(BindCustomer(m, settings.Customer, customer), BindCustomer(m, q.Fair, customer)); err != nil {
+		named, where := otherCustomer(m, owner.Customer, settings.Customer, q.Fair)
+		switch {
+		case named != "" && owner.Exclusive(settings):
+			return fmt.Errorf("the job %s belongs to the customer %s, but the message names %.100q at %s; correct that, or set other_customers = true "+
+				"in plan %s: %w", m.Job, owner.Customer, named, where, owner.Plan, ErrOtherCustomer)
+		case named != "" && (!c.Limited() || c.Scope.Customer == config.AnyCustomer):
+			continue // the handler serves many tenants. Other tokens must not take the turns of one in a fair queue.
+		}
+		if err := errors.Join(BindCustomer(m, settings.Customer, owner.Customer), BindCustomer(m, q.Fair, owner.Customer)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// otherCustomer returns a name that a message gives at one of the keys, and that is not this customer's, or "".
+func otherCustomer(m *drivers.Message, customer string, keys ...limit.Key) (named string, where limit.Key) {
+	for _, key := range keys {
+		names := []string{key.Of(m.Headers, m.Payload)}
+		for name, values := range m.Headers { // a header can be repeated
+			if strings.EqualFold("header:"+name, string(key)) {
+				names = append(names, values...)
+			}
+		}
+		if i := slices.IndexFunc(names, func(name string) bool { return name != "" && name != customer }); i >= 0 {
+			return names[i], key
+		}
+	}
+	return "", ""
 }
 
 // allowSteering refuses a message by which a token with plans would reach or overtake others. A reply has a body that the token's

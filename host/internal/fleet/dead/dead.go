@@ -27,7 +27,7 @@ type Site struct {
 	Logger  *slog.Logger
 	Ledger  *ledger.Ledger
 	Peers   ask.Peers
-	Owners  ownership.Owners
+	Finder  ownership.Finder
 	Turns   Turns // bounds the readers, because operators can start any number of them
 	// These functions return a queue's dead letters, its counts, and the journals of its messages.
 	Open     func(ctx context.Context, queue string) (drivers.DeadLetters, error)
@@ -116,7 +116,7 @@ func (at Site) selects(queue string, f Filter) func(drivers.DeadLetter) bool {
 	q := c.Queues[queue]
 	return func(l drivers.DeadLetter) bool {
 		hasJob := f.Job == "" || f.Job == l.Job || f.Job == q.Route(l.Job)
-		return hasJob && (f.Customer == "" || f.Customer == at.Owners.Letter(c, &q, l))
+		return hasJob && (f.Customer == "" || f.Customer == at.Finder.Letter(c, &q, l))
 	}
 }
 
@@ -150,7 +150,7 @@ func (at Site) Causes(ctx context.Context, queue string, f Filter) ([]causes.Cau
 func (at Site) newGroups(queue string) *causes.Groups {
 	c := at.Config()
 	q := c.Queues[queue]
-	return &causes.Groups{Customer: func(l drivers.DeadLetter) string { return at.Owners.Letter(c, &q, l) }}
+	return &causes.Groups{Customer: func(l drivers.DeadLetter) string { return at.Finder.Letter(c, &q, l) }}
 }
 
 // SpareLetters is how many letters more than dead.max a broker takes. They absorb a burst until the hosts have made room.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
@@ -16,6 +17,8 @@ import (
 type Erasure struct {
 	Customer string
 	At       time.Time
+	// Former is true if it also means what the earlier lives of the name have left.
+	Former bool
 	// Limit is that of the token which has asked for it.
 	Limit api.Caller
 	// DryRun only counts. Again is true if a restore has brought back what the erasure had deleted.
@@ -47,6 +50,20 @@ func (e *Erasure) Note(format string, args ...any) {
 	}
 }
 
+// Names returns the customers that the erasure means.
+func (e *Erasure) Names() []string {
+	if e.Former {
+		return []string{e.Customer, ownership.Former(e.Customer)}
+	}
+	return []string{e.Customer}
+}
+
+// Has reports whether a customer is one of Names.
+func (e *Erasure) Has(customer string) bool {
+	name, _ := ownership.CutFormer(customer)
+	return customer == e.Customer || (e.Former && name == e.Customer)
+}
+
 // Until returns until when the runs of this host are meant.
 func (e *Erasure) Until() time.Time {
 	return time.UnixMilli(max(e.At.UnixMilli(), e.Learnt.UnixMilli()+1))
@@ -58,10 +75,10 @@ func (e *Erasure) HasRun(r *ledger.Row, own bool) bool {
 	if own || e.Workers[r.Worker] {
 		until = e.Until()
 	}
-	return r.Customer == e.Customer && !r.Finished.After(until) && e.Limit.Covers(r.Queue, r.Job)
+	return e.Has(r.Customer) && !r.Finished.After(until) && e.Limit.Covers(r.Queue, r.Job)
 }
 
 // HasMessage reports whether the erasure means a message.
 func (e *Erasure) HasMessage(q *stage.Queue, d *drivers.Delivery) bool {
-	return !tree.FirstSent(d).After(e.At) && e.Limit.Covers(q.Name, q.Config().Route(d.Job)) && q.Customer(d) == e.Customer
+	return !tree.FirstSent(d).After(e.At) && e.Limit.Covers(q.Name, q.Config().Route(d.Job)) && e.Has(q.Customer(d))
 }

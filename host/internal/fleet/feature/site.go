@@ -39,8 +39,9 @@ type Site struct {
 	Send, Publish func(ctx context.Context, queue string, ms []drivers.Message) ([]drivers.Sent, error)
 	// Lookup returns what finds runs and messages on all hosts. It must not be called by Feature.Open.
 	Lookup func() peers.Lookup
-	// Owners finds the customers of jobs and messages. It must not be called by Feature.Open.
+	// Owners finds the customers of jobs, and Lives the lives of their names. They must not be called by Feature.Open.
 	Owners ownership.Owners
+	Lives  ownership.Lives
 	// Declared has all stores: those of the host, and then those of the features.
 	Declared []Store
 	// Stores shows how full the stores are. It is nil for a command.
@@ -80,6 +81,9 @@ type Host struct {
 	// LastVersion returns the digest of the module that a durable message last ran on, or "".
 	LastVersion func(context.Context, *stage.Attempt) (string, error)
 }
+
+// Finder returns what finds the customers of messages.
+func (s *Site) Finder() ownership.Finder { return ownership.Finder{Owners: s.Owners, Lives: s.Lives} }
 
 // CheckProduced refuses a message from outside that has the host's own headers, or a job that its queue does not serve.
 func (s *Site) CheckProduced(queue string, m drivers.Message) error {

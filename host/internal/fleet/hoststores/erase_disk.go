@@ -24,7 +24,9 @@ import (
 func eraseLedger(ctx context.Context, s *feature.Site, all []*feature.Erasure) error {
 	of := map[string][]*feature.Erasure{}
 	for _, e := range all {
-		of[e.Customer] = append(of[e.Customer], e)
+		for _, name := range e.Names() {
+			of[name] = append(of[name], e)
+		}
 	}
 	jobs := map[string]bool{}
 	n, err := s.Lookup().Ledger.Erase(ctx, ledger.Erasure{Customers: slices.Collect(maps.Keys(of)), DryRun: all[0].DryRun,

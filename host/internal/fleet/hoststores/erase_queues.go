@@ -9,7 +9,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config/jobfrom"
-	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -56,7 +55,7 @@ func eraseWaiting(ctx context.Context, s *feature.Site, q *stage.Queue, e *featu
 	var failed error
 	visit := func(m *drivers.Listed) bool {
 		// A list has only the beginning of a payload, which may not name the customer.
-		unsure := m.Size > len(m.Payload) && ownership.InPayload(q.Host.Config(), q.Config()) && q.Customer(&m.Delivery) == ""
+		unsure := q.Host.Past.Unsure(q.Host.Config(), q.Config(), m)
 		if !unsure && !meant(&m.Delivery) {
 			return true
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/jobfrom"
-	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers/ask"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 	"github.com/guesthand/guesthand/host/internal/pipeline/payloads"
@@ -198,13 +197,15 @@ func (w *walk) add(ctx context.Context, ms []drivers.Listed) (full bool, err err
 		m := &ms[i]
 		item := w.describe(m)
 		selected := (w.Job == "" || w.Job == item.Job || w.Job == m.Job) && !w.lookup.Erased(w.Queue, &m.Delivery)
-		if selected && item.Customer == "" && m.Size > len(m.Payload) && ownership.InPayload(w.lookup.Config(), &w.config) {
+		if selected && w.lookup.Finder.Unsure(w.lookup.Config(), &w.config, m) {
 			if w.wholeBytes >= maxWholeBytes {
 				return true, nil
 			}
-			if item.Customer, err = w.customerOfLarge(ctx, m); err != nil {
+			customer, err := w.customerOfLarge(ctx, m)
+			if err != nil {
 				return false, err
 			}
+			item.Customer = cmp.Or(customer, item.Customer)
 		}
 		selected = selected && (w.Customer == "" || w.Customer == item.Customer) && (w.Visible == nil || w.Visible(item.Waiting))
 		if selected && m.MaybeHeld {
@@ -240,7 +241,7 @@ func (w *walk) customerOfLarge(ctx context.Context, m *drivers.Listed) (string, 
 	case err != nil || len(found) == 0:
 		return "", err
 	}
-	return ownership.Named(w.lookup.Config(), &w.config, found[0]), nil
+	return w.lookup.Finder.Message(w.lookup.Config(), &w.config, found[0]), nil
 }
 
 // learnHeld asks the other hosts which messages they hold, once for a page.

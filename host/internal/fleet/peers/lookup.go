@@ -22,7 +22,7 @@ type Lookup struct {
 	Peers  ask.Peers
 	Queue  func(ctx context.Context, name string) (drivers.Queue, error)
 	Pauses func() (*worker.Pauses, error)
-	Owners ownership.Owners
+	Finder ownership.Finder
 	Ends   *Ends // nil if no host runs
 	// Censuses may be nil. No message then counts as gone.
 	Censuses *Censuses

@@ -255,7 +255,7 @@ func (l Lookup) waitingWithID(ctx context.Context, c config.Queue, id string) ([
 // atBroker describes a message that waits at the broker of a queue, with its customer.
 func (l Lookup) atBroker(c config.Queue, d *drivers.Delivery) worker.Waiting {
 	w := worker.AtBroker(c, d)
-	w.Customer = l.Owners.Message(l.Config(), &c, d)
+	w.Customer = l.Finder.Message(l.Config(), &c, d)
 	return w
 }
 

@@ -89,7 +89,9 @@ func (h *Host) ofEachHost(queues []operations.QueueStatus, away map[string]error
 	}
 	for i, p := range list {
 		if p.Owner == "" && slices.Contains(ofScripts, p.Kind) {
-			list[i].Owner = h.shipping.Owners.Of(p.Job).Customer
+			if owner := h.shipping.Owners.Of(p.Job).Customer; !p.HasOthersThan(owner) { // the owner cannot mend a wrong address
+				list[i].Owner = owner
+			}
 		}
 	}
 	return list

@@ -112,6 +112,7 @@ func address(a *stage.Attempt, sends []engine.Send, inherited lineage, now time.
 			m.Headers.Set(abi.HeaderNumberedAt, numbered.UTC().Format(time.RFC3339Nano))
 		}
 		inheritCustomer(a, s.Queue, m.Headers)
+		inheritForErasure(a, s.Queue, &m)
 		if renew := a.Queue.Host.Past.RenewKey; renew != nil {
 			renew(s.Queue, &m)
 		}

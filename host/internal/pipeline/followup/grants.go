@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/pipeline/followup/onetask"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
@@ -153,5 +154,20 @@ func inheritCustomer(a *stage.Attempt, to string, h drivers.Header) {
 		if rule.customer != "" {
 			h.Set(name, printable(rule.customer))
 		}
+	}
+}
+
+// inheritForErasure gives a follow-up message without a customer that of its parent, in the host's own header. What follows from a
+// message of an erased customer always has that header, because a new customer may have the name that the message gives.
+func inheritForErasure(a *stage.Attempt, to string, m *drivers.Message) {
+	m.Headers.Del(ownership.InheritedHeader)
+	customer := a.ListedCustomer()
+	if customer == "" {
+		return
+	}
+	c := a.Queue.Host.Config()
+	q := c.Queues[to]
+	if _, erased := ownership.CutFormer(customer); erased || ownership.Named(c, &q, &drivers.Delivery{Headers: m.Headers, Payload: m.Payload}) == "" {
+		m.Headers.Set(ownership.InheritedHeader, printable(customer))
 	}
 }

@@ -30,7 +30,7 @@ func (a *Attempt) fillRow(row *ledger.Row, now time.Time) {
 	row.Error, row.Log, row.Result = a.ErrorText(), a.Result.Log, a.Result.Output
 	row.Started, row.Finished, row.CPU = a.Result.Started, a.finishedAt(now), a.Result.CPU
 	row.Settlement, row.Awaits = a.settlement(), a.awaitedSignal()
-	row.Digest, row.Worker, row.Customer = a.Digest, a.Queue.Host.Name, a.Customer()
+	row.Digest, row.Worker, row.Customer = a.Digest, a.Queue.Host.Name, a.ListedCustomer()
 }
 
 // LedgerRow overwrites a row with what Row returns, and adds the details that only the ledger keeps.
@@ -123,36 +123,31 @@ func (a *Attempt) finishedAt(now time.Time) time.Time {
 	return now
 }
 
-// Customer returns the customer of the handler if it has one, and otherwise that of the message.
+// Customer returns the customer for whom the message runs, or "". Package ownership has the rule.
 func (a *Attempt) Customer() string {
-	if a.Handler != nil && a.Handler.Customer != "" {
-		if customer, earlier := a.Queue.earlierCustomer(a.Job, a.Delivery); earlier {
-			return customer
-		}
+	if a.knowsCustomer { // finding it may parse the payload
+		return a.customer
+	}
+	finder := a.Queue.Host.Past.Finder
+	if a.Handler != nil && a.Handler.Customer == "" {
+		finder.Owners = nil
+	} else if a.Handler != nil && finder.Owners.At(a.Job).Customer != a.Handler.Customer { // the job has changed hands during the run
 		return a.Handler.Customer
 	}
-	switch { // finding it may parse the payload
-	case a.knowsCustomer:
-	case a.Handler != nil: // which has no owner
-		a.customer = a.Queue.customerNamedIn(a.Delivery)
-	default:
-		a.customer = a.Queue.Customer(a.Delivery)
-	}
-	a.knowsCustomer = true
+	a.customer = finder.Served(a.Queue.Host.Config(), a.Queue.Config(), a.Delivery)
+	a.knowsCustomer = a.Handler != nil // until then, the job may get an owner
 	return a.customer
 }
 
-// Customer returns the customer that a message belongs to, or "". Package ownership has the rule.
-func (q *Queue) Customer(d *drivers.Delivery) string {
-	if owner := q.Host.CustomerOf(q.Config().Route(d.Job)); owner != "" {
-		if customer, earlier := q.earlierCustomer(q.Config().Route(d.Job), d); earlier {
-			return customer
-		}
-		return owner
+// ListedCustomer is Customer for erasures and lists. A follow-up message without a customer has that of its parent there.
+func (a *Attempt) ListedCustomer() string {
+	if customer := a.Customer(); customer != "" || a.Plain() || ownership.Inherited(a.Headers) == "" {
+		return customer
 	}
-	return q.customerNamedIn(d)
+	return a.Queue.Customer(a.Delivery)
 }
 
-func (q *Queue) customerNamedIn(d *drivers.Delivery) string {
-	return ownership.Named(q.Host.Config(), q.Config(), d)
+// Customer returns the customer that a message belongs to in erasures and lists, or "".
+func (q *Queue) Customer(d *drivers.Delivery) string {
+	return q.Host.Past.Message(q.Host.Config(), q.Config(), d)
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
-	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
 
 // Past knows the customers that have left. Its functions may be nil.
@@ -13,7 +12,7 @@ type Past struct {
 	// Erased and LastErasure are for the methods of Queue.
 	Erased      func(*Queue, *drivers.Delivery) bool
 	LastErasure func() time.Time
-	Owners      ownership.Owners
+	ownership.Finder
 	// RenewKey changes the idempotency key of a new message for a queue, so that no message of before an erasure suppresses it.
 	RenewKey func(queue string, m *drivers.Message)
 }
@@ -29,13 +28,4 @@ func (q *Queue) LastErasure() time.Time {
 		return time.Time{}
 	}
 	return q.Host.Past.LastErasure()
-}
-
-// earlierCustomer returns the customer of a message that was sent before another customer has taken the name of its job.
-func (q *Queue) earlierCustomer(job string, d *drivers.Delivery) (customer string, earlier bool) {
-	owners := q.Host.Past.Owners
-	if owners == nil || !owners(job).CameAfter(tree.FirstSent(d)) {
-		return "", false
-	}
-	return owners.Message(q.Host.Config(), q.Config(), d), true
 }

@@ -1,12 +1,14 @@
 package causes
 
 import (
+	"slices"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/store/limit"
 )
 
-// maxCustomer is the most bytes of a customer's name.
-const maxCustomer = 100
+// MaxCustomer is the most bytes of a customer's name.
+const MaxCustomer = 100
 
 // CustomerAt returns a function that finds the customer of a dead letter. For "" the function is nil.
 func CustomerAt(where limit.Key) func(drivers.DeadLetter) string {
@@ -14,6 +16,11 @@ func CustomerAt(where limit.Key) func(drivers.DeadLetter) string {
 		return nil
 	}
 	return func(l drivers.DeadLetter) string {
-		return drivers.Abridge(where.Of(l.Headers, l.Payload), maxCustomer)
+		return drivers.Abridge(where.Of(l.Headers, l.Payload), MaxCustomer)
 	}
+}
+
+// HasOthersThan reports whether some letters of a cause are known to belong to another customer.
+func (c Cause) HasOthersThan(customer string) bool {
+	return slices.ContainsFunc(c.Customers, func(one Customer) bool { return one.Name != customer })
 }

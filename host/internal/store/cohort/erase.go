@@ -22,10 +22,10 @@ const ReasonErased = "erased"
 
 // Erasure selects what a customer has sent until a time.
 type Erasure struct {
-	Customer string
-	Until    time.Time
-	Covers   func(queue, handler string) bool
-	DryRun   bool // only counts
+	Has    func(customer string) bool
+	Until  time.Time
+	Covers func(queue, handler string) bool
+	DryRun bool // only counts
 }
 
 // Found is what an Erasure has found.
@@ -37,7 +37,7 @@ type Found struct {
 }
 
 func (e Erasure) means(d Details) bool {
-	return d.Customer == e.Customer && d.Sent <= e.Until.UnixMilli() && e.Covers(d.Queue, d.Job)
+	return e.Has(d.Customer) && d.Sent <= e.Until.UnixMilli() && e.Covers(d.Queue, d.Job)
 }
 
 // describe returns the Details that a message has without a run.

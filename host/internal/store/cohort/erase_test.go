@@ -24,7 +24,8 @@ func (w *world) erasing(at time.Time) *host {
 }
 
 func (h *host) eraseEve(until time.Time) (cohort.Found, error) {
-	return h.Erase(h.w.t.Context(), cohort.Erasure{Customer: "eve", Until: until, Covers: func(string, string) bool { return true }})
+	return h.Erase(h.w.t.Context(), cohort.Erasure{Has: func(customer string) bool { return customer == "eve" },
+		Until: until, Covers: func(string, string) bool { return true }})
 }
 
 // has reports whether any value of the bucket contains a text.

@@ -1,5 +1,7 @@
 package swarm_test
 
+import "github.com/guesthand/guesthand/host/internal/config/ownership"
+
 // withUsage compares the usage of each customer with the runs that the actor has logged. An erasure leaves the usage.
 func withUsage(w *world) feature {
 	type item struct {
@@ -13,7 +15,8 @@ func withUsage(w *world) feature {
 		}
 		counted, ran := map[string]int{}, map[string]int{}
 		for _, i := range report().Items {
-			counted[i.Customer] += i.Runs
+			name, _ := ownership.CutFormer(i.Customer)
+			counted[name] += i.Runs
 		}
 		for _, m := range w.messages {
 			for _, e := range w.eventsOf(m, "succeeded", "failed", "delayed", "dead") {

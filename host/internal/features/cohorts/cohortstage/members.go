@@ -148,7 +148,7 @@ func (c *Cohorts) count(finishing []*stage.Attempt, deadline time.Time) []error 
 
 func memberEnd(a *stage.Attempt, ref cohort.Ref) cohort.End {
 	e := cohort.End{Ref: ref, Details: cohort.Details{ID: a.ID, Queue: a.Queue.Name, Job: a.Job, Sum: cohort.Sum(a.Delivery),
-		Customer: a.Customer(), Sent: tree.FirstSent(a.Delivery).UnixMilli()}}
+		Customer: a.ListedCustomer(), Sent: tree.FirstSent(a.Delivery).UnixMilli()}}
 	verdict := a.Decision().Verdict
 	switch {
 	case verdict == drivers.Dead:

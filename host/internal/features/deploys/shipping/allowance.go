@@ -42,7 +42,7 @@ func (a *allowance) enter(ctx context.Context, job string, o ownership.Owner) (c
 	}
 	limits := []limit.Limit{{Running: 1}, {CPU: startsInAnHour, Per: time.Hour}} // simultaneous trials would all find it unspent
 	for i := range limits {
-		limits[i].Pool = "starts:" + o.Customer
+		limits[i].Pool = "starts:" + o.Pool()
 	}
 	claim := a.limiter().Claim(job, limits, &drivers.Delivery{}, func() {})
 	defer claim.Quit()

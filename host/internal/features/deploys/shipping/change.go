@@ -212,6 +212,7 @@ func (s *Shipper) Remove(ctx context.Context, job string, how Removal) (Change, 
 			s.counts.trim(ctx, next, 0)
 			if next.Owner.Exists() {
 				next.Owner.Secrets, next.Owner.OwnRemoval = nil, how.ByCustomer
+				next.Owner.Removed = cmp.Or(s.Owners.Of(job).Removed, now) // a second removal ends nothing
 				next.Versions = nil
 				next.Canary = nil // its error may quote a message
 			}

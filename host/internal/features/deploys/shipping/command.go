@@ -49,6 +49,15 @@ type Change struct {
 	Canary  string `json:"canary"` // the id of the canary that has begun, or ""
 	// Warning is "", or says what the user should know about the change.
 	Warning string `json:"warning,omitempty"`
+	// Erased is set if a deploy has begun a new customer with the name of an erased one.
+	Erased *Remains `json:"erased,omitempty"`
+}
+
+func (c *Change) warn(format string, args ...any) {
+	if c.Warning != "" {
+		c.Warning += "; "
+	}
+	c.Warning += fmt.Sprintf(format, args...)
 }
 
 // commandBudget is how long a command may take, with the compilation of its module.

@@ -58,6 +58,8 @@ type Upload struct {
 	base int
 }
 
+func (u Upload) origin() origin { return origin{token: u.Token, label: u.Label} }
+
 // Validate checks all fields but Module. The error is drivers.ErrInvalid.
 func (u Upload) Validate() error {
 	switch c := u.Canary; {
@@ -97,7 +99,7 @@ func (s *Shipper) DeployLater(u Upload, scope ownership.Scope) error {
 		if r, _ := s.records.of(u.Job); r.Running() != nil {
 			return checkDeploy(u, r)
 		}
-		_, err := s.Plugins.InstallUpload(u.Job, plugindir.Upload{Module: u.Module, Note: origin{token: u.Token, label: u.Label}})
+		_, err := s.Plugins.InstallUpload(u.Job, plugindir.Upload{Module: u.Module, Note: u.origin()})
 		return s.files.explainWrite(err)
 	}
 	_, err := s.startDeploy(u, scope, true)
@@ -181,7 +183,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope,
 	if up.base != 0 && (up.base != r.Serving || r.Running() != nil) {
 		return Change{}, fail(ErrConflict, "%s has got another version meanwhile, or has a canary; try again when that is settled", r.Job)
 	}
-	owner, err := s.planKeeper.ownerAfter(up.Upload, r, scope)
+	owner, err := s.planKeeper.ownerAfter(ctx, up.Upload, r, scope)
 	if err == nil {
 		err = s.names.check(ctx, r, owner, scope)
 	}
@@ -196,9 +198,8 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope,
 	} else if err := checkDeploy(up.Upload, r); err != nil {
 		return Change{}, err
 	}
-	from := origin{token: up.Token, label: up.Label}
 	if s.store == nil && up.Canary == nil {
-		return s.files.deploy(ctx, up, from)
+		return s.files.deploy(ctx, up, up.origin())
 	}
 	sidecar, err := s.sidecarFor(ctx, up, owner, r, deployed)
 	if err == nil && owner.Exists() {
@@ -234,12 +235,40 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope,
 	if err != nil {
 		return Change{}, err
 	}
+	first := owner.Exists() && owner.ID != r.Owner.ID
+	if first { // the start may have taken minutes
+		if owner, err = s.planKeeper.join(ctx, owner, scope); err != nil {
+			return Change{}, err
+		}
+	}
+	before := s.Owners.LifeOf(owner.Customer)
+	done, err := s.commit(ctx, up, tested{owner, module, sidecar, check, triesSecrets}, r, deployed)
+	if lowered := loweredBy(s.config(), owner.Plan, r.Job, sidecar); len(lowered) > 0 {
+		done.warn("the handler gets only what its plan allows: %s", strings.Join(lowered, "; "))
+	}
+	if first && err == nil {
+		s.joined(ctx, owner, before, scope, &done)
+	}
+	return done, err
+}
+
+// tested is what a deploy knows after the start of its version.
+type tested struct {
+	owner           ownership.Owner
+	module, sidecar []byte
+	check           string
+	triesSecrets    bool
+}
+
+// commit stores the version of a deploy.
+func (s *Shipper) commit(ctx context.Context, up spooled, t tested, r record.Record, deployed bool) (Change, error) {
+	owner := t.owner
 	release, err := s.planKeeper.reserve(r, owner)
 	if err != nil {
 		return Change{}, err
 	}
 	defer release()
-	if owner.Exists() && owner.Customer == r.Owner.Customer && owner.Plan != r.Owner.Plan {
+	if owner.Exists() && owner.Pool() == r.Owner.Pool() && owner.Plan != r.Owner.Plan {
 		if err := s.carryBudgets(ctx, r.Job, r.Owner, owner); err != nil {
 			return Change{}, err
 		}
@@ -252,33 +281,29 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope,
 	s.contents.inUse.RLock()
 	defer s.contents.inUse.RUnlock()
 	defer s.contents.sweepLater()
-	v, err := s.contents.keep(ctx, up.digest, module, sidecar, from)
+	v, err := s.contents.keep(ctx, up.digest, t.module, t.sidecar, up.origin())
 	if err != nil {
 		return Change{}, fmt.Errorf("keep the version in the data directory: %w", err)
 	}
 	v.Owner = owner.ID
 	counts := s.counts.known(ctx, r, deployed)
-	done, err := s.publisher.apply(ctx, r, deployed, func(next *record.Record) {
+	return s.publisher.apply(ctx, r, deployed, func(next *record.Record) {
 		now := time.Now().UTC()
 		next.EndCanary(record.Rejected, "a later deploy has replaced it", counts, now)
 		if up.Canary == nil {
 			next.Own(owner)
 			next.Serve(next.Add(v), now)
 		} else { // a canary cannot change the owner
-			if triesSecrets {
+			if t.triesSecrets {
 				next.CanarySecrets = maps.Clone(owner.Secrets)
 				maps.DeleteFunc(next.CanarySecrets, func(name string, _ []byte) bool { return up.Secrets[name] == "" })
 			}
 			number := next.Add(v)
 			next.Canary = &record.Canary{ID: rand.Text(), Version: number, Against: next.Serving, Rules: *up.Canary, State: record.Running, Began: now}
 		}
-		next.NoteCheck(v.Digest, check)
+		next.NoteCheck(v.Digest, t.check)
 		s.counts.trimAfterDeploy(ctx, next, s.publisher.versionsToKeep(*next))
 	})
-	if lowered := loweredBy(s.config(), owner.Plan, r.Job, sidecar); len(lowered) > 0 {
-		done.Warning = "the handler gets only what its plan allows: " + strings.Join(lowered, "; ")
-	}
-	return done, err
 }
 
 // sidecarFor returns the whole sidecar of an upload.

@@ -34,7 +34,7 @@ func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resol
 	if u.Plan == "" && !r.Owner.Exists() { // the advice for a deploy with these would not help
 		asked.Customer, asked.Secrets = "", nil
 	}
-	owner, err := s.planKeeper.ownerAfter(asked, r, scopeIn(ctx))
+	owner, err := s.planKeeper.ownerAfter(ctx, asked, r, scopeIn(ctx))
 	if err != nil {
 		return none, err
 	}
@@ -53,7 +53,7 @@ func (s *Shipper) resolveDraft(ctx context.Context, u Upload) (none config.Resol
 	if r.Serving == 0 { // the name is not the customer's yet, so it must neither have limits of its own, nor spend those of its next owner
 		limits, shared := slices.Clone(resolved.Handler.Limits), len(s.config().Plans[owner.Plan].Customer.Limits)
 		for i := range len(limits) - shared {
-			limits[i].Pool = "drafts:" + owner.Plan + "/" + owner.Customer
+			limits[i].Pool = "drafts:" + owner.Plan + "/" + owner.Pool()
 		}
 		resolved.Handler.Limits = limits
 	}

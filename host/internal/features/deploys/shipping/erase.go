@@ -45,7 +45,7 @@ func (o *Owners) noteEnd(r record.Record) {
 	f := o.onEnd.Load()
 	switch same := before.ID == r.Owner.ID; {
 	case !known || f == nil || (same && (before.removed || r.Serving != 0)):
-	case before.removed && before.Customer == r.Owner.Customer:
+	case before.removed && before.Pool() == r.Owner.Pool():
 		(*f)(End{Job: r.Job})
 	default:
 		(*f)(End{r.Job, r.Changed, r.Owner.OwnRemoval})

@@ -21,7 +21,7 @@ import (
 // InPlan returns an owner after a move to a plan. The handlers of one move share its time, so that their order decides nothing.
 func InPlan(c *config.Config, o ownership.Owner, plan string, at time.Time) ownership.Owner {
 	if o.Plan != plan {
-		o.Plan, o.Moved = plan, ownership.Move{At: at.UTC(), Schedules: config.SchedulesOf(c.Plans[plan])}
+		o.Plan, o.Moved = plan, ownership.Move{At: at.UTC(), Schedules: config.SchedulesOf(c.Plans[plan]), Whole: o.Moved.Whole}
 	}
 	return o
 }
@@ -72,19 +72,26 @@ func (s *Shipper) CheckRoom(customer, plan string, moving int) error {
 	return nil
 }
 
-var errReplaced = errors.New("the handler was removed or moved")
+var errReplaced = errors.New("the handler was replaced or moved")
 
-// Move gives a handler another plan. It does nothing if that handler is gone, or has left the plan that it had in j.
+// Move gives a handler the plan of its whole customer. It does nothing if that handler is replaced, or has left the plan that it had in j.
+// It also moves a removed handler, so that a customer cannot shake off a move by removing its handlers.
 func (s *Shipper) Move(ctx context.Context, j OwnedJob, plan string, at time.Time) error {
-	if err := s.carryBudgets(ctx, j.Job, j.Owner, InPlan(s.config(), j.Owner, plan, at)); err != nil {
-		return err
+	if j.Plan != plan {
+		if err := s.carryBudgets(ctx, j.Job, j.Owner, InPlan(s.config(), j.Owner, plan, at)); err != nil {
+			return err
+		}
 	}
 	defer s.jobs.follow()
 	err := s.store.catalog.Change(ctx, j.Job, catalog.Operator, func(r *record.Record) error {
-		if r.Serving == 0 || r.Owner.ID != j.ID || r.Owner.Plan != j.Plan {
+		if r.Owner.ID != j.ID || r.Owner.Plan != j.Plan {
 			return errReplaced
 		}
+		if r.Serving == 0 { // an older host has not noted the time
+			r.Owner.Removed = cmp.Or(r.Owner.Removed, r.Changed)
+		}
 		r.Owner = InPlan(s.config(), r.Owner, plan, at)
+		r.Owner.Moved.Whole = ownership.WholeMove{Plan: plan, At: at.UTC()}
 		return nil
 	})
 	if errors.Is(err, errReplaced) {

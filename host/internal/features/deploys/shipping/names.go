@@ -147,14 +147,25 @@ func (n *names) troubles() (all []Trouble) {
 	return all
 }
 
-// Stage keeps the messages of a removed handler from another customer who has taken its name. A deploy looks for such messages, but
-// not every broker can list them.
+// Stage keeps the messages of other customers from a plan's handler. A deploy looks for those of the job's earlier owner, but not every
+// broker can list them. The reasons name nobody, because the message's customer can read them.
 func (o *Owners) Stage() stage.Stage {
 	hasPlan := func(a *stage.Attempt) bool { return a.Handler.Plan != "" }
 	return stage.Stage{Uses: hasPlan, BeforeAdmission: func(_ context.Context, a *stage.Attempt) *stage.Answer {
-		if !hasPlan(a) || !o.Of(a.Job).CameAfter(tree.FirstSent(a.Delivery)) {
+		if !hasPlan(a) {
 			return nil
 		}
-		return stage.EndAs(stage.DeadLetter("the message was sent while the job's name belonged to another customer"))
+		customer, owner := a.Customer(), o.Of(a.Job)
+		switch _, erased := ownership.CutFormer(customer); {
+		case owner.CameAfter(tree.FirstSent(a.Delivery)):
+			return stage.EndAs(stage.DeadLetter("the message was sent while the job's name belonged to another customer"))
+		case owner.Customer != a.Handler.Customer: // the host is about to replace the handler
+			return stage.PutBack(time.Second)
+		case customer == owner.Customer:
+			return nil
+		case erased:
+			return stage.EndAs(stage.DeadLetter("the message follows from one for an erased customer"))
+		}
+		return stage.EndAs(stage.DeadLetter("the message names another customer than the owner of the job's handler"))
 	}}
 }

@@ -11,7 +11,7 @@ import (
 
 // OwnersOnDisk returns the owners that a host on this data directory last got from the store. Like Deployed, it is for commands.
 func OwnersOnDisk(ctx context.Context, c *config.Config) (*Owners, error) {
-	owners := &Owners{}
+	owners := &Owners{config: func() *config.Config { return c }}
 	if !c.Store.Handlers {
 		return owners, nil
 	}

@@ -26,22 +26,33 @@ import (
 
 // Owners has the owner of each job of a plan that this host has read from the store. Its methods may be called concurrently.
 type Owners struct {
-	byJob sync.Map // of owned
-	onEnd atomic.Pointer[func(End)]
+	config func() *config.Config
+	byJob  sync.Map // of owned
+	lives  sync.Map // from a customer to its ownership.Life, unless that is the first
+	onEnd  atomic.Pointer[func(End)]
 }
 
 type owned struct {
 	ownership.Owner
 	removed bool
+	older   bool // an older host has written the record
 }
 
 func (o *Owners) note(r record.Record) {
 	o.noteEnd(r)
-	if r.Owner.Exists() {
-		o.byJob.Store(r.Job, owned{r.Owner, r.Serving == 0})
-	} else {
+	if !r.Owner.Exists() {
 		o.byJob.Delete(r.Job)
+		return
 	}
+	j := owned{r.Owner, r.Serving == 0, r.Owner.Naming == ""}
+	if j.older {
+		j.Naming = namingOf(o.config(), r)
+	}
+	if j.removed && j.Removed.IsZero() {
+		j.Removed = r.Changed
+	}
+	o.byJob.Store(r.Job, j)
+	o.noteLife(r.Owner)
 }
 
 // Of returns the owner of a job, which is zero if the job belongs to no plan. A removed job keeps its owner until the next deploy.
@@ -73,12 +84,13 @@ func (o *Owners) count(plan, customer string) (n int) {
 
 // planKeeper decides who owns a job after a deploy, and keeps the job within its plan.
 type planKeeper struct {
-	config   func() *config.Config
-	owners   *Owners
-	store    *store
-	contents *contents
-	files    *pluginFiles
-	joining  sync.Mutex // see reserve
+	config    func() *config.Config
+	owners    *Owners
+	store     *store
+	contents  *contents
+	files     *pluginFiles
+	customers Customers
+	joining   sync.Mutex // see reserve
 }
 
 // joins reports whether a deploy adds a handler to a plan that has max_handlers.
@@ -111,15 +123,15 @@ func (pk *planKeeper) reserve(r record.Record, o ownership.Owner) (release func(
 }
 
 // ownerAfter returns the owner that a job has after a deploy, with the secrets that it has now.
-func (pk *planKeeper) ownerAfter(u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
+func (pk *planKeeper) ownerAfter(ctx context.Context, u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
 	owned := r.Owner.Exists() && r.Serving != 0
 	switch {
 	case u.Plan != "" && len(scope.Plans) > 0 && !slices.Contains(scope.Plans, u.Plan):
 		return ownership.Owner{}, fail(ownership.ErrForbidden, "token %s is limited to %s, so it cannot use plan %s", scope.Token, planNames(scope), u.Plan)
 	case owned:
-		return keepOwner(pk.config(), u, r, scope)
+		return pk.keepOwner(u, r, scope)
 	case u.Plan != "":
-		return pk.newOwner(u, r, scope)
+		return pk.newOwner(ctx, u, r, scope)
 	case len(scope.Plans) > 0:
 		return ownership.Owner{}, fail(ownership.ErrForbidden, "token %s is limited to %s; name the plan, as in: guesthand deploy --plan %s",
 			scope.Token, planNames(scope), scope.Plans[0])
@@ -133,8 +145,14 @@ func (pk *planKeeper) ownerAfter(u Upload, r record.Record, scope ownership.Scop
 }
 
 // keepOwner is ownerAfter for a job that belongs to a plan already.
-func keepOwner(c *config.Config, u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
-	o := InPlan(c, r.Owner, cmp.Or(u.Plan, r.Owner.Plan), time.Now())
+func (pk *planKeeper) keepOwner(u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
+	o := InPlan(pk.config(), r.Owner, cmp.Or(u.Plan, r.Owner.Plan), time.Now())
+	if o.Naming == "" { // keep what follows from the record of an older host
+		o.Naming, o.Moved.Whole = namingOf(pk.config(), r), pk.wholeMove(o.Customer, o.Life)
+	}
+	if namingBy(u, scope) == ownership.Given {
+		o.Naming = ownership.Given
+	}
 	switch moves := o.Plan != r.Owner.Plan; {
 	case u.Customer != "" && u.Customer != o.Customer:
 		return o, fail(ErrRefused, "%s belongs to another customer than %s, and so do its secrets and values; "+
@@ -153,7 +171,7 @@ func keepOwner(c *config.Config, u Upload, r record.Record, scope ownership.Scop
 const maxPlanJob = 128
 
 // newOwner is ownerAfter for the first deploy of a job within a plan.
-func (pk *planKeeper) newOwner(u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
+func (pk *planKeeper) newOwner(ctx context.Context, u Upload, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
 	c := pk.config()
 	_, configured := c.Handlers[u.Job]
 	taken := r.Serving != 0 || configured || pk.files.has(u.Job)
@@ -170,14 +188,25 @@ func (pk *planKeeper) newOwner(u Upload, r record.Record, scope ownership.Scope)
 			"its file, and [handlers.%[1]s] in config.toml", u.Job)
 	}
 	customer, err := customerOfNew(scope, u.Job, u.Customer)
+	if err != nil {
+		return ownership.Owner{}, err
+	}
 	o := ownership.Owner{Plan: u.Plan, Customer: customer}
-	if r.Owner.Exists() && r.Owner.Customer == customer { // a removal frees the customer neither of a pause nor of a move
+	if r.Owner.Customer == customer && r.Owner.Life.After.Equal(pk.nextLife(customer).After) { // a removal ends neither a pause nor a move
 		o = InPlan(c, r.Owner, u.Plan, time.Now())
-	} else if r.Owner.Exists() {
+	} else if r.Owner.Exists() && r.Owner.Customer != customer {
 		o.Since, o.Earlier = time.Now().UTC(), r.Owner.Customer
 	}
-	o.ID, o.Secrets = strings.ToLower(rand.Text()), nil
-	return o, err
+	o.ID, o.Secrets, o.Removed = strings.ToLower(rand.Text()), nil, time.Time{}
+	o.Naming = namingBy(u, scope)
+	return pk.join(ctx, o, scope)
+}
+
+func namingBy(u Upload, scope ownership.Scope) ownership.Naming {
+	if u.Customer != "" || scope.OnlyCustomer() != "" {
+		return ownership.Given
+	}
+	return ownership.ByDefault
 }
 
 // eventJobs are the jobs that get the events about the messages of all customers.
@@ -262,7 +291,7 @@ func resolverOf(job string, o ownership.Owner) resolver {
 		h := &r.Handler
 		h.Customer = o.Customer
 		h.Limits = ownLimits(job, o, h.Limits)
-		if shared := config.LimitsOfCustomer(c.Plans[o.Plan], o.Customer); len(shared) > 0 {
+		if shared := config.LimitsOfCustomer(c.Plans[o.Plan], o.Pool()); len(shared) > 0 {
 			h.Limits = slices.Concat(h.Limits, shared)
 		}
 		if h.KV != nil {
@@ -289,7 +318,7 @@ func ownLimits(job string, o ownership.Owner, limits []limit.Limit) []limit.Limi
 
 // limitsInPlan returns the limits that a plan sets for a handler, and those for its customer.
 func limitsInPlan(c *config.Config, job string, o ownership.Owner) (own, shared []limit.Limit) {
-	return ownLimits(job, o, c.Plans[o.Plan].Handler.Limits), config.LimitsOfCustomer(c.Plans[o.Plan], o.Customer)
+	return ownLimits(job, o, c.Plans[o.Plan].Handler.Limits), config.LimitsOfCustomer(c.Plans[o.Plan], o.Pool())
 }
 
 // terms is what the settings of a version depend on, apart from its sidecar. It is zero for a job without a plan.

@@ -85,6 +85,7 @@ func TestNameOfARemovedHandler(t *testing.T) {
 	a := f.join("")
 	remove := func() { checktest.Must(a.Remove(t.Context(), "job", shipping.Removal{}))(t) }
 	site := stagetest.New(t, "", "")
+	site.Host.Past.Finder = a.Owners.Finder()
 	sentAt := func(at time.Time) *stage.Answer {
 		attempt := site.Attempt(drivers.Delivery{Job: "job", EnqueuedAt: at})
 		attempt.Handler = new(a.Plugins.Handlers()["job"])

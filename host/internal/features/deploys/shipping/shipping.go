@@ -105,12 +105,21 @@ type Customers interface {
 	PausedAnywhere(customer, plan, job string) bool
 	// ErasedAfter reports whether an erasure has covered a customer's job after a time, in some queue or in all.
 	ErasedAfter(job, customer string, t time.Time, inAllQueues bool) bool
+	// Refresh reads the erasures of other hosts.
+	Refresh(context.Context) error
+	// Left returns the time of the last erasure that ends a customer's life, or zero. The customer's own erasure does not.
+	Left(customer string) time.Time
+	// Succeed is called when a name has got a new customer. It counts the messages of the earlier ones.
+	Succeed(ctx context.Context, customer string) Remains
 }
 
 type noCustomers struct{}
 
 func (noCustomers) PausedAnywhere(_, _, _ string) bool                { return false }
 func (noCustomers) ErasedAfter(_, _ string, _ time.Time, _ bool) bool { return false }
+func (noCustomers) Refresh(context.Context) error                     { return nil }
+func (noCustomers) Left(string) time.Time                             { return time.Time{} }
+func (noCustomers) Succeed(context.Context, string) Remains           { return Remains{} }
 
 // Shipper has the handlers of one host, with their versions. Its methods may be called concurrently.
 type Shipper struct {
@@ -233,7 +242,8 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 		counts: &s.counts}
 	s.hosts = reporter{id: o.ID, name: o.Name, keys: seal.KeysOf(c), peers: o.Peers, store: s.store, records: &s.records, jobs: &s.jobs}
 	s.names = names{config: s.config, dir: o.Plugins.Dir, store: s.store, hosts: &s.hosts, owners: &s.Owners, leftover: o.Leftover}
-	s.planKeeper = planKeeper{config: s.config, owners: &s.Owners, store: s.store, contents: s.contents, files: &s.files}
+	s.planKeeper = planKeeper{config: s.config, owners: &s.Owners, store: s.store, contents: s.contents, files: &s.files, customers: customers}
+	s.Owners.config = s.config
 	s.judge = judge{log: s.log, store: s.store, claims: &s.claims, records: &s.records, counts: &s.counts, files: &s.files, jobs: &s.jobs,
 		hosts: &s.hosts}
 	s.watcher = watcher{log: s.log, jobs: &s.jobs, hosts: &s.hosts, judge: &s.judge}

@@ -124,7 +124,7 @@ func (b *Book) add(e entry, u Use) {
 func (b *Book) sumOf(e entry) *Use {
 	sum := b.recent[e]
 	if sum == nil && e.bySender && len(b.recent) >= 2*maxCustomers {
-		e.Customer = Others
+		e.Customer, e.Life = Others, ""
 		sum = b.recent[e]
 	}
 	if sum == nil {

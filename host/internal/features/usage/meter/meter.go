@@ -31,6 +31,8 @@ type Account struct {
 	Job      string `json:"job,omitempty"`
 	Customer string `json:"customer,omitempty"`
 	Plan     string `json:"plan,omitempty"` // at that time; also "" in the sums of older hosts
+	// Life is "" for the first customer of a name. For a later one, it is the time of the erasure that has freed the name.
+	Life string `json:"life,omitempty"`
 }
 
 // Use is processor time, and the number of runs that it comes from.

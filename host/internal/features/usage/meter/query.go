@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/config/times"
 )
 
@@ -26,6 +27,9 @@ type Query struct {
 
 	// Visible, unless it is nil, reports whether the caller may see an account.
 	Visible func(Account) bool
+	// Lives tells the usage of erased customers from that of their successors, and Present leaves out the former.
+	Lives   ownership.Lives
+	Present bool
 }
 
 var groupings = []string{"day", "queue", "job", "customer", "plan"}
@@ -98,7 +102,13 @@ func (q Query) top() int {
 
 func (q Query) selects(a Account) bool {
 	matches := func(wanted, name string) bool { return wanted == "" || wanted == name }
-	return matches(q.Queue, a.Queue) && matches(q.Job, a.Job) && matches(q.Customer, a.Customer) && (q.Visible == nil || q.Visible(a))
+	return matches(q.Queue, a.Queue) && matches(q.Job, a.Job) && matches(q.Customer, a.Customer) && (q.Visible == nil || q.Visible(a)) &&
+		!(q.Present && q.erased(a))
+}
+
+func (q Query) erased(a Account) bool {
+	_, former := ownership.CutFormer(a.Customer)
+	return former || a.Life < q.Lives.Of(a.Customer).ID()
 }
 
 // period is a time for which there are sums.

@@ -117,7 +117,7 @@ func (d *draft) add(e entry, u Use) {
 			d.named++
 			d.customers[e.Job]++
 		} else {
-			e.Customer = Others
+			e.Customer, e.Life = Others, ""
 		}
 	}
 	for _, s := range d.totals {

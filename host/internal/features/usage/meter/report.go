@@ -42,6 +42,8 @@ type Report struct {
 // Item is the usage of one group. It has only the names by which the query groups.
 type Item struct {
 	Group
+	// Erased is true if the customer was erased, and its name has a new customer now.
+	Erased bool `json:"erased,omitempty"`
 	Sum
 }
 
@@ -216,7 +218,8 @@ func (r *reading) count(date time.Time, lines []line) {
 		if !r.query.selects(l.Account) {
 			continue
 		}
-		g := Group{dayName, Account{only("queue", l.Queue), only("job", l.Job), only("customer", l.Customer), only("plan", l.Plan)}}
+		g := Group{dayName, Account{only("queue", l.Queue), only("job", l.Job), only("customer", l.Customer), only("plan", l.Plan),
+			only("customer", l.Life)}}
 		if r.groups[g] == nil {
 			if r.tooMany = len(r.groups) >= maxItems; r.tooMany {
 				return
@@ -248,11 +251,12 @@ func (r *reading) report() Report {
 	all := Report{Since: r.since, Until: r.until, Widened: r.widened, Items: []Item{}, Total: r.total.sum(),
 		Silent: slices.Clone(r.Silent), CutShort: r.cutShort}
 	for g, sum := range r.groups {
-		all.Items = append(all.Items, Item{g, sum.sum()})
+		all.Items = append(all.Items, Item{g, r.query.erased(g.Account), sum.sum()})
 	}
 	slices.SortFunc(all.Items, func(a, b Item) int {
 		return cmp.Or(strings.Compare(a.Day, b.Day), cmp.Compare(b.CPUMS, a.CPUMS),
-			strings.Compare(a.Job, b.Job), strings.Compare(a.Customer, b.Customer), strings.Compare(a.Queue, b.Queue), strings.Compare(a.Plan, b.Plan))
+			strings.Compare(a.Job, b.Job), strings.Compare(a.Customer, b.Customer), strings.Compare(a.Queue, b.Queue), strings.Compare(a.Plan, b.Plan),
+			strings.Compare(a.Life, b.Life))
 	})
 	if top := r.query.top(); top > 0 && len(all.Items) > top {
 		all.More = len(all.Items) - top

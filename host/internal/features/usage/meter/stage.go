@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/config"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	kinds "github.com/guesthand/guesthand/host/internal/sandbox/instance/builtin"
@@ -21,6 +22,8 @@ type Meter struct {
 	Limits  func(queue string) *limit.Limiter
 	// Handlers returns how many handlers the host has.
 	Handlers func() int
+	// Lives has the present lives of customers. NextLife differs for an erased one, whose name pays for no further start or draft.
+	Lives, NextLife ownership.Lives
 
 	// workers has the latest settings of each job with worker instances. A reload may change them without starting those again.
 	workers sync.Map
@@ -58,6 +61,7 @@ func (m *Meter) count(a *stage.Attempt, u Use) {
 		*stage.Note[counted](&a.Notes) = counted(a.Result.CPU)
 	}
 	account := Account{Queue: a.Queue.Name, Job: a.Job, Customer: a.Customer(), Plan: h.Plan}
+	account.Life = m.Lives.Of(account.Customer).ID()
 	m.Book.add(entry{account, account.Customer != h.Customer}, u)
 	m.Metrics.UsedCPU(a.Job, h.Plan, used)
 	if limits := servingLimits(a); len(limits) > 0 {
@@ -86,8 +90,12 @@ func (m *Meter) Loaded(h *config.Handler, used time.Duration) {
 		m.Outside(h, used)
 		return
 	}
-	m.Book.add(entry{Account: Account{Job: h.Job, Customer: h.Customer, Plan: h.Plan}}, Use{HostStarts: used})
+	m.Book.add(startOf(h, m.Lives), Use{HostStarts: used})
 	m.observe(h, used)
+}
+
+func startOf(h *config.Handler, lives ownership.Lives) entry {
+	return entry{Account: Account{Job: h.Job, Customer: h.Customer, Plan: h.Plan, Life: lives.Of(h.Customer).ID()}}
 }
 
 // observe adds processor time that belongs to no run to the metrics.
@@ -101,7 +109,7 @@ func (m *Meter) observe(h *config.Handler, used time.Duration) {
 
 // Outside bills processor time that belongs to no run, such as the start with which a deploy is checked.
 func (m *Meter) Outside(h *config.Handler, used time.Duration) {
-	m.Book.add(entry{Account: Account{Job: h.Job, Customer: h.Customer, Plan: h.Plan}}, Use{CPU: used})
+	m.Book.add(startOf(h, m.NextLife), Use{CPU: used})
 	m.observe(h, used)
 	limits := h.Limits
 	if latest, ok := m.workers.Load(h.Job); ok && kinds.Named(h.Instances).Background {
