@@ -160,7 +160,6 @@ func inheritCustomer(a *stage.Attempt, to string, h drivers.Header) {
 // inheritForErasure gives a follow-up message without a customer that of its parent, in the host's own header. What follows from a
 // message of an erased customer always has that header, because a new customer may have the name that the message gives.
 func inheritForErasure(a *stage.Attempt, to string, m *drivers.Message) {
-	m.Headers.Del(ownership.InheritedHeader)
 	customer := a.ListedCustomer()
 	if customer == "" {
 		return
