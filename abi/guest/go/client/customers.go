@@ -51,6 +51,9 @@ type Use struct {
 	Runs                      int64
 	CPUMS                     float64 `json:"cpu_ms"`
 	Plan                      string
+	// Life tells apart the customers that have had one name, and Erased is true for all but the present one.
+	Life   string
+	Erased bool
 }
 
 // Usage is the processor time of a period. Before you bill, check that Silent, Unshared and CutShort are empty.

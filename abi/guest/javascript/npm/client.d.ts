@@ -235,7 +235,10 @@ export interface Logs {
   missing?: string[];
 }
 
-export interface Use { day?: string; queue?: string; job?: string; customer?: string; plan?: string; runs: number; cpuMs: number }
+/** life tells apart the customers that have had one name, and erased is true for all but the present one. */
+export interface Use {
+  day?: string; queue?: string; job?: string; customer?: string; plan?: string; life?: string; erased?: boolean; runs: number; cpuMs: number;
+}
 
 /** Processor time. Before you bill, check that the last three fields are missing. */
 export interface Usage {

@@ -165,19 +165,19 @@ func TestSendersCannotNameCustomersWithoutEnd(t *testing.T) {
 		b.ran("mail", fmt.Sprint(i), 1)
 	}
 	b.ran("mail", "0", 1)
-	owner := entry{Account: Account{"q", "mail", "owner", ""}}
+	owner := entry{Account: Account{"q", "mail", "owner", "", ""}}
 	b.add(owner, Use{Runs: 1})
-	runs := func(customer string) int64 { return b.recent[entry{Account{"q", "mail", customer, ""}, true}].Runs }
+	runs := func(customer string) int64 { return b.recent[entry{Account{"q", "mail", customer, "", ""}, true}].Runs }
 	checktest.Equal(t, "the runs of the others, of a known customer and of an owner",
 		[]int64{runs(Others), runs("0"), b.recent[owner].Runs},
 		[]int64{2, 2, 1})
 
 	d := &draft{totals: map[string]*totals{wholeDay: newTotals()}, customers: map[string]int{}, named: maxCustomers - 1}
 	for _, job := range []string{"a", "b"} {
-		d.add(entry{Account{"q", job, "acme", ""}, true}, Use{Runs: 1})
+		d.add(entry{Account{"q", job, "acme", "", ""}, true}, Use{Runs: 1})
 	}
 	checktest.Equal(t, "the lines of a full day", d.totals[wholeDay].lines,
-		[]line{{Account{"q", "a", "acme", ""}, Use{Runs: 1}}, {Account{"q", "b", Others, ""}, Use{Runs: 1}}})
+		[]line{{Account{"q", "a", "acme", "", ""}, Use{Runs: 1}}, {Account{"q", "b", Others, "", ""}, Use{Runs: 1}}})
 }
 
 func TestWhatAHostCopiesToAStore(t *testing.T) {

@@ -58,7 +58,7 @@ func TestWhatAnAttemptCosts(t *testing.T) {
 		a.Handler.Plan, a.Handler.Customer = plan, owner
 		return a
 	}
-	acme := Account{"q", "job", "acme", ""}
+	acme := Account{"q", "job", "acme", "", ""}
 
 	m, a := newMeter(nil, nil), attempt("", "")
 	Stage(m).Run(func(*stage.Attempt, *plugindir.Plugin) {})(a, a.Plugin)

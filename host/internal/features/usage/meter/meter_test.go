@@ -68,7 +68,7 @@ func newBook(host, dir string, store Storage) *Book {
 }
 
 func (b *Book) ran(job, customer string, ms time.Duration) {
-	b.add(entry{Account{"q", job, customer, ""}, true}, Use{Runs: 1, CPU: ms * time.Millisecond})
+	b.add(entry{Account{"q", job, customer, "", ""}, true}, Use{Runs: 1, CPU: ms * time.Millisecond})
 }
 
 // expect compares a report with lines such as "mail acme 2 30": the names, the runs and the milliseconds.
@@ -252,7 +252,7 @@ func TestCustomersAndWritesAreBounded(t *testing.T) {
 			t.Errorf("an idle round and one run have caused %d writes, want 3: the head and a page of the day and of the hour", store.puts)
 		}
 		b.ran("mail", "acme", 1)
-		b.add(entry{Account: Account{"q", "flood", "owner", ""}}, Use{Runs: 1, CPU: time.Millisecond})
+		b.add(entry{Account: Account{"q", "flood", "owner", "", ""}}, Use{Runs: 1, CPU: time.Millisecond})
 		b.Close(t.Context())
 		for customer, want := range map[string]string{Others: "10 10", "known": "2 2", "acme": "1 1", "owner": "1 1"} {
 			expect(t, Query{Customer: customer, By: "customer"}, customer+" "+want, store)

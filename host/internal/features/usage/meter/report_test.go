@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
+	"github.com/guesthand/guesthand/host/internal/config/ownership"
 )
 
 // shelve stores a record of today with one page.
@@ -21,7 +22,7 @@ func shelve(t *testing.T, s Storage, id string, h head, lines ...line) {
 }
 
 func oneRun(queue, job, customer string, ms time.Duration) line {
-	return line{Account{queue, job, customer, ""}, Use{Runs: 1, CPU: ms * time.Millisecond}}
+	return line{Account{queue, job, customer, "", ""}, Use{Runs: 1, CPU: ms * time.Millisecond}}
 }
 
 func TestReportSelectsGroupsAndSorts(t *testing.T) {
@@ -48,7 +49,7 @@ func TestReportTellsStartsFromRuns(t *testing.T) {
 		sum := Sum{Runs: 1, CPUMS: 6, OutsideMS: 5, HostStartsMS: 8}
 		checktest.Equal(t, "the report", expect(t, Query{}, "mail 1 6", store),
 			Report{Since: dayOf(time.Now()), Until: dayOf(time.Now()).AddDate(0, 1, 0),
-				Items: []Item{{Group{Account: Account{Job: "mail"}}, sum}}, Total: sum})
+				Items: []Item{{Group{Account: Account{Job: "mail"}}, false, sum}}, Total: sum})
 	})
 }
 
@@ -145,4 +146,27 @@ func TestBoundsOfAPeriod(t *testing.T) {
 	checktest.Equal(t, "the parameters",
 		Query{Month: "1", Since: "2", Until: "3", By: "4", Top: "5", Queue: "6", Job: "7"}.Values().Encode(),
 		"by=4&job=7&month=1&queue=6&since=2&top=5&until=3")
+}
+
+func TestLivesOfANameStayApart(t *testing.T) {
+	withStore(t, func(t *testing.T, store *flakyStore) {
+		life := ownership.Life{After: time.Now()}
+		b := newBook("a", t.TempDir(), store)
+		b.ran("mail", "acme", 30)
+		b.ran("mail", ownership.Former("acme"), 20)
+		b.add(entry{Account: Account{Queue: "q", Job: "mail", Customer: "acme", Life: life.ID()}}, Use{Runs: 1, CPU: 10 * time.Millisecond})
+		must(t, b.Write(t.Context()))
+		erased := func(q Query) (all []bool) {
+			q.Lives = func(string) ownership.Life { return life }
+			r, err := Read(t.Context(), Sources{Storages: []Storage{store}}, q)
+			must(t, err)
+			for _, item := range r.Items {
+				all = append(all, item.Erased)
+			}
+			return all
+		}
+		checktest.Equal(t, "which items are erased", erased(Query{}), []bool{true, true, false})
+		checktest.Equal(t, "the same for the present customer", erased(Query{Present: true}), []bool{false})
+		checktest.Equal(t, "the same by job", erased(Query{By: "job"}), []bool{false})
+	})
 }

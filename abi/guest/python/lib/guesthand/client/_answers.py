@@ -96,6 +96,8 @@ class Use(TypedDict, total=False):
     job: str
     customer: str
     plan: str
+    life: str  # tells apart the customers that have had one name
+    erased: bool  # the name has another customer now
     runs: int
     cpu_ms: float
 
