@@ -364,6 +364,7 @@ func (h *Host) Run(ctx context.Context) error {
 	watching.Go(func() { h.status.Refresh(watchCtx) })
 	watching.Go(func() { h.status.Resources.Run(watchCtx) })
 	handlers := h.awaitHandlers(ctx)
+	h.Features().Prepare(ctx)
 	h.log.Info("ready", logkey.Worker, h.name, "queues", len(h.Config().Queues), "handlers", handlers)
 	watching.Go(func() { h.Features().Serve(ctx) })
 	watching.Go(func() { h.status.WatchProgress(ctx) })

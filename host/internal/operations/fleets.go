@@ -54,7 +54,7 @@ func (o *Operations) newRestoreCounters() func(broker string) *restores.Counter 
 	all := map[string]*restores.Counter{}
 	for name, b := range o.Config().Brokers {
 		if !b.NeedsStore() && !b.Alone() {
-			all[name] = restores.New(o.hostsBucket(name, false), o.Logger().With(logkey.Broker, name))
+			all[name] = restores.Open(o.hostsBucket(name, false), o.Lists.File(name, restores.Key), o.Logger().With(logkey.Broker, name))
 		}
 	}
 	return func(broker string) *restores.Counter { return all[broker] }

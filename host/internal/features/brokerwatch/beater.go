@@ -51,3 +51,15 @@ func (p *beater) look(ctx context.Context, ping func(context.Context) error) err
 	p.next = time.Now().Add(p.rest)
 	return err
 }
+
+// last raises the counter when the host stops, so that the next start also notices the restore of a backup from its last seconds.
+func (p *beater) last(ctx context.Context) {
+	if !p.Begun() || p.rest > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if err := p.Raise(ctx); err != nil {
+		p.log.Debug("could not raise the restore counter a last time", logkey.Error, err)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -40,7 +41,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 		return feature.Part{}, nil
 	}
 	w := newWatch(s)
-	return feature.Part{Stages: []stage.Stage{{Settled: w.settled}}, Run: w.run, Problems: w.problems}, nil
+	return feature.Part{Stages: []stage.Stage{{Settled: w.settled}}, Run: w.run, Prepare: w.prepare, Problems: w.problems}, nil
 }
 
 func newWatch(s *feature.Site) *watch {
@@ -68,7 +69,7 @@ func newWatch(s *feature.Site) *watch {
 // addCounter watches a broker for restores, if it has a restore counter.
 func (w *watch) addCounter(broker string, optional bool) {
 	if p := w.site.Lists.RestoreCounter(broker); p != nil {
-		w.counters[broker] = &beater{Counter: p, optional: optional, log: w.site.Log.With(logkey.Broker, broker)}
+		w.counters[broker] = &beater{Counter: p, repairs: repairs{busy: chans.NewLock()}, optional: optional, log: w.site.Log.With(logkey.Broker, broker)}
 	}
 }
 
@@ -96,7 +97,7 @@ func (w *watch) run(ctx context.Context) error {
 		repeat(lookEvery, "the restore counter of broker "+broker, func(ctx context.Context) error { return p.look(ctx, ping) })
 		looking.Go(func() { // a repair can take long, and must not hold up the restore counter
 			for wait := time.Second; clock.Sleep(ctx, wait); {
-				if p.repairs.look(ctx, w.site, p.Gap()); len(p.repairs.left) > 0 {
+				if !p.repairs.look(ctx, w.site, p.Counter) {
 					wait = min(2*wait, askEvery)
 				} else {
 					wait = time.Second
@@ -112,6 +113,10 @@ func (w *watch) run(ctx context.Context) error {
 	}
 	for queue, l := range w.dead {
 		repeat(time.Second, "the dead letters of queue "+queue, l.look)
+	}
+	looking.Wait()
+	for _, p := range w.counters {
+		looking.Go(func() { p.last(context.WithoutCancel(ctx)) })
 	}
 	looking.Wait()
 	return nil

@@ -26,7 +26,7 @@ var stores = []feature.Store{{
 	Bound: "504 KiB, or about 4,000 pauses and erasures", Full: "drops erasures that are over 30 days old, or else refuses",
 	Remedy: "resume some customers, or wait until erasures are 30 days old", Answered: true,
 	Erasure: feature.Erasing{Says: "the customer's pause ends, and its name stays with the time"},
-	Restore: feature.Restoring{Says: "running hosts write back the later changes, and repeat the later erasures", Repair: eraseAgain},
+	Restore: feature.Restoring{Says: "hosts write back the later changes, and repeat the later erasures", Repair: eraseAgain},
 	Import:  feature.Importing{Says: "join the cluster's", Join: join},
 	NewKey:  feature.Unencrypted, Older: older,
 }}

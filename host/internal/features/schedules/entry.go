@@ -62,6 +62,10 @@ func readEntry(ctx context.Context, b drivers.Bucket, name string) (*entry, erro
 	if text == nil || err != nil {
 		return nil, err
 	}
+	return decodeEntry(name, text)
+}
+
+func decodeEntry(name string, text []byte) (_ *entry, err error) {
 	e := &entry{text: text}
 	if err = stored.Check("the schedule", text, laterFormat); err == nil {
 		err = json.Unmarshal(text, e)

@@ -11,21 +11,36 @@ import (
 	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
-// repair is called when the store lacks the last change that this host has seen, as after a restore. It makes the lost changes
-// again: all that the host's copy shows, and the removals that it remembers. A later change stays. The caller holds busy.
-func (s *store) repair(ctx context.Context) error {
-	s.log.Warn("the store has lost changes of schedules, so this host writes them back")
+// isLost reports whether a list lacks a change that it once had, and has not dropped for its age.
+func isLost(list []change, c change) bool {
+	overtaken := len(list) == maxChanges && list[0].At > c.At
+	return c.At != 0 && !overtaken && !slices.Contains(list, c)
+}
+
+// joinChanges returns the changes of two lists in the order of their times.
+func joinChanges(a, b []change) []change {
+	return slices.Compact(slices.SortedStableFunc(slices.Values(slices.Concat(a, b)), func(x, y change) int { return cmp.Compare(x.At, y.At) }))
+}
+
+// copies returns this host's entries with the last times that it has seen.
+func (s *store) copies() (all []entry) {
 	s.mu.Lock()
-	own := map[string]entry{}
-	for name, sl := range s.slots {
+	defer s.mu.Unlock()
+	for _, sl := range s.slots {
 		e := *sl.entry
 		e.State.Last, e.State.Claim, e.State.Awaited = sl.last, nil, false // the copy lacks the end of that message
-		if e.Revision > s.removed[name] {
-			own[name] = e
-		}
+		all = append(all, e)
 	}
-	s.mu.Unlock()
-	err := each(ctx, slices.Collect(maps.Values(own)), s.writeBack)
+	return all
+}
+
+// repair is called when the store lacks the last change that this host has seen, as after a restore. It makes the lost changes
+// again: all that own shows, and the removals that the host remembers. A later change stays. relisted goes back into the list of changes.
+// The caller holds busy.
+func (s *store) repair(ctx context.Context, own []entry, relisted []change) error {
+	s.log.Warn("the store has lost changes of schedules, so this host writes them back")
+	own = slices.DeleteFunc(own, func(e entry) bool { return e.Revision <= s.removed[e.parsed.Name] })
+	err := each(ctx, own, s.writeBack)
 	if err != nil {
 		return err
 	}
@@ -34,8 +49,16 @@ func (s *store) repair(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeBudget)
 	defer cancel()
-	_, err = s.announce(ctx, change{})
+	_, err = s.announce(ctx, change{}, relisted...)
 	return err
+}
+
+func (s *store) noteRemovals(list []change) {
+	for _, c := range list {
+		if c.Removes {
+			s.noteRemoval(c.Name, c.At)
+		}
+	}
 }
 
 // noteRemoval remembers a removal, and forgets another one if there are too many. The caller holds busy.

@@ -48,6 +48,10 @@ func open(_ context.Context, site *feature.Site) (feature.Part, error) {
 		s.store = newStore(site.Log, site.Bucket(s.broker, drivers.BucketOptions{Name: Bucket}),
 			site.Bucket(s.broker, drivers.BucketOptions{Name: Bucket, Existing: true}))
 		part.Problems, part.Notes = s.problems, s.notes
+		if site.Host != nil && site.Lists.RestoreCounter(s.broker) != nil {
+			s.store.disk = disk{file: site.Lists.File(s.broker, "schedules"), counter: site.Lists.RestoreCounter(s.broker)}
+			part.Close = s.store.close
+		}
 	}
 	return part, nil
 }

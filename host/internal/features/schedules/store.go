@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -62,6 +63,9 @@ type store struct {
 	removed map[string]int64 // when, for repair
 	counted time.Time
 	keys    int // how many the bucket had then
+	disk    disk
+
+	changed atomic.Bool // since the disk has got the copy
 
 	mu         sync.Mutex
 	slots      map[string]*slot
@@ -128,6 +132,7 @@ func (s *store) take(name string, e *entry) {
 	if old != nil && e != nil && old.Revision == e.Revision {
 		return
 	}
+	s.changed.Store(true)
 	if old != nil {
 		delete(s.slots, name)
 		if delete(s.byCustomer[old.Customer], name); len(s.byCustomer[old.Customer]) == 0 {
@@ -160,6 +165,17 @@ func (s *store) follow(ctx context.Context) {
 	}
 }
 
+// close gives the disk the last changes.
+func (s *store) close(ctx context.Context) error {
+	unlock, err := s.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	s.keepOrWarn(true)
+	return nil
+}
+
 // refresh brings the copy up to date, and reports whether there were changes.
 func (s *store) refresh(ctx context.Context) (changing bool, err error) {
 	unlock, err := s.lock(ctx)
@@ -167,16 +183,27 @@ func (s *store) refresh(ctx context.Context) (changing bool, err error) {
 		return false, err
 	}
 	defer unlock()
+	defer s.keepOrWarn(false)
 	return s.refreshLocked(ctx)
 }
 
 func (s *store) refreshLocked(ctx context.Context) (changing bool, err error) {
+	if s.disk.file != "" && !s.disk.recalled {
+		if err := s.recall(ctx); err != nil {
+			return false, fmt.Errorf("compare the schedules with those on the disk: %w", err)
+		}
+		s.disk.recalled = true
+	}
 	text, err := s.readList(ctx, s.existing)
 	if err == nil && (!bytes.Equal(text, s.text) || len(s.own) > 0) {
 		err = s.takeList(ctx, text)
 	}
 	if err == nil && len(s.awaited) == 0 && time.Since(s.counted) >= countEvery {
 		err = s.count(ctx)
+	}
+	if err == nil && !s.disk.read {
+		s.disk.read = true
+		s.changed.Store(true) // the file may have schedules that are gone
 	}
 	if err != nil || len(s.awaited) == 0 {
 		return false, err
@@ -190,6 +217,7 @@ func (s *store) refreshLocked(ctx context.Context) (changing bool, err error) {
 		return err
 	})
 	maps.DeleteFunc(s.awaited, func(c change, _ time.Time) bool { is, _ := done.Load(c); return is == true })
+	s.changed.Store(true)
 	return true, err
 }
 
@@ -262,18 +290,11 @@ func decodeList(text []byte) []change {
 // takeList finds out from a new list what to read.
 func (s *store) takeList(ctx context.Context, text []byte) error {
 	list := decodeList(text)
-	for _, c := range list {
-		if c.Removes {
-			s.noteRemoval(c.Name, c.At)
-		}
-	}
-	lost := func(c change) bool {
-		overtaken := len(list) == maxChanges && list[0].At > c.At
-		return c.At != 0 && !overtaken && !slices.Contains(list, c)
-	}
+	s.noteRemovals(list)
+	lost := func(c change) bool { return isLost(list, c) }
 	checked := len(s.own) // a repair adds a change, which can be lost too
 	if lost(s.last) || slices.ContainsFunc(s.own, lost) {
-		if err := s.repair(ctx); err != nil {
+		if err := s.repair(ctx, s.copies(), nil); err != nil {
 			return fmt.Errorf("write back the schedules that the store has lost: %w", err)
 		}
 	}
@@ -296,6 +317,7 @@ func (s *store) takeList(ctx context.Context, text []byte) error {
 		}
 	}
 	s.own = s.own[checked:]
+	s.changed.Store(true)
 	if s.text, s.last = text, (change{}); len(list) > 0 {
 		s.last = list[len(list)-1]
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 	"github.com/guesthand/guesthand/host/internal/store/schedule"
 )
 
@@ -35,12 +36,40 @@ var stores = []feature.Store{{
 }, {
 	Name: "stored schedules", Manual: "sending/schedules.md", Bucket: Bucket,
 	Bound: "50,000", Full: "refuses new ones",
-	Erasure: feature.Erasing{Says: "deleted; their names stay among the last 256 changes", First: erase},
-	Restore: feature.Restoring{Says: "running hosts write back the later changes"},
+	Erasure: feature.Erasing{Says: "deleted; their names stay among the last changes", First: erase, Disk: eraseCopy},
+	Restore: feature.Restoring{Says: "hosts write back the later changes", Repair: readAgain},
 	Import:  feature.Moves, NewKey: feature.Unencrypted, Older: older,
 }}
 
 func erase(ctx context.Context, s *feature.Site, e *feature.Erasure) (err error) {
 	e.Schedules, err = feature.Of[Schedules](s.Parts).Erase(ctx, e)
+	return err
+}
+
+// eraseCopy takes the schedules that the erasures have removed from this host's disk too.
+func eraseCopy(ctx context.Context, site *feature.Site, pending []*feature.Erasure) error {
+	s := feature.Of[Schedules](site.Parts).store
+	if s == nil || pending[0].DryRun {
+		return nil
+	}
+	unlock, err := s.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if s.disk.file == "" {
+		return nil
+	}
+	if _, err := s.refreshLocked(ctx); err != nil {
+		return err
+	}
+	return s.keep(true)
+}
+
+// readAgain makes the host's copy write back what the store has lost.
+func readAgain(ctx context.Context, site *feature.Site, _ restores.Gap) (err error) {
+	if s := feature.Of[Schedules](site.Parts).store; s != nil {
+		_, err = s.refresh(ctx)
+	}
 	return err
 }

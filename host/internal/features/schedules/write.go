@@ -17,13 +17,13 @@ func isFull(err error) bool {
 }
 
 // announce adds a change to the list, and returns its time. The caller holds busy.
-func (s *store) announce(ctx context.Context, c change) (at int64, err error) {
+func (s *store) announce(ctx context.Context, c change, relisted ...change) (at int64, err error) {
 	err = cas.Retry(cas.Jitter(ctx), func() error {
 		old, err := s.readList(ctx, s.bucket)
 		if err != nil {
 			return err
 		}
-		list := decodeList(old)
+		list := joinChanges(decodeList(old), relisted)
 		if c.At = time.Now().UnixMicro(); len(list) > 0 {
 			c.At = max(c.At, list[len(list)-1].At+1)
 		}
@@ -65,6 +65,7 @@ func (s *store) change(ctx context.Context, name string, edit func(old *entry) (
 	})
 	if err == nil {
 		s.take(name, next)
+		s.keepOrWarn(false)
 	}
 	return next, err
 }
@@ -95,5 +96,6 @@ func (s *store) remove(ctx context.Context, name string, meant func(*entry) bool
 		return err
 	}
 	s.take(name, nil)
+	s.keepOrWarn(false)
 	return nil
 }

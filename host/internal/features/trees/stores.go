@@ -24,7 +24,7 @@ var stores = []feature.Store{{
 	Full:   "drops the oldest trees that have ended without dead letters, then any over 30 days old, or else refuses",
 	Remedy: "drop the dead letters of cancelled trees, cancel messages one by one, or pause their job", Answered: true,
 	Erasure: feature.Erasing{Says: "nothing; it has only the ids of trees, and the limits of tokens"},
-	Restore: feature.Restoring{Says: "running hosts write back the later changes"},
+	Restore: feature.Restoring{Says: "hosts write back the later changes"},
 	Import:  feature.Importing{Says: "join the cluster's", Join: feature.Joining(listKind)},
 	NewKey:  feature.Unencrypted, Older: older,
 }}

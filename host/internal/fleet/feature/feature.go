@@ -47,6 +47,8 @@ type Part struct {
 	Answer func(context.Context, json.RawMessage) (any, error)
 	// Run works in the background from before the first message until the last one is settled, when its context ends.
 	Run func(context.Context) error
+	// Prepare does what must be done before the first message. Run has begun by then. It must bound its own time.
+	Prepare func(context.Context)
 	// Serve starts new work. It is called when the handlers are loaded, and its context ends when the host begins to stop.
 	Serve func(context.Context)
 	// Reload is called when the configuration has changed, and returns what no longer works.

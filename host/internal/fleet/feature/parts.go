@@ -148,6 +148,15 @@ func (parts Parts) Run(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// Prepare calls each Part.Prepare.
+func (parts Parts) Prepare(ctx context.Context) {
+	for _, p := range parts {
+		if p.Prepare != nil {
+			p.Prepare(ctx)
+		}
+	}
+}
+
 // Serve calls each Part.Serve at the same time, and waits for them.
 func (parts Parts) Serve(ctx context.Context) {
 	var serving sync.WaitGroup

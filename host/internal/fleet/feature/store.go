@@ -62,7 +62,7 @@ type Erasing struct {
 // Restoring is what becomes of a store when its broker goes back to a backup.
 type Restoring struct {
 	Says string
-	// Repair is called on each running host that has noticed that, until it succeeds.
+	// Repair is called on each host that has noticed that, until it succeeds. A host that starts calls it before its first message.
 	Repair func(ctx context.Context, s *Site, lost restores.Gap) error
 }
 

@@ -23,7 +23,7 @@ const (
 var (
 	hasNoCustomer = feature.Erasing{Says: "nothing; it has no customer's data"}
 	expires       = feature.Erasing{Says: "nothing; it has no payloads, and expires"}
-	writtenBack   = feature.Restoring{Says: "running hosts write back the later changes", Repair: readLists}
+	writtenBack   = feature.Restoring{Says: "hosts write back the later changes", Repair: readLists}
 )
 
 // All has the stores in the order in which they are erased. A waiting message can still become a dead letter on a host that has not learnt
@@ -66,8 +66,8 @@ var All = []feature.Store{{
 	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "ignores and drops cancellations that are over 30 days old"},
 }, {
 	Name: "copies of lists", Manual: "operating/several-hosts.md", Files: []string{sharedlist.Folder},
-	Bound: "that of the lists", Full: "nothing; the lists refuse first",
-	Erasure: feature.Erasing{Says: "follow the lists"}, Restore: feature.Restoring{Says: "follow the lists"},
+	Bound: "that of the lists and the stored schedules", Full: "nothing; the lists refuse first",
+	Erasure: feature.Erasing{Says: "follow the lists"}, Restore: feature.Restoring{Says: "show it to a host that was stopped, and are written back"},
 	Import: feature.Importing{Says: "nothing; a single host has none"}, NewKey: feature.Unencrypted,
 	Older: feature.Older{Says: "starts without pauses while the store is away"},
 }, {

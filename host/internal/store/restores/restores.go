@@ -2,6 +2,8 @@
 //
 // The hosts keep raising a restore counter at the broker. If a host finds it lower than it has seen it, or finds another
 // counter, the broker has gone back. The host notes that beside the counter, so that the other hosts learn of it too.
+//
+// A host that starts compares the counter with the one on its disk (disk.go). Then another counter, or none, is just another store.
 package restores
 
 import (
@@ -11,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +29,8 @@ const (
 	format = 1
 	// GapLasts is how long a gap stays a problem.
 	GapLasts = time.Hour
+	// maxStarts keeps the counter within fileSize.
+	maxStarts = 32
 )
 
 // ErrUnreadable means that the counter is damaged, or that only a newer host can read it.
@@ -35,8 +40,13 @@ var ErrUnreadable = errors.New("the restore counter")
 type Counter struct {
 	bucket cas.ReadBucket
 	log    *slog.Logger
+	file   string // "" if the host keeps no copy
+	kept   seen   // what the file had at first
 	last   atomic.Pointer[seen]
-	busy   chans.Lock // is held from a request until its answer is in last
+
+	busy       chans.Lock // is held from a request until its answer is in last; guards the rest
+	hasBeaten  bool
+	keepFailed bool
 }
 
 // seen is the value of Key.
@@ -47,8 +57,36 @@ type seen struct {
 	// Before is the time of the beat before that. Hosts of 0.6.0 leave it out.
 	Before time.Time `json:"before,omitzero"`
 	Gap    *Gap      `json:"gap,omitempty"`
+	// Starts has the first beats of the latest processes. Older hosts drop it.
+	Starts []start `json:"starts,omitempty"`
 
 	text []byte // as it is stored; nil if it is not
+}
+
+// start says which counter a process has found. So a restore still shows when hosts that know nothing of it, such as those with empty
+// disks, have raised the counter past its lost value.
+type start struct {
+	Beats uint64 `json:"beats"`
+	From  int64  `json:"from"` // the time of that beat, in Unix milliseconds
+	At    int64  `json:"at"`   // tells two starts at the same backup apart
+}
+
+// fork returns when a counter has left the way that led to last: at a start before last of which last knows nothing. Otherwise it
+// returns the zero time.
+func (s seen) fork(last seen) time.Time {
+	for _, one := range s.Starts {
+		if one.Beats < last.Beats && !slices.Contains(last.Starts, one) {
+			return time.UnixMilli(one.From).UTC()
+		}
+	}
+	return time.Time{}
+}
+
+func (s seen) gap() Gap {
+	if s.Gap == nil {
+		return Gap{}
+	}
+	return *s.Gap
 }
 
 // Gap is the time from which a broker has lost the data. From is zero if it has lost all data.
@@ -79,12 +117,7 @@ func New(bucket cas.ReadBucket, log *slog.Logger) *Counter {
 }
 
 // Gap returns the last gap that this host knows of, or the zero Gap.
-func (c *Counter) Gap() Gap {
-	if g := c.last.Load().Gap; g != nil {
-		return *g
-	}
-	return Gap{}
-}
+func (c *Counter) Gap() Gap { return c.last.Load().gap() }
 
 // Begun reports whether this host has ever seen the counter.
 func (c *Counter) Begun() bool { return c.last.Load().text != nil }
@@ -95,11 +128,33 @@ func (c *Counter) Beat(ctx context.Context) error {
 		return err
 	}
 	defer c.busy.Release()
-	last := c.last.Load()
-	if err := c.write(ctx, last.text, *last); !errors.Is(err, cas.ErrConflict) {
+	_, err := c.beat(ctx)
+	return err
+}
+
+// Raise is for a change that a restore must not take unnoticed. Afterwards, the counter is higher than in any backup from before the
+// call, and outlasts a power cut on this host's disk.
+func (c *Counter) Raise(ctx context.Context) error {
+	if err := c.busy.Take(ctx); err != nil {
 		return err
 	}
-	return c.check(ctx)
+	defer c.busy.Release()
+	wrote, err := c.beat(ctx)
+	if err == nil && !wrote { // the other host's beat may be from before the call, but the next one cannot be
+		_, err = c.beat(ctx)
+	}
+	if err == nil {
+		c.keep(true)
+	}
+	return err
+}
+
+func (c *Counter) beat(ctx context.Context) (wrote bool, err error) {
+	last := c.last.Load()
+	if err := c.write(ctx, last.text, *last); !errors.Is(err, cas.ErrConflict) {
+		return err == nil, err
+	}
+	return false, c.check(ctx)
 }
 
 // Check finds out whether the broker has gone back until now. It writes only then, so it also works while the broker is full.
@@ -118,9 +173,12 @@ func (c *Counter) check(ctx context.Context) error {
 			return err
 		}
 		last := c.last.Load()
+		if last.text == nil && found.Born.Equal(c.kept.Born) {
+			last = &c.kept
+		}
 		same := found.Born.Equal(last.Born)
 		noted := found.Gap != nil && (last.Gap == nil || found.Gap.Noticed.After(last.Gap.Noticed)) // by another host
-		goesOn := (same && found.Beats > last.Beats) || bytes.Equal(found.text, last.text)          // another host may have repeated a lost beat
+		goesOn := (same && found.Beats > last.Beats && found.fork(*last).IsZero()) || bytes.Equal(found.text, last.text)
 		if last.text == nil || noted || goesOn {
 			c.saw(found)
 			return nil
@@ -130,6 +188,7 @@ func (c *Counter) check(ctx context.Context) error {
 		next.Gap = &Gap{Noticed: time.Now().UTC()}
 		if same {
 			next.Gap.From = restoredAt(found, *last)
+			next.Beats = max(next.Beats, found.Beats)
 		}
 		return c.write(ctx, found.text, next)
 	})
@@ -138,7 +197,9 @@ func (c *Counter) check(ctx context.Context) error {
 // restoredAt returns the time to which a broker has gone back, if it has the counter found where this host has last seen last.
 // A host that had not seen the lost beats may have raised the restored counter already, so found can be newer than the restore.
 func restoredAt(found, last seen) time.Time {
-	switch {
+	switch fork := found.fork(last); {
+	case !fork.IsZero():
+		return fork
 	case !found.At.After(last.At):
 		return found.At
 	case !found.Before.IsZero() && found.Before.Before(last.At):
@@ -147,10 +208,16 @@ func restoredAt(found, last seen) time.Time {
 	return last.At
 }
 
-func (c *Counter) read(ctx context.Context) (found seen, err error) {
-	if found.text, err = cas.Read(ctx, c.bucket, []byte(Key)); found.text == nil {
-		return found, err
+func (c *Counter) read(ctx context.Context) (seen, error) {
+	text, err := cas.Read(ctx, c.bucket, []byte(Key))
+	if text == nil {
+		return seen{}, err
 	}
+	return decode(text)
+}
+
+func decode(text []byte) (found seen, err error) {
+	found.text = text
 	if err = stored.Check("its value", found.text, format); err == nil {
 		err = json.Unmarshal(found.text, &found)
 	}
@@ -162,6 +229,10 @@ func (c *Counter) read(ctx context.Context) (found seen, err error) {
 
 // write stores the beat after next in place of old.
 func (c *Counter) write(ctx context.Context, old []byte, next seen) (err error) {
+	if !c.hasBeaten && next.Beats > 0 {
+		earlier := next.Starts[max(0, len(next.Starts)-maxStarts+1):]
+		next.Starts = append(slices.Clip(earlier), start{next.Beats, next.At.UnixMilli(), time.Now().UnixMilli()})
+	}
 	next.Beats++
 	next.Before = next.At
 	next.At = time.Now().UTC()
@@ -172,15 +243,18 @@ func (c *Counter) write(ctx context.Context, old []byte, next seen) (err error) 
 		err = cas.Swap(ctx, c.bucket, []byte(Key), old, next.text, 0)
 	}
 	if err == nil {
+		c.hasBeaten = true
 		c.saw(next)
 	}
 	return err
 }
 
 func (c *Counter) saw(now seen) {
-	before := c.Gap()
-	c.last.Store(&now)
-	if g := c.Gap(); g.Recent() && !g.Equal(before) {
+	before := c.last.Swap(&now)
+	if !bytes.Equal(now.text, before.text) {
+		c.keep(false)
+	}
+	if g := now.gap(); g.Recent() && !g.Equal(before.gap()) {
 		c.log.Error("the broker has lost data", logkey.Reason, "it "+g.String())
 	}
 }

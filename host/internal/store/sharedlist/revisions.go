@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/stored"
+	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
 
 const (
@@ -36,6 +37,7 @@ type value[T any] struct {
 	revisions revisions
 	text      []byte
 	fromDisk  bool
+	stamp     restores.Stamp // only on the disk
 }
 
 // follows reports whether the value has surely come from an earlier one with these revisions, and so has lost nothing of it.
@@ -57,14 +59,15 @@ func (k Kind[T]) decode(text []byte) (*value[T], error) {
 		return nil, err
 	}
 	var head struct {
-		Revisions revisions `json:"revisions"`
+		Revisions revisions      `json:"revisions"`
+		Stamp     restores.Stamp `json:"stamp"`
 	}
 	for _, part := range []any{&head, &v.list} {
 		if err := json.Unmarshal(text, part); err != nil {
 			return nil, fmt.Errorf("the list of %s: %w", k.Name, err)
 		}
 	}
-	v.revisions = head.Revisions
+	v.revisions, v.stamp = head.Revisions, head.Stamp
 	return v, nil
 }
 

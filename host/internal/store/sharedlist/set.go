@@ -55,13 +55,18 @@ func (s *Set) keyed(broker, key string) Keyed {
 	return Keyed{Key: key, Bucket: s.Bucket(broker, false), Existing: s.Bucket(broker, true)}
 }
 
+// File returns where a host keeps its copy of something at a broker.
+func (s *Set) File(broker, key string) string {
+	return filepath.Join(s.Data, Folder, url.PathEscape(broker)+"."+key+".json")
+}
+
 func (s *Set) add(l refresher, b *base, name, broker, key string) {
 	b.name, b.broker, b.log, b.wake = name, broker, s.Log.With(logkey.Broker, broker), make(chan struct{}, 1)
 	if s.RestoreCounter != nil {
 		b.restoreCounter = s.RestoreCounter(broker)
 	}
 	if b.restoreCounter != nil {
-		b.polls, b.file = true, filepath.Join(s.Data, Folder, url.PathEscape(broker)+"."+key+".json")
+		b.polls, b.file = true, s.File(broker, key)
 	}
 	s.lists = append(s.lists, member{b, l})
 }

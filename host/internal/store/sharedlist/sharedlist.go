@@ -1,7 +1,7 @@
 // Package sharedlist keeps a list at a broker of which each host has a copy, such as the pauses or the cancelled trees.
 //
 // A list is one JSON object, which changes by compare and swap. A host reads all its lists before it runs messages (set.go). It keeps
-// each copy on its disk too, for a start while the broker is away.
+// each copy on its disk too, for a start while the broker is away, or after a restore (disk.go).
 //
 // A list names its last revisions. If the broker has gone back, and its list lacks the revision of a host's copy, that host writes back
 // what the list has lost (revisions.go). A lacking revision alone proves nothing, because older hosts drop the revisions.
@@ -12,16 +12,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
-	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/restores"
 )
@@ -67,7 +63,11 @@ type List[T any] struct {
 	busy    chans.Lock // is held during a reading; guards the rest
 	version []byte     // of now; nil if the list must be read
 	// gap is the last one that was known before a reading began. So a later one may have taken something from now.
-	gap restores.Gap
+	gap   restores.Gap
+	stamp restores.Stamp // of the file
+	// kept is the copy of an earlier process, until the broker has answered.
+	kept        *value[T]
+	hasReadDisk bool
 }
 
 // Open adds a list to a set. It does no I/O yet.
@@ -111,8 +111,9 @@ func (l *List[T]) refresh(ctx context.Context, anew bool) error {
 		if anew {
 			l.version = nil
 		}
-		if err = l.read(bounded); err != nil && l.now.Load() == nil {
-			l.readDisk()
+		if err = l.read(bounded); err != nil && l.now.Load() == nil && l.readDisk() != nil {
+			l.now.Store(l.kept)
+			l.o.Changed(l.kept.list, true)
 		}
 	}
 	if ctx.Err() == nil {
@@ -124,7 +125,7 @@ func (l *List[T]) refresh(ctx context.Context, anew bool) error {
 func (l *List[T]) read(ctx context.Context) error {
 	own := l.now.Load()
 	if own != nil && own.fromDisk {
-		own = nil // it may be of any age, and the host has not seen the restore counter of its time
+		own = nil // it may be of any age, and from another store
 	}
 	if own == nil {
 		if err := l.checkRestoreCounter(ctx); err != nil {
@@ -135,13 +136,19 @@ func (l *List[T]) read(ctx context.Context) error {
 	text, version, err := l.o.Place.Read(ctx, l.version)
 	if errors.Is(err, ErrSame) {
 		l.gap = gap
+		l.keep(false)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	found, err := l.o.decode(text)
-	if err == nil && own != nil && len(own.text) > 0 && !found.follows(own.revisions) {
+	if err == nil && own == nil {
+		if lost := l.lostFromDisk(found); lost != nil {
+			version = nil
+			found, err = l.writeBack(ctx, lost)
+		}
+	} else if err == nil && len(own.text) > 0 && !found.follows(own.revisions) {
 		if err = l.checkRestoreCounter(ctx); err == nil && !l.lastGap().Equal(l.gap) {
 			gap, version = l.lastGap(), nil
 			found, err = l.writeBack(ctx, own)
@@ -150,10 +157,12 @@ func (l *List[T]) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.version, l.gap = version, gap
-	if own == nil || string(own.text) != string(found.text) {
+	l.version, l.gap, l.kept = version, gap, nil
+	changed := own == nil || string(own.text) != string(found.text)
+	if changed {
 		l.take(ctx, found, own == nil)
 	}
+	l.keep(changed)
 	return nil
 }
 
@@ -177,44 +186,9 @@ func (l *List[T]) take(ctx context.Context, v *value[T], first bool) {
 	l.o.Changed(v.list, false)
 	if l.restoreCounter != nil && !first {
 		// Without this beat, a restore to a backup from just before the change would go unnoticed.
-		if err := l.restoreCounter.Beat(ctx); err != nil {
+		if err := l.restoreCounter.Raise(ctx); err != nil {
 			l.log.Debug("could not raise the restore counter after a change of the "+l.o.Name, logkey.Error, err)
 		}
-	}
-	if err := l.writeDisk(v.text); err != nil {
-		l.log.Warn("could not keep a copy of the "+l.o.Name+" for a start without the broker", logkey.Error, err)
-	}
-}
-
-func (l *List[T]) writeDisk(text []byte) error {
-	if l.file == "" {
-		return nil
-	}
-	if old, _ := os.ReadFile(l.file); string(old) == string(text) { // most lists are never used, and need no file
-		return nil
-	}
-	if err := synced.MkdirAll(filepath.Dir(l.file)); err != nil {
-		return err
-	}
-	return synced.WriteFile(l.file, text, 0o600)
-}
-
-func (l *List[T]) readDisk() {
-	if l.file == "" {
-		return
-	}
-	text, err := os.ReadFile(l.file)
-	var v *value[T]
-	if err == nil {
-		v, err = l.o.decode(text)
-	}
-	if err == nil {
-		v.fromDisk = true
-		l.now.Store(v)
-		l.o.Changed(v.list, true)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		l.log.Warn("cannot read the last copy of the "+l.o.Name, "file", l.file, logkey.Error, err)
-		l.file = "" // or each try would log that
 	}
 }
 

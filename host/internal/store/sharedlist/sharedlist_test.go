@@ -55,9 +55,9 @@ type host struct {
 
 func open(t *testing.T, b *shippingtest.Bucket, data string) *host {
 	h := &host{t: t}
-	h.restoreCounter = restores.New(b, h.log.Logger())
 	h.set = &sharedlist.Set{Data: data, Log: h.log.Logger(), Bucket: func(string, bool) cas.ReadBucket { return b },
 		RestoreCounter: func(string) *restores.Counter { return h.restoreCounter }}
+	h.restoreCounter = restores.Open(b, h.set.File("b", restores.Key), h.log.Logger())
 	h.List = sharedlist.Open(h.set, sharedlist.Options[pauses]{Kind: kind, Broker: "b", Changed: func(l pauses, fromDisk bool) {
 		h.got = append(h.got, l.String()+map[bool]string{true: " from the disk"}[fromDisk])
 	}})
