@@ -48,6 +48,8 @@ func TestStartWaitsForTheRepairs(t *testing.T) {
 		checktest.Equal(t, "the wait of its next start", wait("a", time.Second), 0)
 		checktest.Equal(t, "the wait for a slow repair", wait("slow", time.Hour), prepareTime)
 		time.Sleep(2 * restores.GapLasts)
-		checktest.Equal(t, "the wait of a host that comes late", wait("late", time.Second), time.Second)
+		checktest.Equal(t, "the wait of a host that comes late", wait("late", time.Second), gatherTime+time.Second)
+		checktest.Equal(t, "the waits after a stop of all, with an empty disk and with the last one",
+			[]time.Duration{wait("empty", time.Second), wait("a", time.Second)}, []time.Duration{gatherTime, 0})
 	})
 }

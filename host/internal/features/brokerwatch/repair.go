@@ -59,7 +59,7 @@ func (r *repairs) look(ctx context.Context, s *feature.Site, c *restores.Counter
 const (
 	// prepareTime bounds the repairs before the first message. The rest follows beside the messages.
 	prepareTime = 20 * time.Second
-	// gatherTime is how long after a restore was noticed the hosts that start wait for each other's disks.
+	// gatherTime is how long hosts that start together wait for what each other's disks show.
 	gatherTime = 3 * time.Second
 )
 
@@ -74,7 +74,15 @@ func (w *watch) prepare(ctx context.Context) {
 	preparing.Wait()
 }
 
+// gather waits until gatherTime after a moment, which may be from another host's clock.
+func gather(ctx context.Context, since time.Time) {
+	if passed := time.Since(since); passed < gatherTime {
+		clock.Sleep(ctx, gatherTime-max(0, passed))
+	}
+}
+
 func (p *beater) prepare(ctx context.Context, s *feature.Site) {
+	gather(ctx, p.ColdStart())
 	if p.Begun() { // a host that has started together with this one may have noticed a restore by now
 		checking, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -87,7 +95,7 @@ func (p *beater) prepare(ctx context.Context, s *feature.Site) {
 		return
 	}
 	p.repairs.look(ctx, s, p.Counter) // it reports its failure, and watch.run tries again
-	clock.Sleep(ctx, min(time.Until(noticed.Add(gatherTime)), gatherTime))
+	gather(ctx, noticed)
 	if err := s.Lists.Refresh(ctx); err != nil { // the lists report that too
 		p.log.Debug("could not read what other hosts have written back", logkey.Error, err)
 	}

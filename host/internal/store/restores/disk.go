@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
@@ -69,6 +70,26 @@ func (c *Counter) Missed() bool { return c.LostSince(c.kept.stamp()) }
 
 // RanUntil returns the time of the last beat that an earlier process of this host has seen, or zero.
 func (c *Counter) RanUntil() time.Time { return c.kept.At }
+
+// idleAfter is a little more than the time between two beats.
+const idleAfter = 7 * time.Second
+
+// ColdStart returns when the first host has started after all were stopped. Another host's disk may then show a restore that this
+// host's cannot. It returns the zero time if this host has run until that stop.
+func (c *Counter) ColdStart() time.Time {
+	last := c.last.Load()
+	now := start{last.Beats, last.At.UnixMilli(), time.Now().UnixMilli()}
+	for _, s := range slices.Backward(append(slices.Clip(last.Starts), now)) {
+		if s.At-s.From <= idleAfter.Milliseconds() {
+			continue
+		}
+		if last.text == nil || (last.Born.Equal(c.kept.Born) && c.kept.Beats >= s.Beats) {
+			break
+		}
+		return time.UnixMilli(s.At)
+	}
+	return time.Time{}
+}
 
 // Stamp says from which store, and from when, a copy on the disk is. Each copy has its own, because a host can be killed when it has
 // noticed a restore, and has not written that copy back yet.

@@ -106,3 +106,18 @@ func TestDamagedFileIsReplaced(t *testing.T) {
 		checktest.Equal(s.t, "Missed()", s.run("a", 0).Missed(), true)
 	})
 }
+
+func TestColdStart(t *testing.T) {
+	inSite(t, func(s *site) {
+		checktest.Equal(s.t, "ColdStart() at a new store", s.run("early", 0).ColdStart().IsZero(), true)
+		s.run("early", 1)
+		s.run("last", 1)
+		checktest.Equal(s.t, "ColdStart() beside a running host", s.run("beside", 0).ColdStart().IsZero(), true)
+		time.Sleep(time.Minute)
+		first := s.run("empty", 1)
+		began := time.Now()
+		time.Sleep(time.Second)
+		checktest.Equal(s.t, "ColdStart() of an empty disk, an early one and the last one",
+			[]bool{first.ColdStart().Equal(began), s.run("early", 0).ColdStart().Equal(began), s.run("last", 0).ColdStart().IsZero()}, []bool{true, true, true})
+	})
+}
