@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -86,7 +85,7 @@ func (s *Server) onlyProbes(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer work(w, r, false)()
-	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{}))
+	r = r.WithContext(api.WithCaller(r.Context(), api.Caller{}))
 	if r.URL.Path == "/readyz" {
 		s.readyForWebhooks(w, r)
 		return

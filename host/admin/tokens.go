@@ -27,12 +27,7 @@ const (
 	viaSocket = "[socket]"
 )
 
-type callerKey struct{}
-
-func callerIn(ctx context.Context) caller {
-	c, _ := ctx.Value(callerKey{}).(caller)
-	return c
-}
+func callerIn(ctx context.Context) caller { return caller{api.CallerIn(ctx)} }
 
 func callerOf(r *http.Request) caller { return callerIn(r.Context()) }
 
@@ -89,7 +84,7 @@ func (s *Server) identify(r *http.Request) (found caller) {
 func (s *Server) withCaller(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := s.identify(r)
-		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
+		r = r.WithContext(api.WithCaller(r.Context(), c.Caller))
 		if c.Scope.OnlyCustomer() != "" {
 			w = &masked{ResponseWriter: w, server: s, request: r}
 		}

@@ -39,7 +39,7 @@ func newErasure(customer string, l limit) mark {
 // erasureOf returns what a mark means for the stores, if this host learns of it now.
 func (c *Customers) erasureOf(m mark) *feature.Erasure {
 	e := &feature.Erasure{Customer: m.Customer, At: m.time(), Limit: c.reachOf(m), Learnt: time.Now(), Workers: map[string]bool{},
-		Dropped: map[[2]string]bool{}}
+		Dropped: map[[2]string]bool{}, Own: m.Own}
 	if m.Imported { // the customer may have returned, and have runs here
 		e.Learnt = e.At
 	}

@@ -70,3 +70,27 @@ func TestFullHistoryShowsAsOtherStoresDo(t *testing.T) {
 		[]string{"runs that ended before " + oldest.Format(time.RFC3339) + " may be missing, because the history has reached its max"})
 	checktest.Equal(t, "what an answer about the kept days lacks", a.lacks(ledger.Filter{Job: "other", Since: oldest}), nil)
 }
+
+func TestNotesOnCountedRunsAreFew(t *testing.T) {
+	t.Parallel()
+	s := siteWithDatabase(t).migrated()
+	s.config.Plans = map[string]config.Plan{"free": {}}
+	s.server.Exec("INSERT INTO h.counted SELECT 'c' || n, now(), 'q', job, 'a', n, now(), now() FROM generate_series(1, 7) AS n, unnest('{a,b}'::text[]) AS job")
+	a := s.host("a")
+	notes := func(f ledger.Filter) (all []string) {
+		for _, note := range a.lacks(f) {
+			what, _, _ := strings.Cut(strings.TrimPrefix(note, "the history has only counted "), " from ")
+			all = append(all, what)
+		}
+		return all
+	}
+	checktest.Equal(t, "the notes", notes(ledger.Filter{}), []string{`14 runs of the customer "c7"`, `12 runs of the customer "c6"`,
+		`10 runs of the customer "c5"`, `8 runs of the customer "c4"`, `6 runs of the customer "c3"`, "6 runs of 2 more customers"})
+	second := success("m")
+	second.Attempt, second.Customer, second.Tree = 2, "c1", "oak"
+	second.Finished = second.Finished.Add(-time.Minute)
+	a.record(second)
+	for _, f := range []ledger.Filter{{ID: "m"}, {Tree: "oak"}} {
+		checktest.Equal(t, fmt.Sprintf("the notes for %+v", f), notes(f), []string{`2 runs of the customer "c1"`})
+	}
+}

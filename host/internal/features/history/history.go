@@ -127,7 +127,11 @@ func (h *History) Join(ctx context.Context, f ledger.Filter, ofHosts func() (ask
 	}
 	if h.store != nil && storeErr == nil {
 		all.Missing = append(all.Missing, h.textless(ctx, f, q.since, incomplete, stored)...)
+		if incomplete {
+			all.Missing = append(all.Missing, h.onlyCounted(ctx, f, q.since, all.Items)...)
+		}
 	}
+	all.Missing = slices.Compact(all.Missing) // several questions to the database may have failed
 	return all, nil
 }
 

@@ -24,15 +24,17 @@ const (
 	expired      ledger.GapKind = "expired"
 	overMax      ledger.GapKind = "max"
 	withoutTexts ledger.GapKind = "texts"
+	overShare    ledger.GapKind = "share"
 )
 
-// sentences takes the hosts and the two times of a gap.
+// sentences takes the hosts or runs, and the two times of a gap.
 var sentences = map[ledger.GapKind]string{
 	gone:              "runs from %[2]s to %[3]s may be missing, because their host is gone: %[1]s",
 	full:              "runs from %[2]s to %[3]s are missing, because a full ledger has deleted them: %[1]s",
 	expired:           "runs that ended before %[3]s may have been deleted for their age",
 	overMax:           "runs that ended before %[3]s may be missing, because the history has reached its max",
 	withoutTexts:      "some runs from %[2]s to %[3]s have no payloads, logs and results in the history, because their customer has added more than its plan allows",
+	overShare:         "the history has only counted %[1]s from %[2]s to %[3]s, because a customer gets only a share of it each day",
 	ledger.Dropped:    "some runs from %[2]s to %[3]s are missing, because a ledger could not keep up: %[1]s",
 	ledger.Killed:     "some runs from %[2]s to %[3]s may be missing, because a host has ended abruptly: %[1]s",
 	ledger.Unexported: "runs from %[2]s to %[3]s are missing, because a ledger has deleted them before the history had them: %[1]s",

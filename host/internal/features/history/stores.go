@@ -12,13 +12,13 @@ import (
 
 var stores = []feature.Store{{
 	Name: "history", Manual: "operating/history.md", Elsewhere: "its own database",
-	Bound:   "`[history] keep` and `max`; a plan's customer adds 16 MiB of texts an hour",
-	Full:    "drops its oldest days; a customer's further runs lose their texts",
+	Bound:   "`[history] keep` and `max`; a plan's customer adds 16 MiB of texts an hour, and a share of `max` a day",
+	Full:    "drops its oldest days; a customer's further runs lose their texts, or are only counted",
 	Remedy:  "raise max or lower keep under [history]",
 	Erasure: feature.Erasing{Says: "deleted", Copies: eraseCopies, Shared: eraseShared},
 	Restore: feature.Restoring{Says: "hosts send again what their ledgers have"},
 	Import:  feature.Importing{Says: "stays in the database"},
-	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "before 0.6.0, keeps its runs to itself"},
+	NewKey:  feature.Unencrypted, Older: feature.Older{Says: "before 0.6.0, keeps its runs to itself; one that does not know the shares stores all its runs"},
 }, {
 	Name: "roster of ledgers", Manual: "operating/history.md", Bucket: membership.Bucket, Keys: []string{rosterKey},
 	Bound: "128 KiB", Full: "its oldest entries become one",
@@ -40,7 +40,7 @@ func eraseCopies(ctx context.Context, s *feature.Site, all []*feature.Erasure) (
 
 func eraseShared(ctx context.Context, s *feature.Site, e *feature.Erasure) (err error) {
 	e.Found.History, err = feature.Of[History](s.Parts).Erase(ctx,
-		pghistory.Erasure{Customer: e.Customer, Until: e.At, Covers: e.Limit.Covers, DryRun: e.DryRun})
+		pghistory.Erasure{Customer: e.Customer, Until: e.At, Covers: e.Limit.Covers, DryRun: e.DryRun, KeepShare: e.Own})
 	if err != nil && e.DryRun { // that must not block the erasure of the rest
 		e.Note("the history cannot be read now, so its runs are not counted")
 		return nil

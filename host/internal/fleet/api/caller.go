@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,6 +65,19 @@ type Caller struct {
 	// Scope is zero if there is no limit. If it has plans, then only their handlers count within the places, and OwnerOf finds them.
 	Scope   ownership.Scope
 	OwnerOf func(job string) ownership.Owner
+}
+
+type callerKey struct{}
+
+// WithCaller returns the context of a caller's request.
+func WithCaller(ctx context.Context, c Caller) context.Context {
+	return context.WithValue(ctx, callerKey{}, c)
+}
+
+// CallerIn returns the caller of a request. Outside a request it is zero, and so has neither roles nor a limit.
+func CallerIn(ctx context.Context) Caller {
+	c, _ := ctx.Value(callerKey{}).(Caller)
+	return c
 }
 
 // Has reports whether the caller has at least one of the roles.

@@ -18,6 +18,8 @@ type Erasure struct {
 	At       time.Time
 	// Limit is that of the token which has asked for it.
 	Limit api.Caller
+	// Own is true if that is the customer's own token.
+	Own bool
 	// DryRun only counts. Again is true if a restore has brought back what the erasure had deleted.
 	DryRun, Again bool
 

@@ -14,6 +14,8 @@ type Erasure struct {
 	// Workers are the hosts whose runs are meant, or nil for all.
 	Workers []string
 	Covers  func(queue, job string) bool
+	// KeepShare is true if the customer itself asks, which must not give it new room.
+	KeepShare bool
 	// DryRun only counts the runs.
 	DryRun bool
 }
@@ -31,7 +33,7 @@ func (s *Store) Erase(ctx context.Context, e Erasure) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	whole := e.Workers == nil && !e.DryRun
+	whole := e.Workers == nil
 	for p := range all.within(time.Time{}, e.Until).steps(time.Time{}, stepDays) {
 		groups, err := s.groupsOf(ctx, e, p)
 		for _, g := range groups {
@@ -45,10 +47,27 @@ func (s *Store) Erase(ctx context.Context, e Erasure) (n int, err error) {
 			return n, err
 		}
 	}
-	if whole {
+	if e.DryRun {
+		return n, nil
+	}
+	var renew days
+	if e.Workers == nil && !e.KeepShare {
+		renew = all
+	}
+	if err = s.forgetShares(ctx, e, renew); whole && err == nil {
 		err = s.forgetTexts(ctx, e.Customer)
 	}
 	return n, err
+}
+
+// deleteIfAny asks before it deletes, because a read-only server must not fail an erasure that has nothing to delete.
+func (s *Store) deleteIfAny(ctx context.Context, tx pgx.Tx, from string, value any) error {
+	var some bool
+	if err := tx.QueryRow(ctx, s.sql("SELECT EXISTS (SELECT"+from+")"), value).Scan(&some); !some || err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, s.sql("DELETE"+from), value)
+	return err
 }
 
 func (e Erasure) chosen(p period) (q conditions) {

@@ -43,9 +43,12 @@ func DroppedUntil(all map[string]Ledger) time.Time { return all[dropMark].Handed
 
 // grow counts the values of a run that is being written.
 func (s *Store) grow(values []any) {
-	if s.o.Max == 0 {
-		return
+	if s.o.Max > 0 {
+		s.room.added.Add(bytesOf(values))
 	}
+}
+
+func bytesOf(values []any) int64 {
 	n := rowBytes
 	for _, v := range values {
 		switch v := v.(type) {
@@ -55,7 +58,7 @@ func (s *Store) grow(values []any) {
 			n += len(v)
 		}
 	}
-	s.room.added.Add(int64(n))
+	return int64(n)
 }
 
 // awaitRoom returns nil if runs may be added.

@@ -23,7 +23,7 @@ const createSchema = "CREATE SCHEMA IF NOT EXISTS {schema};\n\n"
 
 // Migration returns the SQL that makes the tables.
 func (s *Store) Migration() string {
-	return s.sql("BEGIN;\n" + createSchema + schema + textsTable + "COMMIT;\n")
+	return s.sql("BEGIN;\n" + createSchema + schema + textsTable + sharesTables + "COMMIT;\n")
 }
 
 // Migrate makes the tables, unless they are there.
@@ -44,7 +44,7 @@ func (s *Store) Migrate(ctx context.Context) (applied bool, err error) {
 		if err := checkEncoding(tx); err != nil {
 			return err
 		}
-		script := schema + textsTable
+		script := schema + textsTable + sharesTables
 		if !hasSchema { // even with IF NOT EXISTS, this needs a right on the database
 			script = createSchema + script
 		}
@@ -58,6 +58,23 @@ func (s *Store) Migrate(ctx context.Context) (applied bool, err error) {
 // lockSchema lets one process at a time make tables.
 func (s *Store) lockSchema(ctx context.Context, tx pgx.Tx) error {
 	_, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock(hashtext('guesthand history'), hashtext($1))", s.o.Schema)
+	return err
+}
+
+func (s *Store) hasTable(ctx context.Context, tx pgx.Tx, table string) (has bool, err error) {
+	err = tx.QueryRow(ctx, s.sql("SELECT to_regclass('{schema}."+table+"') IS NOT NULL")).Scan(&has)
+	return has, err
+}
+
+// makeTable runs a script that makes a table, if an older host has made the schema without it.
+func (s *Store) makeTable(ctx context.Context, tx pgx.Tx, table, script string) error {
+	if has, err := s.hasTable(ctx, tx, table); has || err != nil {
+		return err
+	}
+	if err := s.lockSchema(ctx, tx); err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, s.sql(script), pgx.QueryExecModeSimpleProtocol)
 	return err
 }
 

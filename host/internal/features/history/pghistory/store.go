@@ -34,7 +34,8 @@ type Options struct {
 	// Max is how many bytes the runs may take, or 0. Gauge counts what that costs, and may be nil.
 	Max   int64
 	Gauge *fill.Gauge
-	// Texts, if it is not nil, says how many bytes of texts the customer of a run may add in an hour.
+	// Texts, if it is not nil, says how many bytes of texts the customer of a run may add in an hour. With Max, a run that is
+	// limited also counts for its customer's Share.
 	Texts func(*ledger.Row) (maximum int64, limited bool)
 	// Source, if it is not nil, has the url and the password for each new connection.
 	Source drivers.Source

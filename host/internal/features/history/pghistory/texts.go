@@ -31,35 +31,13 @@ CREATE TABLE IF NOT EXISTS {schema}.texts (
 // keptText is how many bytes of its error, and of the names of its headers, a run keeps when it loses its texts.
 const keptText = 200
 
-func (s *Store) hasTexts(ctx context.Context, tx pgx.Tx) (has bool, err error) {
-	err = tx.QueryRow(ctx, s.sql("SELECT to_regclass('{schema}.texts') IS NOT NULL")).Scan(&has)
-	return has, err
-}
-
-func (s *Store) makeTexts(ctx context.Context, tx pgx.Tx) error {
-	if has, err := s.hasTexts(ctx, tx); has || err != nil {
-		return err
-	}
-	if err := s.lockSchema(ctx, tx); err != nil {
-		return err
-	}
-	_, err := tx.Exec(ctx, s.sql(textsTable))
-	return err
-}
-
 // forgetTexts deletes the accounts of a customer.
 func (s *Store) forgetTexts(ctx context.Context, customer string) error {
 	return s.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		if has, err := s.hasTexts(ctx, tx); !has || err != nil {
+		if has, err := s.hasTable(ctx, tx, "texts"); !has || err != nil {
 			return err
 		}
-		const own = " FROM {schema}.texts WHERE customer = $1"
-		var some bool // a read-only server must not fail an erasure that has nothing to delete
-		if err := tx.QueryRow(ctx, s.sql("SELECT EXISTS (SELECT"+own+")"), name(customer)).Scan(&some); !some || err != nil {
-			return err
-		}
-		_, err := tx.Exec(ctx, s.sql("DELETE"+own), name(customer))
-		return err
+		return s.deleteIfAny(ctx, tx, " FROM {schema}.texts WHERE customer = $1", name(customer))
 	})
 }
 
@@ -121,7 +99,7 @@ func (s *Store) limitTexts(ctx context.Context, tx pgx.Tx, rows []ledger.Row) er
 	if len(accounts) == 0 {
 		return err
 	}
-	if err := s.makeTexts(ctx, tx); err != nil {
+	if err := s.makeTable(ctx, tx, "texts", textsTable); err != nil {
 		return err
 	}
 	const given = "jsonb_to_recordset($1) AS a (hour timestamptz, customer text, bytes bigint, first_cut timestamptz, last_cut timestamptz)"
@@ -203,7 +181,7 @@ func (s *Store) Textless(ctx context.Context, customers []string, since, before 
 	}
 	var first, last *time.Time
 	err = s.read(ctx, listTime, func(ctx context.Context, tx pgx.Tx) error {
-		if has, err := s.hasTexts(ctx, tx); !has || err != nil {
+		if has, err := s.hasTable(ctx, tx, "texts"); !has || err != nil {
 			return err
 		}
 		return tx.QueryRow(ctx, s.sql("SELECT min(first_cut), max(last_cut) FROM {schema}.texts")+q.clause(), q.args...).Scan(&first, &last)

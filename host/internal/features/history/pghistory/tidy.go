@@ -77,14 +77,19 @@ func (s *Store) drop(ctx context.Context, day time.Time, also work) error {
 func (s *Store) deleteCounts(ctx context.Context) error {
 	// A segment is forgotten only when a host would no longer send or count its runs.
 	const unseen = " WHERE seen < now() - greatest(@keep::interval, @hours::interval) - interval '2 days'"
+	const pastDay = " WHERE day < now() - @keep::interval - interval '2 days'"
 	return s.write(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		if err := s.makeTexts(ctx, tx); err != nil {
+		if err := s.makeTable(ctx, tx, "texts", textsTable); err != nil {
+			return err
+		}
+		if err := s.makeTable(ctx, tx, "shares", sharesTables); err != nil {
 			return err
 		}
 		for _, statement := range []string{"DELETE FROM {schema}.segments" + unseen, "DELETE FROM {schema}.ledgers" + unseen,
 			"DELETE FROM {schema}.periods WHERE step = 60 AND time < now() - @minutes::interval",
 			"DELETE FROM {schema}.periods WHERE step = 3600 AND time < now() - @hours::interval",
-			"DELETE FROM {schema}.texts WHERE hour < now() - interval '2 days' AND (first_cut IS NULL OR hour < now() - @keep::interval - interval '2 days')"} {
+			"DELETE FROM {schema}.texts WHERE hour < now() - interval '2 days' AND (first_cut IS NULL OR hour < now() - @keep::interval - interval '2 days')",
+			"DELETE FROM {schema}.shares" + pastDay, "DELETE FROM {schema}.counted" + pastDay} {
 			if _, err := tx.Exec(ctx, s.sql(statement), pgx.NamedArgs{"keep": s.o.Keep,
 				"minutes": ledger.KeptFor(ledger.Minute), "hours": ledger.KeptFor(ledger.Hour)}); err != nil {
 				return err

@@ -46,6 +46,9 @@ func (s *Store) Add(ctx context.Context, ledgerID string, segment ledger.Segment
 		if err := s.limitTexts(ctx, tx, rows); err != nil {
 			return err
 		}
+		if rows, err = s.limitShares(ctx, tx, rows); err != nil {
+			return err
+		}
 		if err := s.copyRuns(ctx, tx, rows); err != nil {
 			return err
 		}
