@@ -2,8 +2,11 @@
 //
 // A broker drops the oldest letters of a full queue. So with plans, the broker gets a higher bound, and the hosts keep dead.max
 // themselves: they drop the oldest letters of the largest holder. New letters wait while the hosts are behind with that.
-// Each host reads the letters once, at the latest when they reach half of a bound. If the broker's bound cannot be raised, as after a
-// reload that has added the first plan, the hosts lower their own by the same margin, but by at most a quarter.
+// Each host reads the letters once, at the latest when they may have reached half of a bound. If the broker's bound cannot be raised, as
+// after a reload that has added the first plan, the hosts lower their own by the same margin, but by at most a quarter.
+//
+// A customer's letters also have a bound of their own in bytes (shares.go). Its default spares the letters from before it existed
+// (upgrade.go).
 package deadquota
 
 import (
@@ -16,9 +19,12 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/chans"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
+	"github.com/guesthand/guesthand/host/internal/store/membership"
+	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
 
 // Feature describes the rooms. It must be opened before brokerwatch, which completes the description of their gauges.
@@ -37,6 +43,7 @@ const (
 type rooms struct {
 	site    *feature.Site
 	byQueue map[string]*room
+	started time.Time
 }
 
 func open(_ context.Context, s *feature.Site) (feature.Part, error) {
@@ -44,7 +51,8 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 	if s.Host == nil || !c.Store.Handlers { // plans need the store, but a reload can add the first one
 		return feature.Part{}, nil
 	}
-	rs := &rooms{site: s, byQueue: map[string]*room{}}
+	rs := &rooms{site: s, byQueue: map[string]*room{}, started: time.Now()}
+	waiting := func(plan string) int64 { return feature.Of[quota.Quota](s.Parts).Bound(plan) } // that feature is opened later
 	for name, q := range c.Queues {
 		if c.Brokers[q.Broker].Kind.Values {
 			rs.byQueue[name] = newRoom(q.DeadMax, s.Stores.Add(fill.Store{Name: "dead letters", Place: name}),
@@ -52,9 +60,18 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 					current := s.Config().Queues[name]
 					return s.Owners.Of(current.Route(l.Job), l.Enqueued)
 				})
+			rs.byQueue[name].shares = &shares{site: s, queue: name, waiting: waiting, lost: map[origin]*loss{}}
 		}
 	}
-	return feature.Part{Stages: []stage.Stage{{Place: stage.First, BeforeSettle: rs.admit, Settled: rs.settled}}, Run: rs.run}, nil
+	return feature.Part{Stages: []stage.Stage{{Place: stage.First, BeforeSettle: rs.admit, Settled: rs.settled}}, Run: rs.run,
+		Problems: rs.problems}, nil
+}
+
+func (rs *rooms) problems(map[string]error) (all []problems.Problem) {
+	for _, r := range rs.byQueue {
+		all = append(all, r.shares.problems()...)
+	}
+	return all
 }
 
 // of returns the room in which an attempt's message is to become a dead letter, or nil.
@@ -132,5 +149,20 @@ func (rs *rooms) look(ctx context.Context, name string, r *room) error {
 		r.allow(amount{letters: unbounded, bytes: unbounded})
 		return nil
 	}
+	rs.learnUpgrade(ctx, name, r.shares)
 	return r.look(ctx, letters)
+}
+
+// learnUpgrade sets shares.upgrade. The store may be at another broker, whose outage must not stop the work for the other bounds.
+func (rs *rooms) learnUpgrade(ctx context.Context, queue string, sh *shares) {
+	if !sh.upgrade.IsZero() || time.Since(sh.asked) < idleLook {
+		return
+	}
+	var err error
+	store := rs.site.Bucket(rs.site.Config().BucketBroker(queue), drivers.BucketOptions{Name: membership.Bucket})
+	sh.upgrade, err = upgradeOf(ctx, store, rs.started)
+	if err != nil && sh.asked.IsZero() && ctx.Err() == nil {
+		rs.site.Log.Warn("the default bound on a customer's dead letters waits for the store", logkey.Queue, queue, logkey.Error, err)
+	}
+	sh.asked = time.Now()
 }

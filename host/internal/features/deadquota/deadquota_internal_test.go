@@ -13,6 +13,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
+	"github.com/guesthand/guesthand/host/internal/features/quota"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage/stagetest"
@@ -69,12 +70,21 @@ func newRig(t *testing.T, q drivers.Queue) *rig {
 		Owners: func(job string) ownership.Owner {
 			return ownership.Owner{Customer: map[string]string{"eve": "eve"}[job]}
 		},
+		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return emptyStore{} },
 		Queue: func(context.Context, string) (drivers.Queue, error) {
 			return q, map[bool]error{true: errDown}[q == nil]
 		}}
+	r.site.Parts = feature.Parts{checktest.Must(quota.Feature.Open(t.Context(), &feature.Site{Config: r.Host.Config}))(t)}
 	r.part = checktest.Must(open(t.Context(), r.site))(t)
 	return r
 }
+
+// emptyStore takes each new value, and keeps none.
+type emptyStore struct{ feature.Bucket }
+
+func (emptyStore) Get(context.Context, []byte) ([]byte, error) { return nil, drivers.ErrNotFound }
+
+func (emptyStore) Create(context.Context, []byte, []byte, time.Duration) error { return nil }
 
 func (r *rig) run() {
 	var running sync.WaitGroup

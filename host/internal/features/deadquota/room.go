@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 	"unique"
 
@@ -26,6 +25,8 @@ const (
 	tolerance = 64
 	// confirmedTime is how long a holder counts as large after a new list has shown that.
 	confirmedTime = time.Minute
+	// letterBytes is about what a letter takes beside its payload, headers and errors.
+	letterBytes = 1024
 )
 
 type queue interface {
@@ -39,6 +40,7 @@ type room struct {
 	deadMax  int64 // 0: any number
 	gauge    *fill.Gauge
 	holderOf func(drivers.DeadLetter) string
+	shares   *shares // nil: customers have no bounds of their own
 
 	letters []letter // oldest first; empty while the room is roomy
 	after   string   // the entry that was read last
@@ -55,6 +57,7 @@ type letter struct {
 	entry  string
 	holder holder
 	bytes  int64
+	charge
 }
 
 func newRoom(deadMax int, gauge *fill.Gauge, holderOf func(drivers.DeadLetter) string) *room {
@@ -63,13 +66,7 @@ func newRoom(deadMax int, gauge *fill.Gauge, holderOf func(drivers.DeadLetter) s
 
 // sizeOf returns about how many bytes a letter takes at a broker.
 func sizeOf(l drivers.DeadLetter) int64 {
-	const fixed = 1024
-	size := fixed + len(l.Payload)
-	for _, values := range l.Headers {
-		for _, v := range values {
-			size += len(v)
-		}
-	}
+	size := letterBytes + l.Size()
 	for _, e := range l.Errors {
 		size += len(e.Text) + len(e.Log)
 	}
@@ -84,7 +81,16 @@ func (r *room) look(ctx context.Context, q queue) (err error) {
 		cancel()
 	}
 	r.reread = false
+	if r.shares != nil {
+		r.shares.began = time.Time{}
+	}
 	return err
+}
+
+// pass opens the gate. A customer's bound can be far below the broker's, so a look follows each few letters also if that has none.
+func (r *room) pass(s state) {
+	a := s.pass()
+	r.allow(amount{min(a.letters, dead.SpareLetters/passes), min(a.bytes, spareBytes/passes)})
 }
 
 func (r *room) step(ctx context.Context, q queue) (more bool, err error) {
@@ -93,20 +99,26 @@ func (r *room) step(ctx context.Context, q queue) (more bool, err error) {
 		return false, err
 	}
 	if s.within(1, 0.25) {
-		r.allow(s.pass())
+		r.pass(s)
 	}
-	if s.roomy() || int64(len(r.letters)) > 2*s.letters.used+stepLetters { // in the second case, most of the list is gone
+	roomy := s.roomy() && (r.shares == nil || r.shares.roomy(s))
+	if roomy || int64(len(r.letters)) > 2*s.letters.used+stepLetters { // in the second case, most of the list is gone
 		r.letters, r.after = nil, ""
 	}
-	if s.roomy() {
+	if roomy {
 		return false, nil
 	}
 	more, err = r.read(ctx, q)
 	if s.owned.used = r.owned(); more || err != nil {
 		return more, err
 	}
+	if r.shares != nil {
+		if more, err = r.keepShares(ctx, q, s); more || err != nil {
+			return more, err
+		}
+	}
 	if s.within(1, 0) {
-		r.allow(s.pass())
+		r.pass(s)
 		return false, nil
 	}
 	now, err := r.measure(ctx, q)
@@ -124,20 +136,61 @@ func (r *room) step(ctx context.Context, q queue) (more bool, err error) {
 	if r.reread {
 		r.largest, r.largestAt = cut.Holders(), time.Now()
 	}
-	victims := r.take(cut, weight)
+	victims := r.take(func(l letter) bool { return cut.Take(l.holder, weight(l)) })
 	if len(victims) == 0 { // another host has made room, or the broker counts letters that it does not list
-		r.allow(s.pass())
+		r.pass(s)
 		return false, nil
 	}
 	r.reread = false
-	return true, r.drop(ctx, q, victims)
+	return true, r.drop(ctx, q, victims, func(letter) { r.gauge.Dropped(1) })
+}
+
+// keepShares drops the oldest letters of the customers that are beyond their own bounds, and reports whether the step must begin
+// again. before was measured before the list was completed.
+func (r *room) keepShares(ctx context.Context, q queue, before state) (again bool, err error) {
+	sh, known := r.shares, int64(len(r.letters))
+	all := sh.sum(r.letters)
+	over := all.over()
+	if fresh := !sh.began.IsZero(); all.outdated || fresh || len(over) > 0 || before.letters.used > known+sh.unlisted {
+		now, err := r.measure(ctx, q)
+		if err != nil {
+			return false, err
+		}
+		// Letters come and go while they are read, so only what both counts have is certain.
+		lacks, gone := min(before.letters.used, now.letters.used)-known, known-max(before.letters.used, now.letters.used)
+		differs := lacks > sh.unlisted || (gone > 0 && len(over) > 0)
+		if all.outdated || (!fresh && differs && sh.doubts(over)) {
+			r.letters, r.after, r.reread = nil, "", true
+			return true, nil
+		}
+		if fresh {
+			sh.trust(all, lacks)
+		}
+	}
+	if len(over) == 0 {
+		return false, nil
+	}
+	victims := r.take(all.take)
+	r.reread = false
+	err = r.drop(ctx, q, victims, func(l letter) {
+		r.gauge.DroppedOfShare(1)
+		sh.noteLoss(l.origin.Value(), all.byOrigin[l.origin])
+	})
+	return len(victims) == stepLetters || !before.within(1, 0), err
 }
 
 // read adds new letters to the list, and reports whether there may be more.
 func (r *room) read(ctx context.Context, q queue) (more bool, err error) {
+	if r.shares != nil && r.after == "" {
+		r.shares.began = time.Now()
+	}
 	n := 0
 	err = dead.Read(ctx, q, r.after, func(l drivers.DeadLetter) bool {
-		r.letters = append(r.letters, letter{l.Entry, unique.Make(r.holderOf(l)), sizeOf(l)})
+		known := letter{entry: l.Entry, holder: unique.Make(r.holderOf(l)), bytes: sizeOf(l)}
+		if r.shares != nil {
+			known.charge = r.shares.chargeOf(l)
+		}
+		r.letters = append(r.letters, known)
 		r.after = l.Entry
 		n++
 		return n < stepLetters
@@ -200,28 +253,28 @@ func (r *room) misleads(s state, maximum int64, chosen []holder) bool {
 	return (s.owned.over() > 0 || s.bytes.over() > 0) && known > maximum && !confirmed
 }
 
-// take takes the letters out of the list that must go, and returns their entries.
-func (r *room) take(cut *largest.Cut[holder], weight func(letter) int64) (entries []string) {
+// take takes the letters out of the list that must go, and returns them.
+func (r *room) take(mustGo func(letter) bool) (victims []letter) {
 	r.letters = slices.DeleteFunc(r.letters, func(l letter) bool {
-		goes := len(entries) < stepLetters && cut.Take(l.holder, weight(l))
+		goes := len(victims) < stepLetters && mustGo(l)
 		if goes {
-			entries = append(entries, l.entry)
+			victims = append(victims, l)
 		}
 		return goes
 	})
-	return entries
+	return victims
 }
 
 // drop deletes letters as their broker would. Hosts choose the same ones, so a letter that is gone has made its room too.
-func (r *room) drop(ctx context.Context, q queue, entries []string) error {
-	var dropped atomic.Int64
+// It calls dropped concurrently for each letter that this host has deleted.
+func (r *room) drop(ctx context.Context, q queue, victims []letter, dropped func(letter)) error {
 	var calls errgroup.Group
 	calls.SetLimit(parallel)
-	for _, entry := range entries {
+	for _, l := range victims {
 		calls.Go(func() error {
-			err := q.DropDead(ctx, entry)
+			err := q.DropDead(ctx, l.entry)
 			if err == nil {
-				dropped.Add(1)
+				dropped(l)
 			} else if errors.Is(err, drivers.ErrNotFound) {
 				return nil
 			}
@@ -229,6 +282,8 @@ func (r *room) drop(ctx context.Context, q queue, entries []string) error {
 		})
 	}
 	err := calls.Wait()
-	r.gauge.Dropped(int(dropped.Load()))
+	if err != nil { // the list lacks letters that are still there
+		r.letters, r.after = nil, ""
+	}
 	return err
 }

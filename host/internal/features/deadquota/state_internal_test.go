@@ -71,7 +71,7 @@ func TestWhenARoomIsRoomy(t *testing.T) {
 		[]bool{state{letters: level{110, 100, 40}}.within(1, 0.25), state{owned: level{111, 100, 40}}.within(1, 0.25)}, []bool{true, false})
 	checktest.Equal(t, "the size of a letter",
 		sizeOf(drivers.DeadLetter{Payload: make([]byte, 1), Headers: drivers.Header{"Name": {"ab", "cd"}},
-			Errors: []drivers.RunError{{Text: "12345678", Log: "1234567890123456"}}}), 1024+29)
+			Errors: []drivers.RunError{{Text: "12345678", Log: "1234567890123456"}}}), 1024+37)
 }
 
 func TestWhenAListMisleads(t *testing.T) {

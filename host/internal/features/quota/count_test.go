@@ -156,7 +156,7 @@ func (g gauge) Size(context.Context) (drivers.BucketSize, error) {
 
 func TestDefaultBoundFollowsTheSmallestBroker(t *testing.T) {
 	q := newFleet(t).host("a")
-	checktest.Equal(t, "the bound at the start", q.bound("plain"), 256<<20)
+	checktest.Equal(t, "the bound at the start", q.Bound("plain"), 256<<20)
 	for _, tc := range []struct {
 		a, b gauge
 		err  error
@@ -168,7 +168,7 @@ func TestDefaultBoundFollowsTheSmallestBroker(t *testing.T) {
 	} {
 		q.gauges = map[string]drivers.Sizer{"a": tc.a, "b": tc.b}
 		checktest.Equal(t, "measure()", q.measure(t.Context()), tc.err)
-		checktest.Equal(t, fmt.Sprintf("the bounds with %+v", tc), []int64{q.bound("plain"), q.bound("basic")}, []int64{tc.want, 10 * unit})
+		checktest.Equal(t, fmt.Sprintf("the bounds with %+v", tc), []int64{q.Bound("plain"), q.Bound("basic")}, []int64{tc.want, 10 * unit})
 	}
 }
 
@@ -177,7 +177,7 @@ func TestOneHostTakesACensusEveryThirtySeconds(t *testing.T) {
 		killed, a := f.host("killed"), f.host("a")
 		a.gauges["b"] = gauge{maximum: 2 << 20}
 		start(t, a.serve)
-		checktest.Equal(t, "the default bound", a.bound("plain"), 1<<20)
+		checktest.Equal(t, "the default bound", a.Bound("plain"), 1<<20)
 		pass(time.Second)
 		start(t, f.host("b").serve)
 		f.send(killed, 2, drivers.Message{Job: "job"})

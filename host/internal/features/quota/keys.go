@@ -29,7 +29,7 @@ func (q *Quota) admitKeys(a *stage.Attempt) error {
 	if keys == 0 || h.Plan == "" {
 		return nil
 	}
-	maximum := int(q.bound(h.Plan) / keySize)
+	maximum := int(q.Bound(h.Plan) / keySize)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	left := q.keys[h.Customer]

@@ -35,7 +35,7 @@ func (q *Quota) problems(map[string]error) (all []problems.Problem) {
 	defer q.mu.Unlock()
 	maps.DeleteFunc(q.stopped, func(_ string, s *stop) bool { return time.Since(s.last) > stopLasts })
 	for customer, s := range q.stopped {
-		if bound := q.bound(s.plan); q.waiting(customer) >= bound {
+		if bound := q.Bound(s.plan); q.waiting(customer) >= bound {
 			p := problems.New(problems.Full, "", "", fmt.Sprintf("the customer %s has over %s of unfinished messages, so its "+
 				"sends are refused and its runs that send wait; cancel some, or raise waiting under [plans.%s.customer]",
 				customer, config.FormatSize(uint64(bound)), s.plan), s.first)

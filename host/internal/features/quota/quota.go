@@ -75,8 +75,8 @@ func newQuota(s *feature.Site) *Quota {
 
 func (q *Quota) hasPlans() bool { return len(q.counts) > 0 && len(q.site.Config().Plans) > 0 }
 
-// bound returns how many bytes a customer of a plan may have waiting.
-func (q *Quota) bound(plan string) int64 {
+// Bound returns how many bytes a customer of a plan may have waiting.
+func (q *Quota) Bound(plan string) int64 {
 	if maximum := q.site.Config().Plans[plan].Customer.Waiting; maximum > 0 {
 		return maximum
 	}
@@ -151,7 +151,7 @@ func (q *Quota) Send(ctx context.Context, queue string, ms []drivers.Message, se
 			sent[i] = results[k]
 		}
 		if o := owners[i]; o.Exists() && (err != nil || sent[i].Err != nil || sent[i].Duplicate) {
-			q.add(queue, o.Customer, -sizeOf(ms[i].Headers, len(ms[i].Payload)), q.bound(o.Plan))
+			q.add(queue, o.Customer, -sizeOf(ms[i].Headers, len(ms[i].Payload)), q.Bound(o.Plan))
 		}
 	}
 	if err != nil {
@@ -167,7 +167,7 @@ func (q *Quota) reserve(queue string, o ownership.Owner, size int64) error {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	bound := q.bound(o.Plan)
+	bound := q.Bound(o.Plan)
 	if n := q.waiting(o.Customer); n >= bound {
 		return q.refuse(o.Customer, o.Plan, n)
 	}
@@ -179,5 +179,5 @@ func (q *Quota) reserve(queue string, o ownership.Owner, size int64) error {
 func (q *Quota) refuse(customer, plan string, waiting int64) error {
 	q.noteStop(customer, plan)
 	return fmt.Errorf("%w: %s has about %.1f MiB of unfinished messages, and plan %s allows %s; send again when some have ended, "+
-		"or raise waiting under [plans.%[4]s.customer]", ErrFull, customer, float64(waiting)/(1<<20), plan, config.FormatSize(uint64(q.bound(plan))))
+		"or raise waiting under [plans.%[4]s.customer]", ErrFull, customer, float64(waiting)/(1<<20), plan, config.FormatSize(uint64(q.Bound(plan))))
 }

@@ -41,7 +41,7 @@ func (q *Quota) rule(_ context.Context, a *stage.Attempt) (admit.Place, *admit.W
 	if h.Plan == "" {
 		return nil, nil
 	}
-	s, bound := stepOf(a), q.bound(h.Plan)
+	s, bound := stepOf(a), q.Bound(h.Plan)
 	// Without a margin, most runs that start at the first free byte would be in vain.
 	margin := (room(bound, s.generation+1) - room(bound, s.generation)) / 4
 	q.mu.Lock()
@@ -114,14 +114,14 @@ func (q *Quota) admit(a *stage.Attempt, freed int64) error {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if n := q.waiting(h.Customer); h.Plan != "" && growth > 0 && n >= room(q.bound(h.Plan), s.generation) {
+	if n := q.waiting(h.Customer); h.Plan != "" && growth > 0 && n >= room(q.Bound(h.Plan), s.generation) {
 		q.senders[s] = true
 		return q.refuse(h.Customer, h.Plan, n)
 	}
 	for _, m := range a.FollowUps {
 		job := a.Queue.Host.Queues[m.Queue].Config().Route(m.Job)
 		if customer := q.holderOf(job, m.Headers); customer != "" {
-			q.add(m.Queue, customer, sizeOf(m.Headers, len(m.Payload)), q.bound(cmp.Or(h.Plan, q.site.Owners(job).Plan)))
+			q.add(m.Queue, customer, sizeOf(m.Headers, len(m.Payload)), q.Bound(cmp.Or(h.Plan, q.site.Owners(job).Plan)))
 		}
 	}
 	return nil
@@ -134,6 +134,6 @@ func (q *Quota) settled(a *stage.Attempt) {
 	if customer := q.holderOf(a.Job, a.Headers); customer != "" {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.add(a.Queue.Name, customer, -sizeOf(a.Headers, len(a.Payload)), q.bound(q.site.Owners(a.Job).Plan))
+		q.add(a.Queue.Name, customer, -sizeOf(a.Headers, len(a.Payload)), q.Bound(q.site.Owners(a.Job).Plan))
 	}
 }

@@ -37,13 +37,14 @@ var All = []feature.Store{{
 	NewKey:  feature.Unencrypted, Older: feature.KnownToAll,
 }, {
 	Name: "dead letters", Manual: "handlers/outcomes.md", Elsewhere: "the queues' brokers",
-	Bound: "`dead.max`, except on SQS and Cloudflare; `dead.keep`", Full: "drops the oldest",
+	Bound: "`dead.max`, except on SQS and Cloudflare; `dead.keep`; a plan's `dead`", Full: "drops the oldest",
 	Remedy:  "replay or drop some, or raise dead.max under [queues.PLACE]",
 	Erasure: feature.Erasing{Says: "deleted with their journals", Shared: eachQueue(eraseDead)},
-	Restore: feature.AsInBackup, Import: feature.Importing{Says: "move"}, NewKey: feature.Unencrypted, Older: feature.KnownToAll,
+	Restore: feature.AsInBackup, Import: feature.Importing{Says: "move"}, NewKey: feature.Unencrypted,
+	Older: feature.Older{Says: "one that does not know a plan's `dead` leaves that bound to the others"},
 }, {
 	Name: "hosts", Manual: "operating/several-hosts.md", Bucket: membership.Bucket,
-	Keys:  []string{"host.", "question.", "answer.", restores.Key, membership.ReadersKey},
+	Keys:  []string{"host.", "question.", "answer.", restores.Key, membership.ReadersKey, membership.DeadSharesKey},
 	Bound: "16 MiB for each answer; a minute", Full: "the host counts as silent",
 	Erasure: feature.Erasing{Says: "nothing; an answer is deleted when it is read"},
 	Restore: feature.Restoring{Says: "hosts join again, and notice the restore"},

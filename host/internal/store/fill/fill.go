@@ -116,6 +116,16 @@ func (g *Gauge) Dropped(n int) {
 	}
 }
 
+// DroppedOfShare counts entries that were deleted because their customer has used its own share. The store is not full for that, so
+// the caller reports it as that customer's problem.
+func (g *Gauge) DroppedOfShare(n int) {
+	if g != nil {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.now.dropped.total += n
+	}
+}
+
 // Refused counts writes that failed, because the store is full and can drop nothing.
 func (g *Gauge) Refused(n int) {
 	if g != nil && n > 0 {

@@ -32,6 +32,9 @@ const Bucket = "guesthand.hosts"
 // ReadersKey is the key in the bucket at a queue's broker under which hosts with different stores find each other.
 const ReadersKey = "readers"
 
+// DeadSharesKey is the key in the store's bucket that says since when hosts bound the dead letters of each customer.
+const DeadSharesKey = "dead-shares"
+
 // format is the format of all values in the bucket. It also covers what callers put into them: the shared state, entries,
 // questions and answers.
 const format = 1
