@@ -19,8 +19,8 @@ import (
 
 // The plan free has room for four letters by default, small for two, and large for all.
 const plans = `
-plans.free.customer.waiting = "1MiB"
-plans.small.customer.dead = "2MiB"
+plans.free.customer.waiting = "64KiB"
+plans.small.customer.dead = "128KiB"
 plans.large = {}
 admin.tokens.eve = { token = "env:EVE", roles = ["operate"], plans = ["free"], customer = "eve" }
 admin.tokens.acme = { token = "env:ACME", roles = ["operate"], plans = ["free"], customer = "acme" }
@@ -29,10 +29,10 @@ admin.tokens.acme = { token = "env:ACME", roles = ["operate"], plans = ["free"],
 // idle is longer than a host waits between two looks.
 const idle = time.Minute
 
-// kill makes a dead letter of nearly 1 MiB for each id.
+// kill makes a dead letter of nearly 64 KiB for each id.
 func kill(s *featuretest.Site, h *featuretest.Host, job, ids string) {
 	for id := range strings.FieldsSeq(ids) {
-		m := featuretest.Message(id, "eve", "12|"+strings.Repeat("x", 900<<10))
+		m := featuretest.Message(id, "eve", "12|"+strings.Repeat("x", 58<<10))
 		if m.Job = job; job != "job" {
 			m.Headers = nil
 		}
@@ -83,7 +83,7 @@ func TestCustomersOldestLettersGiveWay(t *testing.T) {
 		}
 		for token, want := range map[string]bool{"EVE": true, "ACME": false} {
 			seen := fmt.Sprint(featuretest.Read[any](a.As(token).Call("GET /v1/problems", nil)))
-			checktest.Equal(t, token+" sees the problem", strings.Contains(seen, "eve has reached 4MiB of dead letters"), want)
+			checktest.Equal(t, token+" sees the problem", strings.Contains(seen, "eve has reached 256KiB of dead letters"), want)
 			checktest.Equal(t, token+" sees the configuration", strings.Contains(seen, "[plans."), false)
 		}
 		s.Pass(fill.Lasts)
@@ -110,7 +110,7 @@ func TestDefaultSparesTheLettersFromBeforeTheUpgrade(t *testing.T) {
 		kill(s, b, "one", "e6")
 		checktest.Equal(t, "the letters with a host that has joined later", letters(b), "old1 old2 old3 old4 old5 e3 e4 e5 e6")
 
-		b.Configure("plans.free.customer.dead = '5MiB'")
+		b.Configure("plans.free.customer.dead = '320KiB'")
 		s.Pass(idle)
 		checktest.Equal(t, "the letters with an explicit bound", letters(b), "old5 e3 e4 e5 e6")
 	})
