@@ -29,10 +29,10 @@ func (c caller) inherits(job string, at time.Time) bool {
 // seesLetter reports whether a dead letter is within the caller's limit. A letter in a customer's job can be another customer's.
 func (c caller) seesLetter(queue string, l drivers.DeadLetter) bool {
 	only := c.Scope.OnlyCustomer()
-	if covers := c.Covers(queue, l.Job); !covers || only == "" || c.settings == nil {
+	if covers := c.Covers(queue, l.Job); !covers || only == "" || c.Settings == nil {
 		return covers
 	}
-	settings := c.settings()
+	settings := c.Settings()
 	q := settings.Queues[queue]
 	return !c.inherits(l.Job, tree.FirstSent(&drivers.Delivery{Headers: l.Headers, EnqueuedAt: l.Enqueued})) &&
 		ownership.Finder{Owners: c.OwnerOf, Lives: c.Lives}.Letter(settings, &q, l) == only

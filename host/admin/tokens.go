@@ -15,10 +15,7 @@ import (
 )
 
 // caller is the client of a request, with what the server's own routes show it.
-type caller struct {
-	api.Caller
-	settings func() *config.Config // nil if the host does not show them
-}
+type caller struct{ api.Caller }
 
 // ownerRoles are the roles of [admin] token. They need not name inspect, because operate has its rights.
 const ownerRoles = api.Send | api.Read | api.Operate
@@ -30,12 +27,7 @@ const (
 	viaSocket = "[socket]"
 )
 
-type callerKey struct{}
-
-func callerIn(ctx context.Context) caller {
-	c, _ := ctx.Value(callerKey{}).(caller)
-	return c
-}
+func callerIn(ctx context.Context) caller { return caller{api.CallerIn(ctx)} }
 
 func callerOf(r *http.Request) caller { return callerIn(r.Context()) }
 
@@ -50,14 +42,14 @@ type credential struct {
 func (s *Server) SetTokens(c config.Admin) {
 	var all []credential
 	if c.Token != "" {
-		owner := caller{Caller: api.Caller{Name: mainToken, Roles: ownerRoles}}
+		owner := caller{api.Caller{Name: mainToken, Roles: ownerRoles}}
 		if s.config.Deploy {
 			owner.Roles |= api.Deploy
 		}
 		all = append(all, credential{sha256.Sum256([]byte(c.Token)), owner})
 	}
 	for name, t := range c.Tokens {
-		named := caller{Caller: api.Caller{Name: name, Roles: api.RolesOf(t), Places: slices.Clone(t.Queues), OwnerOf: s.ownerOf}}
+		named := caller{api.Caller{Name: name, Roles: api.RolesOf(t), Places: slices.Clone(t.Queues), OwnerOf: s.ownerOf}}
 		if len(t.Plans) > 0 && !named.Limited() { // only a program can make such a Token, and it must not get all rights
 			named.Places = []string{"/"}
 		}
@@ -77,9 +69,9 @@ func (s *Server) identify(r *http.Request) (found caller) {
 	all := *s.credentials.Load()
 	switch {
 	case isLocal(r):
-		return caller{Caller: api.Caller{Name: viaSocket, Roles: ownerRoles | api.Deploy}}
+		return caller{api.Caller{Name: viaSocket, Roles: ownerRoles | api.Deploy}}
 	case len(all) == 0:
-		return caller{Caller: api.Caller{Name: noToken, Roles: ownerRoles}}
+		return caller{api.Caller{Name: noToken, Roles: ownerRoles}}
 	}
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	digest := sha256.Sum256([]byte(given))
@@ -97,9 +89,9 @@ func (s *Server) withCaller(next http.Handler) http.Handler {
 		c := s.identify(r)
 		c.Lives = s.lifeOf
 		if h, ok := s.host.(configuredHost); ok {
-			c.settings = h.Config
+			c.Settings = h.Config
 		}
-		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, c))
+		r = r.WithContext(api.WithCaller(r.Context(), c.Caller))
 		if c.Scope.OnlyCustomer() != "" {
 			w = &masked{ResponseWriter: w, server: s, request: r}
 		}

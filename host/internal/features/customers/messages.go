@@ -45,7 +45,7 @@ func (c *Customers) Erased(q *stage.Queue, d *drivers.Delivery) bool {
 	customer := q.Customer(d)
 	name, former := ownership.CutFormer(customer)
 	return slices.ContainsFunc(now.erased[customer], func(m mark) bool { return c.means(m, q, d) }) ||
-		(former && slices.ContainsFunc(now.erased[name], func(m mark) bool { return !m.Own && c.means(m, q, d) }))
+		(former && slices.ContainsFunc(now.erased[name], func(m mark) bool { return !m.bySelf() && c.means(m, q, d) }))
 }
 
 // ErasedAfter implements shipping.Customers.

@@ -17,10 +17,10 @@ import (
 type Erasure struct {
 	Customer string
 	At       time.Time
-	// Former is true if it also means what the earlier lives of the name have left.
-	Former bool
 	// Limit is that of the token which has asked for it.
 	Limit api.Caller
+	// Own is true if that is the customer's own token. Any other also erases what the earlier lives of the name have left.
+	Own bool
 	// DryRun only counts. Again is true if a restore has brought back what the erasure had deleted.
 	DryRun, Again bool
 
@@ -52,7 +52,7 @@ func (e *Erasure) Note(format string, args ...any) {
 
 // Names returns the customers that the erasure means.
 func (e *Erasure) Names() []string {
-	if e.Former {
+	if !e.Own {
 		return []string{e.Customer, ownership.Former(e.Customer)}
 	}
 	return []string{e.Customer}
@@ -61,7 +61,7 @@ func (e *Erasure) Names() []string {
 // Has reports whether a customer is one of Names.
 func (e *Erasure) Has(customer string) bool {
 	name, _ := ownership.CutFormer(customer)
-	return customer == e.Customer || (e.Former && name == e.Customer)
+	return customer == e.Customer || (!e.Own && name == e.Customer)
 }
 
 // Until returns until when the runs of this host are meant.
