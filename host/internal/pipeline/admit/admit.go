@@ -69,6 +69,7 @@ type Wait struct {
 	// preferSubqueue is true if a fair queue should set the customer's messages aside in a subqueue, and should call
 	// Hold only if that is not possible.
 	preferSubqueue bool
+	forPlan        bool // true if the message waits because its plan has all the slots that it may have
 }
 
 // Reason is why a message waits, in one word.

@@ -72,6 +72,7 @@ type customer struct {
 	held    []*Message             // the messages that wait in this host, oldest first
 	next    *Message               // the message that was dispatched to a slot but has not started; may be nil
 	blocked bool                   // true while a rule holds the message next without a slot
+	forPlan bool                   // true if it is blocked because its plan is full
 	status  atomic.Pointer[Status] // why the message next is held; read without the lock
 	ready   bool                   // true while the customer is listed in fair.ready
 	running int
@@ -295,10 +296,26 @@ func (f *fair) setAsideLargest() {
 	}
 	slices.SortFunc(large, func(a, b *customer) int { return cmp.Compare(f.seen[b.name], f.seen[a.name]) })
 	for _, c := range large {
-		if f.isCrowded(window) && f.getSubqueue(c) {
+		switch {
+		case !f.isCrowded(window):
+		case f.getSubqueue(c):
 			f.giveBackHeld(c, c.name)
+		case c.forPlan && !f.r.stopped:
+			f.giveUpOrder(c)
 		}
 	}
+}
+
+// giveUpOrder lets the held messages of a customer wait as in an ordinary queue. A full plan may have more customers than there are
+// subqueues, and their messages would keep the queue from receiving those of other plans.
+func (f *fair) giveUpOrder(c *customer) {
+	for _, m := range c.held {
+		f.countHeld(m, -1)
+		m.fairEntry.Store(nil)
+	}
+	f.r.backlog = append(f.r.backlog, c.held...)
+	c.held = nil
+	f.r.wakeOne()
 }
 
 func isDirect(m *Message) bool { return !m.fairEntry.Load().fetched }
@@ -426,15 +443,17 @@ func (f *fair) dropEntry(m *Message, c *customer) {
 func (c *customer) clearNext() {
 	c.next = nil
 	c.blocked = false
+	c.forPlan = false
 	c.status.Store(nil)
 }
 
 // block records that a rule holds m without a slot. All later messages of the same customer wait behind m.
-func (f *fair) block(m *Message) {
+func (f *fair) block(m *Message, forPlan bool) {
 	if s := m.fairEntry.Load(); s != nil {
 		f.r.mu.Lock()
 		defer f.r.mu.Unlock()
 		s.c.blocked = true
+		s.c.forPlan = forPlan
 		s.c.status.Store(m.status.Load())
 		f.setAsideLargest()
 	}

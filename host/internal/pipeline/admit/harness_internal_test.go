@@ -20,6 +20,7 @@ type queue struct {
 	*Room
 	handler config.Handler
 	length  time.Duration // of a run
+	plans   int
 
 	mu       sync.Mutex
 	owners   map[string]*owner
@@ -38,6 +39,7 @@ func newQueue(h *Host, c config.Queue) *queue {
 		Paused:   func(string, time.Time) time.Duration { return 0 },
 		Jobs:     func() iter.Seq[string] { return slices.Values([]string{"job"}) },
 		Customer: func(d *drivers.Delivery) string { return "customer of " + d.ID },
+		Plans:    func() int { return q.plans },
 		Keep:     q.keep,
 		Requeue:  func(m *Message, s drivers.Settlement, _ bool) { q.note(func() { q.back[m.ID] = s }) },
 		DropLost: func(*Message) bool { return false },

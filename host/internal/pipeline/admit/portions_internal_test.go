@@ -2,6 +2,7 @@ package admit
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,13 +35,14 @@ func TestOneCustomerLeavesAQuarterOfTheSlots(t *testing.T) {
 
 func TestBusyCustomersGetEqualPortions(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		ps := &portions{slots: 16, holders: map[string]*portion{}}
+		ps := &portions{slots: 16, holders: map[holder]*portion{}}
+		plan := &planPortion{}
 		ctx, cancel := context.WithCancel(t.Context())
 		for _, customer := range []string{"eve", "mallory"} {
 			for range 20 {
 				go func() {
 					for ctx.Err() == nil {
-						if leave, ok := ps.await(ctx, customer); ok {
+						if leave, ok := ps.await(ctx, holder{plan, customer}); ok {
 							time.Sleep(time.Second)
 							leave(true)
 						}
@@ -51,8 +53,8 @@ func TestBusyCustomersGetEqualPortions(t *testing.T) {
 		}
 		pass(3500 * time.Millisecond)
 		ps.mu.Lock()
-		eve, mallory := ps.holders["eve"].taken, ps.holders["mallory"].taken
-		quiet, ok := ps.take("acme")
+		eve, mallory := ps.holders[holder{plan, "eve"}].taken, ps.holders[holder{plan, "mallory"}].taken
+		quiet, ok := ps.take(holder{plan, "acme"})
 		ps.mu.Unlock()
 		if min(eve, mallory) < 6 || eve+mallory > 14 || !ok {
 			t.Errorf("two busy customers hold %d and %d slots, and a third gets one: %t", eve, mallory, ok)
@@ -78,5 +80,81 @@ func TestLargeMessagesOfCustomersLeaveRoomToWait(t *testing.T) {
 				t.Errorf("%d of 11 messages were put back, and the small one: %t", len(q.back), back)
 			}
 		})
+	})
+}
+
+// grab gives a plan all the slots that it can get, each for another customer, and returns their number.
+func grab(ps *portions, plan string) (n int) {
+	for ; n < ps.slots; n++ {
+		if _, ok := ps.take(holder{ps.plan(plan), fmt.Sprint(n)}); !ok {
+			break
+		}
+	}
+	return n
+}
+
+func portionsOf(slots, plans int) *portions {
+	return &portions{slots: slots, served: plans, plans: map[string]*planPortion{}, holders: map[holder]*portion{}}
+}
+
+func TestGreedyPlansLeaveSlotsForTheOthers(t *testing.T) {
+	for _, tc := range []struct {
+		slots, plans int
+		want         []int // what one plan after the other gets
+	}{
+		{16, 1, []int{16}}, {16, 2, []int{12, 3}}, {16, 3, []int{12, 3, 1}}, {16, 4, []int{12, 2, 1, 1}}, {16, 50, []int{12, 1, 1, 1, 1}},
+		{2, 2, []int{1, 1}}, {3, 3, []int{1, 1, 1}}, {4, 3, []int{2, 1, 1}}, {4, 4, []int{1, 1, 1, 1}}, {256, 2, []int{192, 48}},
+	} {
+		ps := portionsOf(tc.slots, tc.plans)
+		for i, want := range tc.want {
+			if got := grab(ps, fmt.Sprint(i)); got != want {
+				t.Errorf("of %d slots for %d plans, plan %d gets %d, want %d", tc.slots, tc.plans, i+1, got, want)
+			}
+		}
+	}
+}
+
+func TestOneCustomerLeavesSlotsWithinItsPlan(t *testing.T) {
+	ps := portionsOf(16, 2)
+	for range ps.slots {
+		ps.take(holder{ps.plan("free"), "eve"})
+	}
+	eve := ps.taken
+	if others := grab(ps, "free"); eve != 9 || others != 3 {
+		t.Errorf("one customer holds %d slots, and the others of its plan get %d, want 9 and 3", eve, others)
+	}
+}
+
+func TestCustomersOfAFullPlanTakeTurns(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		ps := portionsOf(2, 2)
+		free := ps.plan("free")
+		first, _ := ps.take(holder{free, "first"})
+		ran := make(chan string, 4)
+		ctx, cancel := context.WithCancel(t.Context())
+		for _, customer := range []string{"eve", "eve", "gone", "acme"} {
+			waiting := t.Context()
+			if customer == "gone" {
+				waiting = ctx
+			}
+			go func() {
+				if leave, ok := ps.await(waiting, holder{free, customer}); ok {
+					ran <- customer
+					time.Sleep(time.Second)
+					leave(true)
+				}
+			}()
+			synctest.Wait()
+		}
+		cancel()
+		synctest.Wait()
+		first.leave(true)
+		pass(time.Minute)
+		if got := fmt.Sprint(<-ran, " ", <-ran, " ", <-ran); got != "eve acme eve" {
+			t.Errorf("the customers ran in the order %s, want eve acme eve", got)
+		}
+		if ps.taken != 0 || ps.busy != 0 || len(ps.holders) != 0 || len(ps.lined) != 0 {
+			t.Errorf("in the end, %d slots are taken by %d plans and %d customers, and %d wait", ps.taken, ps.busy, len(ps.holders), len(ps.lined))
+		}
 	})
 }

@@ -35,6 +35,7 @@ type Options struct {
 	Jobs     func() iter.Seq[string] // lists the jobs that have a handler
 	Limiter  func() *limit.Limiter
 	Customer func(*drivers.Delivery) string
+	Plans    func() int // returns how many plans the queue serves; it is called only for the messages of a plan's handler
 	// Handler returns the settings with which a job would run now, or nil if it has no handler.
 	Handler func(job string) *config.Handler
 	// Loaded reports whether the version that a message has found has its module, and then notes its use.
@@ -106,7 +107,7 @@ func (h *Host) NewRoom(c config.Queue, o Options) *Room {
 	r.slotFree.L = &r.mu
 	r.ahead.lease = o.Lease
 	r.memory.Memory = h.Memory
-	r.portions = portions{slots: c.Concurrency, holders: map[string]*portion{}}
+	r.portions = portions{slots: c.Concurrency, plans: map[string]*planPortion{}, holders: map[holder]*portion{}}
 	if c.Handler == "" && c.Concurrency > 1 {
 		r.shared = make(chan struct{}, c.Concurrency-1)
 		r.unshare = func(bool) { <-r.shared }

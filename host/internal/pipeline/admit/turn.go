@@ -133,7 +133,7 @@ func (r *Room) tryShare(m *Message, now time.Time) (unshare Place, ok bool) {
 	case r.shared <- struct{}{}:
 		return r.unshare, true
 	default:
-		return nil, !m.gate.long(now) || !r.othersMayCome(m.Handler.Job)
+		return nil, !m.gate.long(now) || !r.othersMayCome(m.Handler.Job) || r.portions.othersHoldShared(m.Handler.Plan)
 	}
 }
 

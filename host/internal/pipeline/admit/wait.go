@@ -144,7 +144,7 @@ func (r *Room) hold(ctx context.Context, m *Message, rule int, w *Wait) bool {
 		// If a suspect were held, the crash of another suspect would count against it.
 		return false
 	}
-	r.fair.block(m)
+	r.fair.block(m, w.forPlan)
 	heldCount.Add(1)
 	r.host.bytes.Add(size)
 	r.holds.Go(func() {

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
@@ -20,6 +21,7 @@ func (q *queue) openRoom(c config.Queue) {
 		Paused:       func(job string, now time.Time) time.Duration { return w.Pauses.left(q.Name, job, now) },
 		Limiter:      func() *limit.Limiter { return w.Limits(q.Name) },
 		Handler:      q.handlerOf,
+		Plans:        q.countPlans,
 		Loaded:       hasModule,
 		Demand:       w.Plugins.Demand,
 		DropLost:     func(m *admit.Message) bool { return q.dropLost(deliveryOf(m)) },
@@ -35,6 +37,22 @@ func (q *queue) handlerOf(job string) *config.Handler {
 	}
 	defer p.Release()
 	return p.Handler()
+}
+
+// countPlans implements admit.Options.Plans. Unless the queue lists its jobs, a plan counts even before its first deploy, because
+// the slots may all be taken by then.
+func (q *queue) countPlans() int {
+	all, jobs := len(q.worker.Config().Plans), q.Config().Serves
+	if all < 2 || len(jobs) == 0 {
+		return all
+	}
+	plans := make([]string, 0, 8)
+	for _, job := range jobs {
+		if h := q.handlerOf(job); h != nil && h.Plan != "" && !slices.Contains(plans, h.Plan) {
+			plans = append(plans, h.Plan)
+		}
+	}
+	return len(plans)
 }
 
 func deliveryOf(m *admit.Message) *delivery { return m.Owner.(*delivery) }
