@@ -389,13 +389,13 @@ func TestPreviewWarnsOfAStartThatWillNotFit(t *testing.T) {
 func TestOwnShareOfModulesIsNoProblemOfTheStore(t *testing.T) {
 	featuretest.Run(t, plansConfig+"\n[store]\nhandlers_max = '32MiB'", func(t *testing.T, s *featuretest.Site) {
 		a := s.Start("a")
-		deploy := func() featuretest.Answer {
+		deploy := func(job string) featuretest.Answer {
 			filler := make([]byte, 9<<20)
 			rand.Read(filler)
-			return a.Form("POST /v1/handlers/big/versions?plan=basic&customer=acme", "module", string(wasmsection.Append(hosttest.Noop(t), "filler", filler)))
+			return a.Form("POST /v1/handlers/"+job+"/versions?plan=basic&customer=acme", "module", string(wasmsection.Append(hosttest.Noop(t), "filler", filler)))
 		}
-		deploy().OK()
-		deploy().Refused(http.StatusInsufficientStorage, "may take only as much room")
+		deploy("big").OK()
+		deploy("second").Refused(http.StatusInsufficientStorage, "may take only as much room")
 		checktest.Equal(t, "the problems", len(a.ProblemsOf(problems.Full)), 0)
 	})
 }

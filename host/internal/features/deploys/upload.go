@@ -112,6 +112,7 @@ type versionForm struct {
 	module  io.Reader
 	message func(io.Reader) error // nil unless that part may still come
 	arrived func()                // is called at the end of the form
+	ended   bool
 }
 
 // readUntilModule adds the sidecar and the secrets to u, if the form has them.
@@ -143,6 +144,9 @@ func (f *versionForm) readUntilModule(u *shipping.Upload) error {
 
 // Read reads the module. It reports the end only if the form ends there too, so that nothing is deployed without a later part.
 func (f *versionForm) Read(p []byte) (int, error) {
+	if f.ended {
+		return 0, io.EOF
+	}
 	n, err := f.module.Read(p)
 	if !errors.Is(err, io.EOF) {
 		return n, err
@@ -153,6 +157,7 @@ func (f *versionForm) Read(p []byte) (int, error) {
 	case err != io.EOF: // a wrapped io.EOF means that the form breaks off
 		return n, fmt.Errorf("the form does not end after the module: %v", err)
 	}
+	f.ended = true
 	f.arrived()
 	return n, io.EOF
 }

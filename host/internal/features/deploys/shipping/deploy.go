@@ -108,6 +108,7 @@ func (s *Shipper) DeployLater(u Upload, scope ownership.Scope) error {
 type spooled struct {
 	Upload
 	file, digest string
+	size         int64
 }
 
 // startDeploy begins a deploy. If unattended is true, nothing else tells the deployer of an error, so Status shows each one.
@@ -168,7 +169,7 @@ func (us *uploads) spool(u Upload) (up spooled, err error) {
 	if err != nil {
 		us.remove(f.Name())
 	}
-	return spooled{u, f.Name(), hex.EncodeToString(sum.Sum(nil))}, err
+	return spooled{u, f.Name(), hex.EncodeToString(sum.Sum(nil)), n}, err
 }
 
 func (us *uploads) remove(file string) {
@@ -223,7 +224,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope,
 		up.Canary = nil
 	}
 	// These checks come before the start, which the customer pays for.
-	if err := cmp.Or(s.planKeeper.checkCount(r, owner), s.counts.checkVersions(ctx, r, uploaded)); err != nil {
+	if err := cmp.Or(s.checkNewModule(up, r, owner), s.planKeeper.checkCount(r, owner), s.counts.checkVersions(ctx, r, uploaded)); err != nil {
 		return Change{}, err
 	}
 	var module []byte
@@ -276,7 +277,8 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope,
 		s.counts.trimAfterDeploy(ctx, next, s.publisher.versionsToKeep(*next))
 	})
 	if lowered := loweredBy(s.config(), owner.Plan, r.Job, sidecar); len(lowered) > 0 {
-		done.Warning = "the handler gets only what its plan allows: " + strings.Join(lowered, "; ")
+		warning := "the handler gets only what its plan allows: " + strings.Join(lowered, "; ")
+		done.Warning = strings.TrimSuffix(warning+"; "+done.Warning, "; ")
 	}
 	return done, err
 }

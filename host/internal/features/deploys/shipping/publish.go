@@ -11,8 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
+	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/catalog"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/modules"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/pieces"
@@ -21,6 +24,7 @@ import (
 
 // publisher stores the changes of commands, and keeps the modules in the store complete and free of unneeded pieces.
 type publisher struct {
+	config   func() *config.Config
 	log      *slog.Logger
 	store    *store
 	history  *history
@@ -28,6 +32,8 @@ type publisher struct {
 
 	gauges      *gauges
 	clearValues func(ctx context.Context, job, bucket string) error
+
+	makingRoom *semaphore.Weighted // has one unit, for publishInShare
 
 	collectDue, searchDue atomic.Bool
 	// Only the chores use these.
@@ -58,9 +64,14 @@ func (p *publisher) apply(ctx context.Context, r record.Record, deployed bool, e
 		next = adopt(before, r)
 	}
 	edit(&next)
-	err := p.publish(ctx, before, &next)
-	if errors.Is(err, drivers.ErrQuota) && p.collect(ctx) == nil { // that may have made room
-		err = p.publish(ctx, before, &next)
+	gone := 0
+	err := p.publish(ctx, before, &next, true)
+	switch {
+	case !errors.Is(err, drivers.ErrQuota):
+	case addsToPlan(before, next):
+		gone, err = p.publishInShare(ctx, before, &next)
+	case p.collect(ctx) == nil: // that may have made room
+		err = p.publish(ctx, before, &next, true)
 	}
 	p.collectLater()
 	if errors.Is(err, drivers.ErrQuota) || errors.Is(err, drivers.ErrFull) {
@@ -73,7 +84,11 @@ func (p *publisher) apply(ctx context.Context, r record.Record, deployed bool, e
 		err = fail(drivers.ErrQuota, "the store has no room for this version of %s (%v); remove jobs that are not needed, raise "+
 			"handlers_max under [store], or give the broker more room, of which modules get an eighth", r.Job, err)
 	}
-	return changeOf(next), err
+	done := changeOf(next)
+	if gone > 0 {
+		done.Warning = fmt.Sprintf("the customer has reached its share of the room for modules, so it has lost %d of its old versions", gone)
+	}
+	return done, err
 }
 
 // adopt returns the record for the store of a job that files have served. stored is what the store has of earlier deploys.
@@ -105,8 +120,8 @@ func replaceWith(revision int64, next record.Record) func(*record.Record) error 
 }
 
 // publish replaces the record before in the store. It first copies the modules there that next needs. It removes earlier versions
-// from next that are damaged, grant access, or have no room.
-func (p *publisher) publish(ctx context.Context, before record.Record, next *record.Record) error {
+// from next that are damaged, grant access, or have no room. checkShare is false if the caller has checked the customer's share.
+func (p *publisher) publish(ctx context.Context, before record.Record, next *record.Record, checkShare bool) error {
 	var required, optional, dropped []record.Version
 	for _, v := range slices.Backward(next.Versions) {
 		if c := next.Running(); v.Number == next.Serving || (c != nil && v.Number == c.Version) {
@@ -136,8 +151,10 @@ func (p *publisher) publish(ctx context.Context, before record.Record, next *rec
 				return err
 			}
 		}
-		if err := p.checkModuleShare(ctx, before, *next); err != nil {
-			return err
+		if checkShare {
+			if err := p.checkModuleShare(ctx, before, *next); err != nil {
+				return err
+			}
 		}
 		return p.store.catalog.Change(ctx, next.Job, catalog.Operator, p.replaceIfRoom(before.Revision, *next))
 	})

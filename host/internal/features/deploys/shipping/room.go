@@ -1,17 +1,10 @@
 package shipping
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"slices"
 
-	"github.com/guesthand/guesthand/drivers"
-	"github.com/guesthand/guesthand/host/internal/features/deploys/pieces"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
-	"github.com/guesthand/guesthand/host/internal/store/cas"
 )
 
 // This file divides the store among customers. A value of the store has about 40 of 10,000 records, and at most 1 MiB on NATS.
@@ -108,50 +101,4 @@ func (p *publisher) replaceIfRoom(revision int64, next record.Record) func(*reco
 		}
 		return nil
 	}
-}
-
-// ownShare is a refusal at a customer's own share. The store still has room for others, so its gauge does not count that.
-type ownShare struct{ error }
-
-func (e ownShare) Unwrap() error { return e.error }
-
-// checkModuleShare refuses a new version whose pieces are in the store, if its customer's modules then take more than the room that
-// is still free. So one customer gets half of the room at most, and a smaller one finds room after it.
-func (p *publisher) checkModuleShare(ctx context.Context, before, next record.Record) error {
-	isNew := func(v record.Version) bool { return !slices.ContainsFunc(before.Versions, v.Same) }
-	shared := p.contents.source.Shared
-	sizer, ok := shared.(drivers.Sizer)
-	if !ok || !next.Owner.Exists() || !slices.ContainsFunc(next.Versions, isNew) {
-		return nil
-	}
-	size, err := sizer.Size(ctx)
-	if err != nil && !errors.Is(err, drivers.ErrUnsupported) {
-		return err
-	}
-	free := size.MaxBytes - size.Bytes
-	if size.MaxBytes == 0 || size.Bytes <= free {
-		return nil
-	}
-	versions := slices.Clone(next.Versions)
-	for _, r := range p.store.catalog.All() {
-		if r.Owner.Customer == next.Owner.Customer && r.Job != next.Job {
-			versions = append(versions, r.Versions...)
-		}
-	}
-	keys, err := pieces.Source{Own: shared}.Keys(ctx, record.IDs(versions...))
-	if err != nil {
-		return err
-	}
-	var own int64
-	for key := range keys {
-		piece, err := cas.Read(ctx, shared, []byte(key))
-		if err != nil {
-			return err
-		}
-		if own += int64(len(piece)); own > free {
-			return ownShare{fmt.Errorf("%w: the modules of the customer %s may take only as much room as stays free for others, which is %.1f MiB",
-				drivers.ErrQuota, next.Owner.Customer, float64(max(0, free))/(1<<20))}
-		}
-	}
-	return nil
 }

@@ -223,7 +223,7 @@ func (s *Shipper) connect(c *config.Config, o Options) {
 	s.allowance = allowance{config: s.config, limiter: o.Limiter, customers: customers, hosts: o.Hosts}
 	s.records = records{config: s.config, plugins: s.Plugins, store: s.store, history: &s.history, contents: s.contents, customers: customers}
 	s.publisher = publisher{log: s.log, store: s.store, history: &s.history, contents: s.contents, gauges: &s.gauges,
-		clearValues: o.ClearValues, lost: map[string]bool{}}
+		config: s.config, makingRoom: semaphore.NewWeighted(1), clearValues: o.ClearValues, lost: map[string]bool{}}
 	s.counts = counting{config: s.config, log: s.log, usage: &s.Usage, records: &s.records, gauges: &s.gauges,
 		storing: semaphore.NewWeighted(maxReaders), own: counter{bucket: bucketIn(c, "counts"), keys: seal.Keys{nil}}, shared: sharedCounts}
 	s.jobs = following{log: s.log, plugins: s.Plugins, canaries: s.canaries, table: &s.Canaries, contents: s.contents, records: &s.records,
