@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/pipeline/admit"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/sandbox/standin"
 )
@@ -53,11 +54,12 @@ type Drafts struct {
 
 	mu      sync.Mutex
 	running map[string]*place // by customer
+	plans   map[string]*place
 	total   int
 	ended   sync.WaitGroup
 }
 
-// place counts the drafts of one customer, which are compiled one after the other.
+// place counts the drafts of one customer or plan, which are compiled one after the other.
 type place struct {
 	drafts int
 	load   chan struct{}
@@ -65,7 +67,7 @@ type place struct {
 
 func open(ctx context.Context, site *feature.Site) (feature.Part, error) {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	d := &Drafts{site: site, life: life, loads: make(chan struct{}, 2), running: map[string]*place{}}
+	d := &Drafts{site: site, life: life, loads: make(chan struct{}, 2), running: map[string]*place{}, plans: map[string]*place{}}
 	return feature.Part{Value: d, Close: func(context.Context) error {
 		d.mu.Lock()
 		end()
@@ -126,13 +128,14 @@ func (d *Drafts) try(r *api.Request, shipper *shipping.Shipper, job string) (any
 		if err := d.admit(r.Caller, &t); err != nil {
 			return err
 		}
-		own, leave, err := d.enter(t.handler.Customer)
+		c := d.site.Config()
+		turns, leave, err := d.enter(t.handler.Customer, t.handler.Plan, len(c.Plans))
 		if err != nil {
 			return err
 		}
 		defer leave()
-		t.turns = []chan struct{}{own.load, d.loads}
-		module, err := readModule(r, u.Module, t.handler.CompileMemory/sizeShare)
+		t.turns = turns
+		module, err := readModule(r, u.Module, t.handler.CompileMemory/sizeShare, c.Plans[t.handler.Plan])
 		if err == nil {
 			report, err = t.run(ctx, module)
 		}
@@ -183,15 +186,20 @@ func (d *Drafts) admit(by api.Caller, t *trial) error {
 	return nil
 }
 
-func readModule(r *api.Request, from io.Reader, maximum uint64) ([]byte, error) {
+func readModule(r *api.Request, from io.Reader, maximum uint64, plan config.Plan) ([]byte, error) {
 	// This fails only if the connection is closed or has no deadlines.
 	deadline := http.NewResponseController(r.Writer).SetReadDeadline
 	_ = deadline(time.Now().Add(uploadBudget))
-	module, err := io.ReadAll(io.LimitReader(from, int64(maximum)+1))
-	switch {
-	case err != nil:
+	bound := min(int64(maximum), cmp.Or(plan.MaxModule, int64(maximum)))
+	module, err := io.ReadAll(io.LimitReader(from, bound+1))
+	var rest int64
+	if err == nil && int64(len(module)) > bound {
+		rest, err = io.Copy(io.Discard, from) // the refusal names the whole size
+	}
+	if err := cmp.Or(err, shipping.CheckModuleSize(plan, int64(len(module))+rest)); err != nil {
 		return nil, err
-	case uint64(len(module)) > maximum:
+	}
+	if uint64(len(module)) > maximum {
 		return nil, shipping.Refuse("a module may have %s, an eighth of the plan's compile_memory", config.FormatSize(maximum))
 	}
 	_ = deadline(time.Time{}) // or it would end the request
@@ -203,26 +211,40 @@ func later(format string, args ...any) error {
 	return api.WithStatus(http.StatusTooManyRequests, shipping.Refuse(format, args...))
 }
 
-// enter takes one of the places for drafts.
-func (d *Drafts) enter(customer string) (own *place, leave func(), err error) {
+// enter takes one of the places for drafts. plans is how many plans the host has. The draft needs room in each of turns while it is
+// compiled.
+func (d *Drafts) enter(customer, plan string, plans int) (turns []chan struct{}, leave func(), err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	own = cmp.Or(d.running[customer], &place{load: make(chan struct{}, 1)})
+	own := cmp.Or(d.running[customer], &place{load: make(chan struct{}, 1)})
+	ofPlan := cmp.Or(d.plans[plan], &place{load: make(chan struct{}, 1)})
+	share := admit.PlanShare{Places: maxInAll, Taken: d.total, Own: ofPlan.drafts, Plans: plans, Busy: len(d.plans)}
 	switch {
 	case d.life.Err() != nil:
 		return nil, nil, later("the host is stopping")
 	case own.drafts >= maxOfCustomer || d.total >= maxInAll:
 		return nil, nil, later("a host runs at most %d drafts at once, and %d of one customer; try again later", maxInAll, maxOfCustomer)
+	case share.Room() == 0:
+		return nil, nil, later("the customers of the plan %s run as many drafts as their share of the host allows; try again later", plan)
+	}
+	turns = []chan struct{}{own.load, d.loads}
+	if plans > 1 { // slow compilations of one plan must not take all of d.loads
+		turns = slices.Insert(turns, 1, ofPlan.load)
 	}
 	d.running[customer] = own
+	d.plans[plan] = ofPlan
 	own.drafts++
+	ofPlan.drafts++
 	d.total++
 	d.ended.Add(1)
-	return own, func() {
+	return turns, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if own.drafts--; own.drafts == 0 {
 			delete(d.running, customer)
+		}
+		if ofPlan.drafts--; ofPlan.drafts == 0 {
+			delete(d.plans, plan)
 		}
 		d.total--
 		d.ended.Done()

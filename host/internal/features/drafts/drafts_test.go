@@ -2,7 +2,9 @@ package drafts
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,17 +64,42 @@ func TestPlacesForDrafts(t *testing.T) {
 	var leaves []func()
 	admitted := ""
 	for _, customer := range "aaabbccdde" {
-		if _, leave, err := d.enter(string(customer)); err == nil {
+		if _, leave, err := d.enter(string(customer), "basic", 1); err == nil {
 			leaves, admitted = append(leaves, leave), admitted+string(customer)
 		}
 	}
 	for _, leave := range leaves {
 		leave()
 	}
-	if err := part.Close(t.Context()); admitted != "aabbccdd" || len(d.running) != 0 || err != nil {
+	if err := part.Close(t.Context()); admitted != "aabbccdd" || len(d.running)+len(d.plans) != 0 || err != nil {
 		t.Errorf("admitted %s, then %v, %v", admitted, d.running, err)
 	}
-	if _, _, err := d.enter("a"); err == nil {
+	if _, _, err := d.enter("a", "basic", 1); err == nil {
 		t.Error("a closed host takes a draft")
+	}
+}
+
+func TestGreedyPlansLeavePlacesForDrafts(t *testing.T) {
+	part, err := open(t.Context(), &feature.Site{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := part.Value.(*Drafts)
+	got := map[string]int{}
+	for _, plan := range []string{"free", "trial", "paid"} {
+		for i := range maxInAll {
+			turns, leave, err := d.enter(fmt.Sprint(plan, i), plan, 3)
+			if err != nil {
+				continue
+			}
+			defer leave()
+			got[plan]++
+			if !slices.Contains(turns, d.plans[plan].load) {
+				t.Errorf("the drafts of the plan %s can take all compilations", plan)
+			}
+		}
+	}
+	if want := "map[free:6 paid:1 trial:1]"; fmt.Sprint(got) != want {
+		t.Errorf("the plans have got the places %v, want %s", got, want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -154,5 +155,33 @@ func TestAFailingStoreIsNoSpentBudget(t *testing.T) {
 		a := s.Start("a")
 		s.FailBucket("guesthand.limits", errors.New("the store is away"))
 		draft(t, a.Client, drafts.Message{Text: "0"}, "", hosttest.Puppet(t)).Refused(http.StatusBadGateway, "the store does not say")
+	})
+}
+
+func TestSlowDraftsOfOnePlanLeaveRoomForAnother(t *testing.T) {
+	featuretest.Run(t, plans+"[plans.paid]", func(t *testing.T, s *featuretest.Site) {
+		a, puppet := s.Start("a"), string(hosttest.Puppet(t))
+		run := func(plan string, customer int, payload string) featuretest.Answer {
+			return a.Form(fmt.Sprintf("%s?plan=%s&customer=c%d", try, plan, customer), "message", `{"payload":"`+payload+`"}`, "module", puppet)
+		}
+		var slow sync.WaitGroup
+		defer slow.Wait()
+		for i := range 8 {
+			slow.Go(func() { run("basic", i, "hang") })
+		}
+		s.Pass(time.Second)
+		run("basic", 8, "0").Refused(http.StatusTooManyRequests, "the customers of the plan basic")
+		run("paid", 9, "0").OK()
+	})
+}
+
+func TestAPlanBoundsTheModuleOfADraft(t *testing.T) {
+	featuretest.Run(t, plans+`max_module = "64KiB"`, func(t *testing.T, s *featuretest.Site) {
+		a := s.Start("a")
+		draft(t, a.As("ACME"), drafts.Message{Text: "0"}, "", hosttest.Puppet(t)).OK()
+		for _, size := range []int{64<<10 + 1, 100_000} {
+			draft(t, a.As("ACME"), drafts.Message{}, "", make([]byte, size)).
+				Refused(http.StatusUnprocessableEntity, fmt.Sprintf("the module has %d bytes, but max_module of the plan basic allows 64KiB", size))
+		}
 	})
 }
