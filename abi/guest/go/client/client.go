@@ -131,7 +131,7 @@ func (c *Client) repeat(ctx context.Context, wait time.Duration, try func(host s
 	for pause := firstPause; ; {
 		at := c.current.Load()
 		err := try(c.urls[at])
-		if !errors.Is(err, ErrUnavailable) {
+		if !errors.Is(err, ErrUnavailable) || lacksRoom(err) {
 			return err
 		}
 		if errors.Is(err, ctx.Err()) { // the host is not to blame

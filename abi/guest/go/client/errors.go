@@ -2,6 +2,7 @@ package client
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 )
@@ -77,6 +78,12 @@ func refusal(host string, status int, text []byte) error {
 	err := fail(code, "%s", body.Error.Text)
 	err.Status = status
 	return err
+}
+
+// lacksRoom reports whether the store has refused a change for lack of room. All hosts share the store, so no repeat would help.
+func lacksRoom(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && e.Status == http.StatusInsufficientStorage
 }
 
 func foreignAnswer(code Code, host string, status int, text []byte) error {

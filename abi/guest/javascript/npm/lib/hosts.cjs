@@ -39,6 +39,9 @@ async function readText(response) {
   return Buffer.concat(chunks).toString();
 }
 
+/** The store has no room for a change. All hosts share the store, so no repeat would help. */
+class NoRoom extends ClientError {}
+
 /** Stays with one host until it fails. */
 class Hosts {
   #urls;
@@ -71,7 +74,7 @@ class Hosts {
       try {
         return await attempt(this.#urls[at]);
       } catch (error) {
-        if (!hasCode(error, "unavailable")) throw error;
+        if (!hasCode(error, "unavailable") || error instanceof NoRoom) throw error;
         this.#current = (at + 1) % this.#urls.length;
         end = Math.min(end, Math.min(performance.now(), began + wait) + (this.#options.retryFor ?? 30_000));
         if (performance.now() + pause > end) throw error;
@@ -100,6 +103,7 @@ class Hosts {
     const code = status >= 500 ? "unavailable" : (codeOfStatus[status] ?? "bad_answer");
     try {
       const answer = JSON.parse(text);
+      if (status === 507) throw new NoRoom(code, answer.error.text.toString());
       if (status >= 300) throw new ClientError(answer.error.code === "refused" ? "refused" : code, answer.error.text.toString());
       return read(answer);
     } catch (cause) {

@@ -73,6 +73,9 @@ func answerBadly(w http.ResponseWriter, r *http.Request) {
 	case "cut":
 		w.Header().Set("Content-Length", "100")
 		fmt.Fprint(w, `{"messages":`)
+	case "full":
+		w.WriteHeader(http.StatusInsufficientStorage)
+		fmt.Fprint(w, `{"error":{"code":"quota","text":"the store has no room"}}`)
 	case "away":
 		fmt.Fprint(w, `{"messages":[{"id":"","error":{"text":"the broker is away"}}]}`)
 	}

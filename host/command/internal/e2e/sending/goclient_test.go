@@ -231,6 +231,8 @@ func (a application) testErrors(at servers) {
 		other := connect(a.t, client.Options{URLs: []string{tc.url}, Token: tc.token, RetryFor: -1, Timeout: sitetest.Patience})
 		a.fails(errorOf(other.Send(a.ctx, tc.queue, tc.message)), tc.code, tc.cause)
 	}
+	full := connect(a.t, client.Options{URLs: []string{at.foreign + "/full", at.host}, Token: "send"}) // a repeat would reach the host
+	a.fails(errorOf(full.Deploy(a.ctx, "job", client.Upload{Module: []byte("module")})), client.ErrUnavailable, "no room")
 	a.fails(errorOf(client.New(client.Options{URLs: []string{"localhost:7070"}})), client.ErrInvalid, "URL")
 	a.fails(errorOf(client.New(client.Options{Token: "send\n"})), client.ErrInvalid, "line break")
 	a.fails(errorOf(a.Status(a.ctx, client.Sent{Queue: "nowhere", ID: "7"})), client.ErrNotFound, "nowhere")

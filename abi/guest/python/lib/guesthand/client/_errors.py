@@ -69,6 +69,7 @@ class Unavailable(ClientError):
     """No confirmation came. The request may have been carried out."""
 
     code = "unavailable"
+    _lasting = False  # no repeat would help
 
 
 class BadAnswer(ClientError):

@@ -66,6 +66,10 @@ class Host:
         kind = Unavailable if status >= 500 else BY_STATUS.get(status, BadAnswer)
         try:
             answer = json.loads(text)
+            if status == 507:
+                error = Unavailable(answer["error"]["text"])
+                error._lasting = True  # the store has no room, and all hosts share it
+                raise error
             if status >= 300:
                 raise (Refused if answer["error"].get("code") == Refused.code else kind)(answer["error"]["text"])
             return read(answer)
@@ -130,7 +134,9 @@ class Hosts:
             at = self._current
             try:
                 return attempt(self.all[at])
-            except Unavailable:
+            except Unavailable as e:
+                if e._lasting:
+                    raise
                 self._current = (at + 1) % len(self.all)
                 deadline = min(deadline, min(time.monotonic(), began + wait) + self._retry_for)
                 if time.monotonic() + pause > deadline:

@@ -180,6 +180,12 @@ test("next host", async () => {
   assert.equal(await textOf(new Client({ urls }).send("q", "echo", "x")), "x");
 });
 
+test("no repeat in a full store", async () => {
+  const urls = [process.env.FOREIGN_URL + "/full", process.env.GUESTHAND_URL];
+  const call = new Client({ urls }).deploy("job", Buffer.from("module"));
+  await assert.rejects(call, { name: "ClientError", code: "unavailable", message: /no room/ });
+});
+
 test("transaction", async (t) => {
   const db = new pg.Client(process.env.DATABASE_URL);
   await db.connect();

@@ -163,6 +163,10 @@ class Real(Both, unittest.TestCase):
         jobs = Client([os.environ["FOREIGN_URL"] + "/away", os.environ["GUESTHAND_URL"]])
         self.assertEqual(self.jobs.wait(jobs.send("q", "echo", "x")), b"x")
 
+    def test_no_repeat_in_a_full_store(self):
+        jobs = Client([os.environ["FOREIGN_URL"] + "/full", os.environ["GUESTHAND_URL"]])
+        self.assertRaisesRegex(client.Unavailable, "no room", jobs.deploy, "job", b"module")
+
     def test_transaction(self):
         message = Message("echo", b"\\\xff", key="py-tx", priority="high")
         with psycopg.connect(os.environ["DATABASE_URL"]) as db, db.cursor() as cursor:
