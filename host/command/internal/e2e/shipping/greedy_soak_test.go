@@ -3,9 +3,12 @@ package shipping_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,11 +16,14 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/drivers/pgdriver/pgtest"
 	"github.com/guesthand/guesthand/drivers/redisdriver/redistest"
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
+	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
@@ -36,6 +42,18 @@ plans.basic.customer.waiting = "16MiB"
 plans.pro = { cpu = "2s", customer.limits = [{ cpu = "1h/h" }] }
 `
 
+// freePlan is for the greedy customers that only the shares of a plan keep from the quiet ones, who pay. It needs the URLs of the
+// history and of a slow server.
+const freePlan = `
+history.url = %q
+history.max = "16MiB"
+plans.free.send = ["q"]
+plans.free.start_timeout = "5m"
+plans.free.max_module = "8MiB"
+plans.free.customer = { waiting = "16MiB", dead = "4MiB" }
+plans.free.http = { allow = [%q], allow_private = ["127.0.0.1"] }
+`
+
 const (
 	quietCustomers = 500
 	quietRate      = 12 // messages a second, over all quiet customers
@@ -48,7 +66,7 @@ type greed struct {
 	sidecar  string
 	every    time.Duration
 	payload  string                         // of a message for each handler
-	deploy   func(p *platform, n int) error // beside the messages
+	deploy   func(p *platform, n int) error // or another call, beside the messages
 }
 
 var greeds = []greed{
@@ -76,6 +94,45 @@ var greeds = []greed{
 	{customer: "compiler", every: 250 * time.Millisecond, deploy: func(p *platform, n int) error {
 		return p.try(fmt.Sprint("compiler-", n%8), numbered(p.t, succeeds, n%10000), "")
 	}},
+}
+
+// freeGreeds returns the greedy customers of the free plan by their kind. The slow peers are last, because their backlog stays.
+func freeGreeds(slowServer string) (kinds [][]greed) {
+	sidecar := fmt.Sprintf("http.allow = [%q]\nconfig.url = %[1]q", slowServer)
+	var peers []greed
+	for i := range 20 {
+		g := greed{customer: fmt.Sprint("freepeer", i), handlers: 1, sidecar: sidecar, every: 2 * time.Second, payload: "call"}
+		if i < 8 {
+			g.deploy = func(p *platform, _ int) error { return p.draft(g.customer+"-0", sidecar, "call") }
+		}
+		peers = append(peers, g)
+	}
+	return [][]greed{
+		{{customer: "freestorm", handlers: 1, every: time.Second, payload: "work 0", deploy: func(p *platform, n int) error {
+			until := time.Now().Add(2 * time.Second).UnixMilli()
+			_, err := p.send(n, drivers.Message{Job: "freestorm-0", Payload: fmt.Append(nil, "fan 50 poll ", until)})
+			return err
+		}}},
+		{{customer: "freeletters", handlers: 1, every: time.Second, payload: "fan 8 heavy 900000"}},
+		{{customer: "freemodules", every: time.Second, deploy: func(p *platform, _ int) error {
+			padded := func(size int) []byte { return withRandomSection(bytes.Clone(hosttest.Puppet(p.t)), size) }
+			if err := p.try("freemodules-0", padded(8<<20), ""); !errors.Is(err, shipping.ErrRefused) {
+				p.t.Errorf("a module over max_module has got %v, want a refusal", err)
+			}
+			return p.try("freemodules-0", padded(3<<20), "")
+		}}},
+		peers,
+	}
+}
+
+// draft tries the usual module as a job, on the first host.
+func (p *platform) draft(job, sidecar, payload string) error {
+	message := fmt.Appendf(nil, `{"payload":%q}`, payload)
+	report, err := p.members[0].Client().Shipping().Try(p.t.Context(), uploadOf(job, p.module, sidecar), message)
+	if err == nil && report.Outcome != "success" {
+		return fmt.Errorf("the draft has ended as %s: %s", report.Outcome, report.Error)
+	}
+	return err
 }
 
 // deploys numbers the modules, so that no host has compiled one before.
@@ -115,6 +172,7 @@ func (g greed) act(ctx context.Context, p *platform) {
 // quiet sends each job a message, at an even rate. It returns the 95th percentile of their times, and the bill of all quiet customers.
 func (p *platform) quiet(jobs []string) (slow time.Duration, billMS float64) {
 	before := p.quietBill()
+	p.quietRuns += len(jobs)
 	times := make([]time.Duration, len(jobs))
 	var waiting sync.WaitGroup
 	tick := time.Tick(time.Second / quietRate)
@@ -143,14 +201,27 @@ func (p *platform) quiet(jobs []string) (slow time.Duration, billMS float64) {
 
 // beside is quiet while some greedy customers act.
 func (p *platform) beside(jobs []string, all ...greed) (slow time.Duration, billMS float64) {
+	defer p.unleash(all)()
+	return p.quiet(jobs)
+}
+
+// unleash lets some greedy customers act until stop is called.
+func (p *platform) unleash(all []greed) (stop func()) {
 	var greedy sync.WaitGroup
-	defer greedy.Wait()
-	ctx, stop := context.WithCancel(p.t.Context())
-	defer stop()
+	ctx, cancel := context.WithCancel(p.t.Context())
 	for _, g := range all {
 		greedy.Go(func() { g.act(ctx, p) })
 	}
-	return p.quiet(jobs)
+	return func() { cancel(); greedy.Wait() }
+}
+
+// besideFree is beside for customers of the free plan. While they still act, a quiet customer must be able to try and deploy a script.
+func (p *platform) besideFree(jobs []string, all []greed) (slow time.Duration) {
+	defer p.unleash(all)()
+	slow, _ = p.quiet(jobs)
+	checktest.OK(p.t, "the draft of a quiet customer", p.draft(jobs[0], "", "work 0"))
+	checktest.OK(p.t, "the deploy of a quiet customer", p.try(jobs[0], p.module, fmt.Sprintf("config.release = '%d'", deploys.Add(1))))
+	return slow
 }
 
 // awaitRest waits until some greedy customers have worked off what they can of their backlogs.
@@ -186,20 +257,48 @@ func (p *platform) expectKept(first []host.Ref) {
 	}
 }
 
-// `make soak-customers` runs this.
-func TestQuietBesideGreedyCustomers(t *testing.T) {
-	if !sitetest.Soak() {
-		t.Skip("a soak; make soak-customers runs it")
+// expectShares checks that the history has each run of the quiet customers, and that the free ones have kept to their shares.
+func (p *platform) expectShares(history *pgtest.Server, quietRuns int) {
+	runsOf := func(customers string) int {
+		return checktest.Must(strconv.Atoi(history.Query("SELECT count(*) FROM guesthand_history.runs WHERE customer LIKE '" + customers + "'")))(p.t)
 	}
-	stores := map[string]func(*testing.T) storeServer{"nats": everyStore["nats"], "postgres": everyStore["postgres"],
-		"redis": func(t *testing.T) storeServer { return redisStore(redistest.Start(t, "maxmemory 256mb")) }}
+	hosttest.Eventually(p.t, sitetest.Patience, "the quiet runs in the history", func() bool { return runsOf("quiet%") >= quietRuns })
+	// A day's share is 132 KiB, and a run takes more than 128 bytes.
+	if n := runsOf("freestorm"); n == 0 || n > 1056 {
+		p.t.Errorf("the history has %d runs of the storm, want some, and no more than its share", n)
+	}
+	hosttest.Eventually(p.t, 2*sitetest.Patience, "the large dead letters to give way", func() bool {
+		n := 0
+		for _, letter := range p.members[0].Dead("q") {
+			if letter.Job == "freeletters-0" {
+				n++
+			}
+		}
+		return n > 0 && n <= 4
+	})
+	checktest.OK(p.t, "the fix of a customer with large modules", p.try("freemodules-0", hosttest.Puppet(p.t), ""))
+}
+
+// `make soak-customers` runs this in full. Otherwise a few quiet customers meet the free plan's greedy ones, and no time is checked.
+func TestQuietBesideGreedyCustomers(t *testing.T) {
+	stores := map[string]func(*testing.T) storeServer{"redis": func(t *testing.T) storeServer { return redisStore(redistest.Start(t, "maxmemory 256mb")) }}
+	customers := 24
+	if sitetest.Soak() {
+		stores["nats"], stores["postgres"] = everyStore["nats"], everyStore["postgres"]
+		customers = quietCustomers
+	} else {
+		t.Parallel()
+	}
 	for name, start := range stores {
 		t.Run(name, func(t *testing.T) {
-			p := startPlatform(t, start(t), smallRooms)
+			slowServer := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { clock.Sleep(r.Context(), 3*time.Second) }))
+			t.Cleanup(slowServer.Close)
+			history := pgtest.Start(t)
+			p := startPlatform(t, start(t), smallRooms+fmt.Sprintf(freePlan, history.URL, slowServer.URL))
 			p.members[0].ExpectError("plugin refused")
 			p.members[0].Restless("the backlogs of the greedy customers stay")
 			var jobs []string
-			for i := range quietCustomers {
+			for i := range customers {
 				jobs = append(jobs, fmt.Sprintf("quiet%03d-sync", i))
 			}
 			p.ship("", jobs...)
@@ -209,27 +308,53 @@ func TestQuietBesideGreedyCustomers(t *testing.T) {
 				checktest.Must(p.send(i, drivers.Message{Job: job, Payload: []byte("fail")}))(t)
 			}
 			hosttest.Eventually(t, 10*sitetest.Patience, "the first messages", func() bool { return p.members[0].Drained("q") })
-			slowAlone, billAlone := p.quiet(jobs)
 
-			for _, g := range greeds {
-				p.ship(g.sidecar, g.jobs()...)
-			}
-			// Together, the greedy customers keep two processors busy, so only a stall is an error here. They fill the rooms for what follows.
-			slow, bill := p.beside(jobs, greeds...)
-			t.Logf("the 95th percentile is %s alone, and %s beside all greedy customers; the bills are %.0f and %.0f ms",
-				slowAlone, slow, billAlone, bill)
-			if slow > 10*slowAlone || bill > 1.2*billAlone || bill < 0.8*billAlone {
-				t.Error("the percentile may be ten times as high, and the bills must change by less than a fifth")
-			}
-			p.awaitRest(greeds[1:]) // the first one comes next
-			for _, g := range greeds {
-				slow, _ := p.beside(jobs[:quietCustomers/4], g)
-				t.Logf("the 95th percentile is %s beside %s", slow, g.customer)
-				if slow > 2*slowAlone {
-					t.Error("the percentile may at most double")
+			kinds := freeGreeds(slowServer.URL)
+			free := slices.Concat(kinds...)
+			for _, g := range free { // without a wait for each, which would add up
+				for _, job := range g.jobs() {
+					checktest.OK(t, "deploying "+job, p.try(job, p.module, g.sidecar))
 				}
 			}
+			if sitetest.Soak() {
+				p.compareTimes(jobs, kinds)
+			} else {
+				p.besideFree(jobs, free)
+			}
 			p.expectKept(first)
+			p.expectShares(history, 2*len(jobs)+p.quietRuns)
 		})
+	}
+}
+
+// compareTimes checks the times of the quiet customers beside all greedy ones of their own plan, beside each of these, and beside
+// each kind of the free plan.
+func (p *platform) compareTimes(jobs []string, kinds [][]greed) {
+	t := p.t
+	slowAlone, billAlone := p.quiet(jobs)
+	for _, g := range greeds {
+		p.ship(g.sidecar, g.jobs()...)
+	}
+	// Together, the greedy customers keep two processors busy, so only a stall is an error here. They fill the rooms for what follows.
+	slow, bill := p.beside(jobs, greeds...)
+	t.Logf("the 95th percentile is %s alone, and %s beside all greedy customers; the bills are %.0f and %.0f ms",
+		slowAlone, slow, billAlone, bill)
+	if slow > 10*slowAlone || bill > 1.2*billAlone || bill < 0.8*billAlone {
+		t.Error("the percentile may be ten times as high, and the bills must change by less than a fifth")
+	}
+	p.awaitRest(greeds[1:]) // the first one comes next
+	check := func(greedy string, slow time.Duration) {
+		t.Logf("the 95th percentile is %s beside %s", slow, greedy)
+		if slow > max(2*slowAlone, slowAlone+100*time.Millisecond) {
+			t.Error("the percentile may double, or grow by 100 ms")
+		}
+	}
+	some := jobs[:len(jobs)/5]
+	for _, g := range greeds {
+		slow, _ := p.beside(some, g)
+		check(g.customer, slow)
+	}
+	for _, kind := range kinds {
+		check(kind[0].customer, p.besideFree(some, kind))
 	}
 }

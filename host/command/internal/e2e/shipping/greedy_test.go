@@ -38,7 +38,8 @@ plans.basic.start_timeout = "5m"
 // platform is two hosts for the handlers of customers. Each handler is testdata/customer/greedy.js.
 type platform struct {
 	*installation
-	module []byte
+	module    []byte
+	quietRuns int // how many messages quiet has sent
 }
 
 func startPlatform(t *testing.T, store storeServer, settings string) *platform {
@@ -46,6 +47,9 @@ func startPlatform(t *testing.T, store storeServer, settings string) *platform {
 	for i := range 2 {
 		m := &member{Site: sitetest.New(t, fmt.Sprintf(platformConfig, settings, store.settings(i)))}
 		m.Write("store.key", "the key of all hosts in this test")
+		if i == 0 && strings.Contains(settings, "history.url") {
+			m.Must("migrate")
+		}
 		m.start()
 		p.members = append(p.members, m)
 	}
@@ -56,11 +60,20 @@ func startPlatform(t *testing.T, store storeServer, settings string) *platform {
 	return p
 }
 
-// try deploys a module. The customer is the part of the job's name before a hyphen.
-func (p *platform) try(job string, module []byte, sidecar string) error {
+// uploadOf describes a version. The customer is the part of the job's name before a hyphen. Its plan is basic, unless its name
+// begins with free.
+func uploadOf(job string, module []byte, sidecar string) shipping.Upload {
 	customer, _, _ := strings.Cut(job, "-")
-	_, err := p.members[0].Client().Shipping().Deploy(p.t.Context(),
-		shipping.Upload{Job: job, Module: bytes.NewReader(module), Sidecar: []byte(sidecar), Plan: "basic", Customer: customer})
+	u := shipping.Upload{Job: job, Module: bytes.NewReader(module), Sidecar: []byte(sidecar), Plan: "basic", Customer: customer}
+	if strings.HasPrefix(customer, "free") {
+		u.Plan = "free"
+	}
+	return u
+}
+
+// try deploys a module.
+func (p *platform) try(job string, module []byte, sidecar string) error {
+	_, err := p.members[0].Client().Shipping().Deploy(p.t.Context(), uploadOf(job, module, sidecar))
 	return err
 }
 

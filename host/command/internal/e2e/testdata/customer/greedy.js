@@ -28,6 +28,11 @@ export default async function (message) {
       return send(randomBytes(Number(number)), 300 * 86400 * 1000);
     case "heavy":
       return send("fail".padEnd(Number(number)));
+    case "call":
+      return (await fetch(guesthand.config("url"))).status;
+    case "poll":
+      if (Date.now() < Number(number)) throw guesthand.delay("not ready", 100);
+      return;
     case "result":
       return randomBytes(Number(number));
     case "log":
