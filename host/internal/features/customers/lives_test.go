@@ -1,7 +1,10 @@
 package customers_test
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"mime/multipart"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -188,7 +191,9 @@ func TestMessageNeverRunsForAnotherCustomer(t *testing.T) {
 		s.Pass(time.Minute)
 
 		for _, id := range []string{"order-dead", "order-routed.0", "order-waiting", "order-new"} {
-			row := featuretest.Read[struct{ Items []struct{ Customer, Error string } }](a.Call("GET /v1/runs?id="+id, nil)).Items[0]
+			row := featuretest.Read[struct {
+				Items []struct{ Customer, Error string }
+			}](a.Call("GET /v1/runs?id="+id, nil)).Items[0]
 			checktest.Equal(t, "the customer and the error of "+id, row.Customer+": "+row.Error,
 				"acme: the message names another customer than the owner of the job's handler")
 			eve.Call("GET /v1/queues/q/dead/"+id, nil).Refused(http.StatusNotFound, id)
@@ -303,6 +308,26 @@ func TestMoveDuringADeploy(t *testing.T) {
 			<-moved
 			s.Pass(3 * time.Second)
 			checktest.Equal(t, fmt.Sprintf("the plans after a move at write %d, and the answer %s", at, answer.Body), lineOf(a.Client, "acme").Plans, []string{"basic"})
+		})
+	}
+}
+
+func TestMoveDuringTheUploadOfADraft(t *testing.T) {
+	for job, status := range map[string]int{"one": http.StatusConflict, "new": http.StatusForbidden} {
+		withLives(t, func(t *testing.T, s shop, a *featuretest.Host) {
+			s.ship(a, "one", "pro", "acme")
+			body, upload := io.Pipe()
+			form := multipart.NewWriter(upload)
+			go func() {
+				part := checktest.Must(form.CreateFormField("module"))(t)
+				checktest.Must(part.Write(hosttest.Effects(t)))(t)
+				time.Sleep(time.Second) // in the bubble, this ends when the host waits for the rest
+				a.Call("PUT /v1/customers/acme/plans/basic", nil).OK()
+				checktest.OK(t, "ending the form", errors.Join(form.Close(), upload.Close()))
+			}()
+			query := map[string]string{"new": "?customer=acme&plan=pro"}[job]
+			a.As("BACKEND").Call("POST /v1/handlers/"+job+"/try"+query, body, "Content-Type", form.FormDataContentType()).
+				Refused(status, "moved to plan basic")
 		})
 	}
 }

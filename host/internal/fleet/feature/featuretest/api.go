@@ -29,22 +29,24 @@ func (c Client) As(name string) Client {
 	return c
 }
 
-// Call sends a request such as "POST /v1/cohorts". A body of the type string or []byte is sent as it is, and any other as JSON.
+// Call sends a request such as "POST /v1/cohorts". A body of the type string, []byte or io.Reader is sent as it is, and any other as JSON.
 // headers are names and values in turn.
 func (c Client) Call(request string, body any, headers ...string) Answer {
 	c.t.Helper()
-	var content []byte
+	var content io.Reader = http.NoBody
 	switch body := body.(type) {
 	case nil:
 	case string:
-		content = []byte(body)
+		content = strings.NewReader(body)
 	case []byte:
+		content = bytes.NewReader(body)
+	case io.Reader:
 		content = body
 	default:
-		content = checktest.Must(json.Marshal(body))(c.t)
+		content = bytes.NewReader(checktest.Must(json.Marshal(body))(c.t))
 	}
 	method, path, _ := strings.Cut(request, " ")
-	r := checktest.Must(http.NewRequestWithContext(c.t.Context(), method, "http://127.0.0.1"+path, bytes.NewReader(content)))(c.t)
+	r := checktest.Must(http.NewRequestWithContext(c.t.Context(), method, "http://127.0.0.1"+path, content))(c.t)
 	r.Header.Set("Authorization", "Bearer "+c.token)
 	for pair := range slices.Chunk(headers, 2) {
 		r.Header.Set(pair[0], pair[1])
