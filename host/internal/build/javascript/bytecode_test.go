@@ -64,3 +64,17 @@ func TestCompilingRunsNothing(t *testing.T) {
 		t.Errorf("a script whose top level never ends has no bytecode: %v, %v", result.Err, err)
 	}
 }
+
+// A customer can upload any bytecode. Both scripts begin with the same start of the interpreter.
+func TestForgedBytecodeHarmsOnlyItsOwnHandler(t *testing.T) {
+	w := newWorkshop(t)
+	wasm, _ := w.MustLink(w.Write("h.js", `export default () => "whole"`))
+	_, sections, err := rewrite.Strip(wasm)
+	checktest.OK(t, "reading the sections", err)
+	code := sections[bytecodeSection]
+	forged := append(bytes.Clone(code[:5]), bytes.Repeat([]byte{0xff}, len(code))...) // the script's size, and the bytecode's version
+	if _, err := w.Load(checktest.Must(rewrite.WithSection(wasm, bytecodeSection, forged))(t)); err == nil {
+		t.Error("a handler with forged bytecode has started")
+	}
+	checktest.Prints(t, "the answer of another handler", string(w.MustLoad(wasm).Run(&engine.Call{Input: buildtest.Message("")}).Output), "whole")
+}
