@@ -40,7 +40,7 @@ func TestSlowPlansDoNotHoldUpAnother(t *testing.T) {
 						a.Put(message(fmt.Sprint("c", i), fmt.Sprint(i, "-", n), "sleep 10000"))
 					}
 				}
-				// After the first message, the job is known for long runs.
+				s.Pass(50 * time.Millisecond) // the slow runs begin
 				for _, id := range []string{"first", "second", "third"} {
 					began := time.Now()
 					a.Put(message("acme", id, "sleep 1500"))

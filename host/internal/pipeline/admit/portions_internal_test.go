@@ -158,3 +158,27 @@ func TestCustomersOfAFullPlanTakeTurns(t *testing.T) {
 		}
 	})
 }
+
+// The last slot is otherwise only for short runs.
+func TestAPlanWithLongRunsGetsTheSlotThatWasKept(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		q := newQueue(NewHost(), config.Queue{Concurrency: 2})
+		q.plans = 2
+		q.handler = config.Handler{Job: "paid", Plan: "paid", Customer: "acme"}
+		q.length = 2 * time.Second
+		q.work(t)
+		q.receive(nil, "first")
+		pass(3 * time.Second)
+
+		q.portions.mu.Lock()
+		grab(&q.portions, "free")
+		q.portions.mu.Unlock()
+		q.shared <- struct{}{} // as the run of that plan would
+		q.receive(nil, "second")
+		q.look(func() {
+			if len(q.ran) != 2 {
+				t.Errorf("the messages %v have run, want both", q.ran)
+			}
+		})
+	})
+}
