@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
@@ -36,7 +37,12 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	life := s.lifeOf(cmp.Or(callerOf(r).Scope.OnlyCustomer(), q.Get("customer")))
+	if !life.Began.IsZero() { // the period in which the customer has begun can have the counts of the erased one
+		f.Since = clock.Later(f.Since, life.Began.Truncate(step).Add(step))
+	}
 	h, err := s.historyOf(r.Context(), f, q.Get("customer"))
+	h.Versions = keep(h.Versions, func(v ledger.Version) bool { return !life.CameAfter(v.Loaded) })
 	respond(s, w, h, err)
 }
 

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/base/jobname"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
+	"github.com/guesthand/guesthand/host/internal/pipeline/worker"
 )
 
 // targetOf returns the messages that a request's path and query select.
@@ -88,4 +90,25 @@ func (v view) withKnownJobs(ctx context.Context, queue string, t host.Target) (h
 		return t, callerIn(ctx).Outside("a message that no host knows for these jobs (name its job if it still waits at the broker)")
 	}
 	return t, nil
+}
+
+// spareOthers refuses a customer's token a target that selects another customer's message in one of its jobs. Only its own messages
+// have given it a ticket or an entry.
+func (v view) spareOthers(ctx context.Context, queue string, t host.Target) error {
+	c := callerIn(ctx)
+	only := c.Scope.OnlyCustomer()
+	h, ok := v.host.(keepingHost)
+	if !ok || only == "" || t.Ticket != "" || t.Entry != "" {
+		return nil
+	}
+	isOthers := func(job, customer string) bool {
+		return slices.Contains(t.Jobs, job) && customer != "" && customer != only
+	}
+	held, err := v.host.AllWaiting(ctx, ledger.Filter{Queue: queue, ID: t.ID, Limit: api.MaxPage})
+	atBroker, failed := h.Lookup().RowsAtBrokers(ctx, queue, t.ID)
+	if slices.ContainsFunc(held.Items, func(w worker.Waiting) bool { return isOthers(w.Job, w.Customer) }) ||
+		slices.ContainsFunc(atBroker, func(r ledger.Row) bool { return isOthers(r.Job, r.Customer) }) {
+		return c.Outside(unknownMessage)
+	}
+	return errors.Join(err, failed)
 }

@@ -303,16 +303,12 @@ func (v view) History(ctx context.Context, f ledger.HistoryFilter) (host.History
 func (v view) historyOf(ctx context.Context, f ledger.HistoryFilter, queue, job string) (host.History, error) {
 	f.Queue = queue
 	if f.Job, f.JobPrefix = jobOrPrefix(job); f.Job == job {
-		all, err := v.host.History(ctx, f)
-		all.Items = keep(all.Items, func(p ledger.Period) bool { return !callerIn(ctx).inherits(job, p.Time) })
-		return all, err
+		return v.host.History(ctx, f)
 	}
 	byJob := f.ByJob
 	f.ByJob = true // a sum would include jobs that the caller does not cover
 	all, err := v.host.History(ctx, f)
-	all.Items = keep(all.Items, func(p ledger.Period) bool {
-		return jobname.Matches(job, p.Job) && callerIn(ctx).Owns(p.Job) && !callerIn(ctx).inherits(p.Job, p.Time)
-	})
+	all.Items = keep(all.Items, func(p ledger.Period) bool { return jobname.Matches(job, p.Job) && callerIn(ctx).Owns(p.Job) })
 	if !byJob {
 		for i := range all.Items {
 			all.Items[i].Job = ""

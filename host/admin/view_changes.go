@@ -19,6 +19,8 @@ import (
 
 // The methods of view that change something, and their checks.
 
+const unknownMessage = "a message that no host knows for this job"
+
 // allowMessage refuses an id that no message of the job has, if the caller is limited to jobs. The answer does not depend on
 // the messages of other jobs.
 func (v view) allowMessage(ctx context.Context, queue, job, id string) error {
@@ -27,16 +29,16 @@ func (v view) allowMessage(ctx context.Context, queue, job, id string) error {
 		return nil
 	}
 	f := ledger.Filter{Queue: queue, Job: job, ID: id, Limit: 1}
-	waiting, err := v.host.AllWaiting(ctx, f)
+	waiting, err := v.AllWaiting(ctx, f)
 	if err != nil {
 		return err
 	}
-	runs, err := v.host.AllRuns(ctx, f)
+	runs, err := v.AllRuns(ctx, f)
 	if err != nil && !errors.Is(err, host.ErrNoLedger) {
 		return err
 	}
 	if len(waiting.Items)+len(runs.Items) == 0 {
-		return c.Outside("a message that no host knows for this job")
+		return c.Outside(unknownMessage)
 	}
 	return nil
 }
@@ -77,6 +79,9 @@ func (v view) allowBatch(ctx context.Context, id string) (queue string, err erro
 
 func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Cancelled, error) {
 	t, err := v.ownTarget(ctx, queue, t)
+	if err == nil {
+		err = v.spareOthers(ctx, queue, t)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -86,6 +91,9 @@ func (v view) Cancel(ctx context.Context, queue string, t host.Target) (host.Can
 
 func (v view) Promote(ctx context.Context, queue string, t host.Target) error {
 	t, err := v.ownTarget(ctx, queue, t)
+	if err == nil {
+		err = v.spareOthers(ctx, queue, t)
+	}
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@
 const cpuSeconds = (ms) => (ms / 1000).toLocaleString('en', {minimumFractionDigits: 3, maximumFractionDigits: 3}) + ' s';
 
 /** @param {Record<string, string>} item */
-const erasedMark = (item) => item.erased && !item.customer.endsWith(' (erased)') && ' (erased)';
+const erasedMark = (item) => item.erased && !item.customer?.endsWith(' (erased)') && ' (erased)';
 
 /**
  * @param {Usage} u
@@ -23,7 +23,7 @@ function usageTable(u, by) {
   const hasStarts = Boolean(u.total.host_starts_ms);
   if (hasStarts) heads.push(['Host starts', 'number minor', 'Starts that a host has chosen; not part of the processor time']);
   return table('Usage', heads, u.items.map((item) => el('tr', {key: JSON.stringify([...by, 'life'].map((name) => item[name]))},
-    by.map((name) => cell(item[name] ? el('span', {title: item[name]}, clip(item[name]), name === 'customer' && erasedMark(item)) : muted('none'))),
+    by.map((name) => cell(item[name] ? el('span', {title: item[name]}, clip(item[name]), name === by.at(-1) && erasedMark(item)) : muted('none'))),
     num(item.runs), num(cpuSeconds(item.cpu_ms)), num(cpuSeconds(item.outside_ms)),
     hasStarts && num(cpuSeconds(item.host_starts_ms || 0)))));
 }

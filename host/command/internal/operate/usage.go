@@ -86,7 +86,11 @@ func printUsage(w io.Writer, r meter.Report, by []string) error {
 		for _, item := range r.Items {
 			names := map[string]string{"day": item.Day, "queue": item.Queue, "job": item.Job, "customer": item.Customer, "plan": item.Plan}
 			if _, marked := ownership.CutFormer(item.Customer); item.Erased && !marked {
-				names["customer"] = ownership.Former(item.Customer)
+				column := by[len(by)-1]
+				if item.Customer != "" {
+					column = "customer"
+				}
+				names[column] = ownership.Former(cli.OrDash(names[column]))
 			}
 			var cells []any
 			for _, grouping := range by {

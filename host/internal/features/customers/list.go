@@ -57,6 +57,8 @@ type mark struct {
 	limit
 	// Token is the name of that token, if it is limited.
 	Token string `json:"token,omitempty"`
+	// Team is true if that token has no key customer, and so deploys for this customer, which has the token's name.
+	Team bool `json:"team,omitempty"`
 	// Handlers has a handlerMark for each job that a token with plans has reached. The mark holds for these in any later plan.
 	Handlers []string `json:"handlers,omitempty"`
 	// Imported is true for an erasure that a single host has carried out. The cluster's hosts have run none of its messages.
@@ -77,7 +79,8 @@ func (m mark) follows(job string) bool {
 
 // markOf returns a mark of a caller, for now.
 func markOf(customer string, by api.Caller) mark {
-	return mark{Customer: customer, At: time.Now().UnixMilli(), limit: limitOf(by), Token: by.Scope.Token}
+	return mark{Customer: customer, At: time.Now().UnixMilli(), limit: limitOf(by), Token: by.Scope.Token,
+		Team: by.Scope.Token == customer && by.Scope.Customer == ""}
 }
 
 type list struct {

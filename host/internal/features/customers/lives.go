@@ -12,8 +12,8 @@ import (
 
 // This file tells a deploy whether it begins a new customer with the name of an erased one.
 
-// bySelf reports whether the customer has made the mark. A token without the key customer deploys for the customer of its own name.
-func (m mark) bySelf() bool { return m.Own || m.Token == m.Customer }
+// bySelf reports whether the customer has made the mark.
+func (m mark) bySelf() bool { return m.Own || m.Team }
 
 // Refresh implements shipping.Customers.
 func (c *Customers) Refresh(ctx context.Context) error { return c.list.refresh(ctx) }

@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
+	"github.com/guesthand/guesthand/host/internal/features/schedules"
 	"github.com/guesthand/guesthand/host/internal/features/usage/meter"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature/featuretest"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
@@ -47,7 +48,7 @@ func route(job string, headers ...string) string {
 
 // seen returns all that a client can read about the messages of a customer, or about all for "".
 func seen(c featuretest.Client, customer string) (all string) {
-	for _, list := range []string{"queues/q/dead", "queues/q/messages", "runs", "waiting", "causes", "problems", "logs"} {
+	for _, list := range []string{"queues/q/dead", "queues/q/messages", "runs", "waiting", "causes", "problems", "logs", "schedules"} {
 		a := c.Call("GET /v1/"+list+"?customer="+customer, nil)
 		a.OK()
 		all += list + ": " + a.Body
@@ -68,6 +69,7 @@ func TestNewCustomerGetsNothingOfTheErasedOne(t *testing.T) {
 		routed := effect("late-routed", "effects", "acme", route("hook", "Customer: acme"))
 		routed.NotBefore = time.Now().Add(time.Minute)
 		a.Put(effect("late-waiting", "hook", "acme"), routed)
+		backend.Call("PUT /v1/schedules/late-schedule", schedules.Definition{Every: "1m", Queue: "q", Job: "hook"}).OK()
 		s.Pass(time.Second)
 		change := featuretest.Read[shipping.Change](s.deploy(a.As("BACKEND"), "hook", "plan=basic&customer=acme"))
 		checktest.Equal(t, "what the deploy has counted", change.Erased, &shipping.Remains{Waiting: 2, Dead: 3})
@@ -95,6 +97,7 @@ func TestNewCustomerGetsNothingOfTheErasedOne(t *testing.T) {
 			t.Errorf("the new customer's message has waited %s, want a budget of its own", waited)
 		}
 		contains(t, "the new customer's runs", seen(own, "acme"), "second-1", true)
+		contains(t, "the new customer's charts", backend.Call("GET /v1/history?by=job&step=hour&customer=acme", nil).Body, `"items":[]`, true)
 		line := lineOf(backend, "acme")
 		checktest.Equal(t, "the new customer's runs and dead letters", []int{int(line.Runs), line.Dead}, []int{1, 0})
 		for c, want := range map[*featuretest.Client]map[bool]int64{&a.Client: {true: 3, false: 1}, &backend: {true: 1, false: 1}, &own: {false: 1}} {
@@ -156,6 +159,25 @@ func TestNameKeepsItsCustomer(t *testing.T) {
 	}
 }
 
+func TestCustomerWithTheNameOfTheBackendsTokenEnds(t *testing.T) {
+	withLives(t, func(t *testing.T, s shop, a *featuretest.Host) {
+		s.ship(a, "hook", "pro", "backend")
+		a.As("BACKEND").Call("DELETE /v1/customers/backend", nil).OK()
+		change := featuretest.Read[shipping.Change](s.deploy(a.Client, "hook", "plan=pro&customer=backend"))
+		checktest.Equal(t, "what the deploy says of the erased customer", change.Erased, &shipping.Remains{})
+	})
+}
+
+func TestSettingCustomerComesBeforeFair(t *testing.T) {
+	featuretest.Run(t, "queues.q.fair = 'header:User'\n"+livesConfig, func(t *testing.T, site *featuretest.Site) {
+		a := site.Start("a")
+		shop{site}.ship(a, "hook", "pro", "acme")
+		a.Call("POST /v1/queues/q/jobs/hook", "", "Guesthand-Id", "m", "Customer", "acme", "User", "ann").OK()
+		checktest.Equal(t, "the outcome", a.Ended("m").Outcome, "success")
+		a.Call("POST /v1/queues/q/jobs/hook", "", "User", "globex").Refused(http.StatusBadRequest, "at header:User")
+	})
+}
+
 func TestSecondRemovalDoesNotUndoAnErasure(t *testing.T) {
 	withLives(t, func(t *testing.T, s shop, a *featuretest.Host) {
 		s.ship(a, "hook", "pro", "acme")
@@ -185,6 +207,9 @@ func TestMessageNeverRunsForAnotherCustomer(t *testing.T) {
 		s.Pass(time.Second)
 		s.deploy(eve, "hook", "plan=pro").OK()
 		contains(t, "what the handler's owner reads at once", seen(eve, ""), "order-", false)
+		for _, request := range []string{"order-waiting/cancel", "order-delayed/cancel", "order-delayed/promote"} {
+			eve.Call("POST /v1/queues/q/messages/"+request+"?job=hook", nil).Refused(http.StatusForbidden, "no host knows")
+		}
 		s.run(a, effect("order-new", "hook", "acme"), effect("own", "hook", "eve"), effect("unnamed", "hook", ""))
 		a.Ended("order-waiting")
 		a.Call("POST /v1/customers/acme/replay", nil).OK() // a replay does not get past the guard either
@@ -269,10 +294,14 @@ func TestMovedCustomerHasOnePlan(t *testing.T) {
 		refused("pro")
 		s.deploy(own, "three", "plan=basic").OK()
 		own.Call("DELETE /v1/customers/acme", nil).OK()
+		for _, job := range []string{"one", "two", "three"} { // the customer opens another account, and takes the names that it has freed
+			s.deploy(b.As("EVE"), job, "plan=pro")
+			a.Call("DELETE /v1/customers/eve", nil).OK()
+		}
 		refused("pro")
 		backend.Call("PUT /v1/customers/acme/plans/pro", nil).OK() // the customer has no handler now
 		refused("basic")
-		s.deploy(own, "one", "plan=pro").OK()
+		s.deploy(own, "four", "plan=pro").OK()
 		s.deploy(a.Client, "by-operator", "plan=basic&customer=acme").OK()
 		s.deploy(own, "by-operator", "").OK()
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/config"
-	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/customers"
 	"github.com/guesthand/guesthand/host/internal/features/deploys"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
@@ -164,14 +163,12 @@ func (d *Drafts) admit(by api.Caller, t *trial) error {
 		return fmt.Errorf("%s runs in no such queue that the token reaches: %w", h.Job, drivers.ErrInvalid)
 	}
 	m.Queue = queues[0]
-	ms := []drivers.Message{{Job: h.Job, Headers: m.Headers, Payload: m.Payload}}
-	owner := func(job string) ownership.Owner {
-		return ownership.Owner{Customer: h.Customer, Plan: h.Plan, Naming: d.site.Owners(job).Naming}
-	}
-	if err := cmp.Or(m.Headers.CheckProducer(), api.Caller{}.BindCustomers(c, owner, m.Queue, ms)); err != nil {
+	bound := drivers.Message{Job: h.Job, Headers: m.Headers, Payload: m.Payload}
+	err := cmp.Or(m.Headers.CheckProducer(), api.BindCustomer(&bound, c.Customer, h.Customer), api.BindCustomer(&bound, c.Queues[m.Queue].Fair, h.Customer))
+	if err != nil {
 		return err
 	}
-	m.Headers = ms[0].Headers
+	m.Headers = bound.Headers
 	if len(m.Payload) > h.Payload {
 		return fmt.Errorf("the payload has %d bytes, but the handler takes %s: %w", len(m.Payload), config.FormatSize(uint64(h.Payload)),
 			drivers.ErrTooLarge)

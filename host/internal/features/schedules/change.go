@@ -129,7 +129,7 @@ func set(s *Schedules, r *api.Request) (any, error) {
 	}
 	// Applications often set all their schedules again. If this reading fails, the change reports that.
 	if old, _ := readEntry(r.Context(), s.store.existing, name); old != nil && old.sameAs(&fresh) && s.store.has(old) &&
-		sees(r.Caller, old.Queue, old.Job, old.Customer) {
+		s.customerOf(old) == fresh.Customer && sees(r.Caller, old.Queue, old.Job, s.customerOf(old)) {
 		return s.detailOf(old, true), nil
 	}
 	if fresh.Format == laterFormat {
@@ -140,12 +140,12 @@ func set(s *Schedules, r *api.Request) (any, error) {
 		}
 	}
 	e, err := s.store.change(r.Context(), name, func(old *entry) (*entry, error) {
-		if old != nil && !sees(r.Caller, old.Queue, old.Job, old.Customer) {
+		if old != nil && !sees(r.Caller, old.Queue, old.Job, s.customerOf(old)) {
 			return nil, errTaken(name)
 		}
-		if old != nil && old.Customer != "" && old.Customer != fresh.Customer {
+		if old != nil && old.Customer != "" && s.customerOf(old) != fresh.Customer {
 			return nil, api.WithStatus(http.StatusConflict,
-				fmt.Errorf("the schedule %s belongs to the customer %s; use another name, or remove it first", name, old.Customer))
+				fmt.Errorf("the schedule %s belongs to the customer %s; use another name, or remove it first", name, s.customerOf(old)))
 		}
 		e := fresh
 		e.Created = time.Now().UTC()
@@ -201,7 +201,7 @@ func remove(s *Schedules, r *api.Request) (any, error) {
 	if err := s.checkExists(r, name); err != nil {
 		return nil, err
 	}
-	return Removed{name}, s.store.remove(r.Context(), name, func(e *entry) bool { return sees(r.Caller, e.Queue, e.Job, e.Customer) })
+	return Removed{name}, s.store.remove(r.Context(), name, func(e *entry) bool { return sees(r.Caller, e.Queue, e.Job, s.customerOf(e)) })
 }
 
 // pausing returns the handler that pauses or resumes a schedule. The times within a pause do not count as missed.
@@ -212,7 +212,7 @@ func pausing(pause bool) func(*Schedules, *api.Request) (any, error) {
 			return nil, err
 		}
 		e, err := s.store.change(r.Context(), name, func(e *entry) (*entry, error) {
-			if e == nil || !sees(r.Caller, e.Queue, e.Job, e.Customer) {
+			if e == nil || !sees(r.Caller, e.Queue, e.Job, s.customerOf(e)) {
 				return nil, notFound(name)
 			}
 			if pause == e.Paused.IsZero() {

@@ -37,7 +37,7 @@ func statusOf(c schedule.Schedule) Status {
 
 func (s *Schedules) storedStatus(e *entry) Status {
 	status := statusOf(e.parsed)
-	status.Stored, status.Customer, status.Paused, status.Held = true, e.Customer, e.Paused, s.whyHeld(e)
+	status.Stored, status.Customer, status.Paused, status.Held = true, s.customerOf(e), e.Paused, s.whyHeld(e)
 	status.Last, status.Message, status.Skipped = e.State.Sent.UTC(), e.State.Message, e.State.Skipped
 	if !e.Paused.IsZero() {
 		status.Next = time.Time{}
@@ -71,7 +71,7 @@ func (s *Schedules) list(ctx context.Context, wanted func(Status) bool, maximum 
 	if s.store != nil {
 		away := s.refreshForList(ctx)
 		s.store.entries(func(e *entry) bool {
-			if status := (Status{Schedule: e.parsed.Name, Queue: e.Queue, Job: e.Job, Customer: e.Customer, Stored: true}); wanted(status) {
+			if status := (Status{Schedule: e.parsed.Name, Queue: e.Queue, Job: e.Job, Customer: s.customerOf(e), Stored: true}); wanted(status) {
 				page.Items = append(page.Items, status)
 			}
 			return false
@@ -148,7 +148,7 @@ func (s *Schedules) addState(ctx context.Context, status *Status) error {
 	e, err := readEntry(ctx, s.store.existing, status.Schedule)
 	switch {
 	case err != nil:
-	case e == nil || e.Queue != status.Queue || e.Job != status.Job || e.Customer != status.Customer: // the caller may not see it now
+	case e == nil || e.Queue != status.Queue || e.Job != status.Job || s.customerOf(e) != status.Customer: // the caller may not see it now
 		*status = Status{}
 	default:
 		*status = s.storedStatus(e)

@@ -49,13 +49,22 @@ func (s *Schedules) boundsOf(e *entry) bounds {
 	return bounds{owner.Plan, config.SchedulesOf(plan), cmp.Or(plan.Customer.ScheduleInterval, defaultInterval)}
 }
 
+// customerOf returns the customer of a schedule. One that was made for a plan's job between an erasure and the next deploy stays with
+// the erased customer.
+func (s *Schedules) customerOf(e *entry) string {
+	if s.site.Lives.Of(e.Customer).CameAfter(e.Created) && s.site.Owners(s.handlerOf(e)).Exists() {
+		return ownership.Former(e.Customer)
+	}
+	return e.Customer
+}
+
 // whyHeld says why this host sends nothing for a schedule, or returns "". A payload must not reach another customer's handler.
 func (s *Schedules) whyHeld(e *entry) string {
 	job, shipper := s.handlerOf(e), feature.Of[shipping.Shipper](s.site.Parts)
 	switch owner := s.site.Owners(job); {
 	case s.site.Known(e.Queue) != nil:
 		return "this host has no queue " + e.Queue
-	case owner.Exists() && owner.Customer != e.Customer, e.OfPlan && !owner.Exists():
+	case owner.Exists() && owner.Customer != s.customerOf(e), e.OfPlan && !owner.Exists():
 		return "its job has another owner now"
 	case shipper != nil && shipper.Owners.Removed(job):
 		return "its handler is removed"
@@ -144,7 +153,7 @@ func (s *Schedules) checkMessage(ctx context.Context, r *api.Request, e *entry) 
 func (s *Schedules) checkRoom(by api.Caller, old, e *entry) error {
 	count, size, ofCustomer, b := 1, e.size(), 1, s.boundsOf(e)
 	sameShare := func(other *entry) bool {
-		if other == nil || !other.OfPlan || other.Customer != e.Customer {
+		if other == nil || !other.OfPlan || s.customerOf(other) != e.Customer {
 			return false
 		}
 		owner := s.site.Owners(s.handlerOf(other))
@@ -182,7 +191,7 @@ func (s *Schedules) Erase(ctx context.Context, of *feature.Erasure) (int, error)
 	}
 	_, err := s.store.refresh(ctx) // if that fails, the host's copy still has most of them
 	meant := func(e *entry) bool {
-		return e.Customer == of.Customer && of.Limit.Covers(e.Queue, s.handlerOf(e)) && !(of.Again && e.Revision > of.At.UnixMicro())
+		return of.Has(s.customerOf(e)) && of.Limit.Covers(e.Queue, s.handlerOf(e)) && !(of.Again && e.Revision > of.At.UnixMicro())
 	}
 	all := s.store.entries(meant)
 	for i := 0; i < len(all) && !of.DryRun; i++ {

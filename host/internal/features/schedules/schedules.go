@@ -133,7 +133,7 @@ func (s *Schedules) find(ctx context.Context, by api.Caller, name string) (e *en
 	if s.store != nil && len(name) <= maxName {
 		e, err = readEntry(ctx, s.store.existing, name)
 	}
-	if err == nil && (e == nil || !sees(by, e.Queue, e.Job, e.Customer)) {
+	if err == nil && (e == nil || !sees(by, e.Queue, e.Job, s.customerOf(e))) {
 		return nil, notFound(name)
 	}
 	return e, err

@@ -26,7 +26,7 @@ func (s *Schedules) Surplus(customer, plan string, owners ownership.Owners) (nam
 	}
 	var all []member
 	for _, e := range s.store.entriesOf(customer) {
-		if o := owners(s.handlerOf(e)); o.Customer == customer && o.Plan == plan && e.Paused.IsZero() {
+		if o := owners(s.handlerOf(e)); o.Customer == s.customerOf(e) && o.Plan == plan && e.Paused.IsZero() {
 			all = append(all, member{e, o.Moved, latest(e.Created, o.Moved.At)})
 		}
 	}

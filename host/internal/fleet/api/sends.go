@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -50,7 +51,7 @@ func (c Caller) BindCustomers(settings *config.Config, owners ownership.Owners, 
 		if err := c.allowSteering(*m); err != nil {
 			return err
 		}
-		named, where := otherCustomer(m, owner.Customer, settings.Customer, q.Fair)
+		named, where := otherCustomer(settings, &q, m, owner.Customer)
 		switch {
 		case named != "" && owner.Exclusive(settings):
 			return fmt.Errorf("the job %s belongs to the customer %s, but the message names %.100q at %s; correct that, or set other_customers = true "+
@@ -65,20 +66,19 @@ func (c Caller) BindCustomers(settings *config.Config, owners ownership.Owners, 
 	return nil
 }
 
-// otherCustomer returns a name that a message gives at one of the keys, and that is not this customer's, or "".
-func otherCustomer(m *drivers.Message, customer string, keys ...limit.Key) (named string, where limit.Key) {
-	for _, key := range keys {
-		names := []string{key.Of(m.Headers, m.Payload)}
-		for name, values := range m.Headers { // a header can be repeated
-			if strings.EqualFold("header:"+name, string(key)) {
-				names = append(names, values...)
-			}
-		}
-		if i := slices.IndexFunc(names, func(name string) bool { return name != "" && name != customer }); i >= 0 {
-			return names[i], key
+// otherCustomer returns a name that a message gives at the place where ownership.Named finds its customer, unless it is this one.
+func otherCustomer(c *config.Config, q *config.Queue, m *drivers.Message, customer string) (named string, where limit.Key) {
+	where, second := config.CustomerIn(c, q)
+	if where.Of(m.Headers, m.Payload) == "" {
+		where = second
+	}
+	names := []string{where.Of(m.Headers, m.Payload)}
+	for name, values := range m.Headers { // a header can be repeated
+		if strings.EqualFold("header:"+name, string(where)) {
+			names = append(names, values...)
 		}
 	}
-	return "", ""
+	return cmp.Or(slices.DeleteFunc(names, func(name string) bool { return name == customer })...), where
 }
 
 // allowSteering refuses a message by which a token with plans would reach or overtake others. A reply has a body that the token's

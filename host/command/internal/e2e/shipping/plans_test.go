@@ -288,8 +288,9 @@ func TestFollowUpsBelongToTheCustomer(t *testing.T) {
 	for _, job := range []string{"theirs", "private"} {
 		s.Says("send q sender --wait --payload "+job, sitetest.ExitNotFine, "is not a handler of the customer acme")
 	}
+	s.Says("send q sender --payload mine --header Customer=globex", sitetest.ExitUsage, `but the message names "globex"`)
 	for _, job := range []string{"mine", "notify"} {
-		s.Must("send", "q", "sender", "--wait", "--payload", job, "--header", "Customer=globex")
+		s.Must("send", "q", "sender", "--wait", "--payload", job)
 		hosttest.Eventually(t, sitetest.Patience, "the run of "+job, func() bool { return len(s.Runs("--job", job)) == 1 })
 		if got := s.Runs("--job", job)[0].Customer; got != "acme" {
 			t.Errorf("the follow-up message for %s has the customer %q, want acme", job, got)

@@ -89,18 +89,32 @@ func (pk *planKeeper) wholeMove(customer string, life ownership.Life) (last owne
 	return last
 }
 
+// aloneKeepsMove reports whether the record of a removed handler is all that knows of its customer's move. If another customer took
+// the name, the first one would be free of its plan.
+func (pk *planKeeper) aloneKeepsMove(o ownership.Owner) bool {
+	if !o.Exists() || pk.nextLife(o.Customer).ID() != o.Life.ID() {
+		return false
+	}
+	move := pk.wholeMove(o.Customer, o.Life)
+	knows := func(j owned) bool { return j.ID != o.ID && j.Moved.Whole.At.Equal(move.At) }
+	return move.Plan != "" && !slices.ContainsFunc(pk.owners.jobsOf(o.Customer, o.Life), knows)
+}
+
 // Moved reports whether a move of the whole customer decides the plan of its next handler.
 func (s *Shipper) Moved(customer string) bool {
 	return s.planKeeper.wholeMove(customer, s.NextLife(customer)).Plan != ""
 }
 
 // join gives a new handler what the store now says about its customer. It refuses a limited token another plan than that of a move.
-func (pk *planKeeper) join(ctx context.Context, o ownership.Owner, scope ownership.Scope) (ownership.Owner, error) {
+func (pk *planKeeper) join(ctx context.Context, o ownership.Owner, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
 	if err := errors.Join(pk.store.catalog.Poll(ctx, false), pk.customers.Refresh(ctx)); err != nil {
 		return o, fmt.Errorf("nothing was changed, because the store does not answer: %w", err)
 	}
 	now := time.Now().UTC()
-	o.Life, o.Began = pk.nextLife(o.Customer), cmp.Or(o.Began, now)
+	o.Life, o.Began = pk.nextLife(o.Customer), now
+	if o.Pool() == r.Owner.Pool() { // the customer has had the job before
+		o.Began = cmp.Or(r.Owner.Began, now)
+	}
 	o.Moved.Whole = pk.wholeMove(o.Customer, o.Life)
 	if plan := o.Moved.Whole.Plan; scope.Limited() && plan != "" && plan != o.Plan {
 		return o, fail(ownership.ErrForbidden, "the customer %s was moved to plan %s, so token %s cannot use plan %s for it; "+

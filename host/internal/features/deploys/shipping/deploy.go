@@ -238,7 +238,7 @@ func (s *Shipper) deploy(ctx context.Context, up spooled, scope ownership.Scope,
 	}
 	first := owner.Exists() && owner.ID != r.Owner.ID
 	if first { // the start may have taken minutes
-		if owner, err = s.planKeeper.join(ctx, owner, scope); err != nil {
+		if owner, err = s.planKeeper.join(ctx, owner, r, scope); err != nil {
 			return Change{}, err
 		}
 	}

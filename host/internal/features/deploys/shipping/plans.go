@@ -191,6 +191,9 @@ func (pk *planKeeper) newOwner(ctx context.Context, u Upload, r record.Record, s
 	if err != nil {
 		return ownership.Owner{}, err
 	}
+	if scope.Limited() && r.Owner.Customer != customer && pk.aloneKeepsMove(r.Owner) {
+		return ownership.Owner{}, fail(ownership.ErrForbidden, "the job %s belongs to others; use another name", u.Job)
+	}
 	o := ownership.Owner{Plan: u.Plan, Customer: customer}
 	if r.Owner.Customer == customer && r.Owner.Life.After.Equal(pk.nextLife(customer).After) { // a removal ends neither a pause nor a move
 		o = InPlan(c, r.Owner, u.Plan, time.Now())
@@ -199,7 +202,7 @@ func (pk *planKeeper) newOwner(ctx context.Context, u Upload, r record.Record, s
 	}
 	o.ID, o.Secrets, o.Removed = strings.ToLower(rand.Text()), nil, time.Time{}
 	o.Naming = namingBy(u, scope)
-	return pk.join(ctx, o, scope)
+	return pk.join(ctx, o, r, scope)
 }
 
 func namingBy(u Upload, scope ownership.Scope) ownership.Naming {

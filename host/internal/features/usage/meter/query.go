@@ -107,8 +107,9 @@ func (q Query) selects(a Account) bool {
 }
 
 func (q Query) erased(a Account) bool {
-	_, former := ownership.CutFormer(a.Customer)
-	return former || a.Life < q.Lives.Of(a.Customer).ID()
+	customer := cmp.Or(a.Customer, q.Customer)
+	_, former := ownership.CutFormer(customer)
+	return former || a.Life < q.Lives.Of(customer).ID()
 }
 
 // period is a time for which there are sums.

@@ -220,6 +220,9 @@ func (r *reading) count(date time.Time, lines []line) {
 		}
 		g := Group{dayName, Account{only("queue", l.Queue), only("job", l.Job), only("customer", l.Customer), only("plan", l.Plan),
 			only("customer", l.Life)}}
+		if r.query.Customer != "" { // a bill for the name must not add up its lives
+			g.Life = l.Life
+		}
 		if r.groups[g] == nil {
 			if r.tooMany = len(r.groups) >= maxItems; r.tooMany {
 				return

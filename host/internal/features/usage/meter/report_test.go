@@ -167,6 +167,7 @@ func TestLivesOfANameStayApart(t *testing.T) {
 		}
 		checktest.Equal(t, "which items are erased", erased(Query{}), []bool{true, true, false})
 		checktest.Equal(t, "the same for the present customer", erased(Query{Present: true}), []bool{false})
+		checktest.Equal(t, "the same for one name by plan", erased(Query{Customer: "acme", By: "plan"}), []bool{true, false})
 		checktest.Equal(t, "the same by job", erased(Query{By: "job"}), []bool{false})
 	})
 }
