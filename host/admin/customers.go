@@ -41,7 +41,7 @@ func (c caller) seesLetter(queue string, l drivers.DeadLetter) bool {
 // seesCause reports whether a cause of dead letters, or another problem, is within the caller's limit.
 func (c caller) seesCause(cause causes.Cause) bool {
 	only := c.Scope.OnlyCustomer()
-	return c.Covers(cause.Queue, cause.Job) && !c.inherits(cause.Job, cause.First) && (only == "" || !cause.HasOthersThan(only))
+	return c.Covers(cause.Queue, cause.Job) && !c.inherits(cause.Job, cause.First) && (only == "" || !causes.HasOthersThan(cause, only))
 }
 
 // seesLabel reports whether a message whose result is kept is within the caller's limit.

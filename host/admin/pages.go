@@ -12,6 +12,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 	"github.com/guesthand/guesthand/host/internal/store/metrics"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 )
@@ -96,7 +97,7 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request, sel selection)
 		err = s.checkOwner(r.Context(), "the list of problems", sel.customer)
 	}
 	all = keep(all, func(p host.Problem) bool {
-		ofOthers := sel.customer != "" && p.HasOthersThan(sel.customer)
+		ofOthers := sel.customer != "" && causes.HasOthersThan(p.Cause, sel.customer)
 		return (s.selectsJob(sel, p.Job) && !ofOthers) || (p.Owner != "" && p.Owner == sel.customer && (sel.job == "" || sel.job == p.Job))
 	})
 	narrowed := sel.job != "" || sel.customer != "" || sel.search != "" || callerOf(r).Limited()

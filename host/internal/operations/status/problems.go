@@ -16,6 +16,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/fleet/dead"
 	"github.com/guesthand/guesthand/host/internal/fleet/peers"
 	"github.com/guesthand/guesthand/host/internal/operations"
+	"github.com/guesthand/guesthand/host/internal/store/causes"
 	"github.com/guesthand/guesthand/host/internal/store/problems"
 	"github.com/guesthand/guesthand/host/internal/store/sharedlist"
 )
@@ -89,7 +90,7 @@ func (h *Host) ofEachHost(queues []operations.QueueStatus, away map[string]error
 	}
 	for i, p := range list {
 		if p.Owner == "" && slices.Contains(ofScripts, p.Kind) {
-			if owner := h.shipping.Owners.Of(p.Job).Customer; !p.HasOthersThan(owner) { // the owner cannot mend a wrong address
+			if owner := h.shipping.Owners.Of(p.Job).Customer; !causes.HasOthersThan(p.Cause, owner) { // the owner cannot fix a wrong address
 				list[i].Owner = owner
 			}
 		}

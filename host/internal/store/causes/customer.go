@@ -21,6 +21,6 @@ func CustomerAt(where limit.Key) func(drivers.DeadLetter) string {
 }
 
 // HasOthersThan reports whether some letters of a cause are known to belong to another customer.
-func (c Cause) HasOthersThan(customer string) bool {
+func HasOthersThan(c Cause, customer string) bool {
 	return slices.ContainsFunc(c.Customers, func(one Customer) bool { return one.Name != customer })
 }

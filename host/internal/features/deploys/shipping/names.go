@@ -148,7 +148,7 @@ func (n *names) troubles() (all []Trouble) {
 }
 
 // Stage keeps the messages of other customers from a plan's handler. A deploy looks for those of the job's earlier owner, but not every
-// broker can list them. The reasons name nobody, because the message's customer can read them.
+// broker can list them. The reasons name no customer, because the message's customer can read them.
 func (o *Owners) Stage() stage.Stage {
 	hasPlan := func(a *stage.Attempt) bool { return a.Handler.Plan != "" }
 	return stage.Stage{Uses: hasPlan, BeforeAdmission: func(_ context.Context, a *stage.Attempt) *stage.Answer {
