@@ -354,6 +354,8 @@ func (p *platform) compareTimes(jobs []string, kinds [][]greed) {
 		slow, _ := p.beside(some, g)
 		check(g.customer, slow)
 	}
+	// The backlog of the first greedy customer would go on holding most of the paying plan's own slots.
+	checktest.OK(t, "erasing a greedy customer", p.members[0].Client().Customers().Customer(t.Context(), http.MethodDelete, greeds[0].customer, "", new(any)))
 	for _, kind := range kinds {
 		check(kind[0].customer, p.besideFree(some, kind))
 	}
