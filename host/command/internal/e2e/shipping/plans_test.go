@@ -183,7 +183,6 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Header.Set("Authorization", "Bearer "+token)
-		r.Header.Set("Customer", "forged")
 		res, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
@@ -240,6 +239,7 @@ func TestTokensForPlansAndPrefixes(t *testing.T) {
 
 		`POST /v1/queues/q/messages {"messages":[{"job":"billing-acme","headers":{"guesthand-priority":["high"]}}]}`: http.StatusForbidden,
 		`POST /v1/queues/q/messages {"messages":[{"job":"billing-acme","headers":{"guesthand-reply-to":["a.b"]}}]}`:  http.StatusForbidden,
+		`POST /v1/queues/q/messages {"messages":[{"job":"billing-acme","headers":{"customer":["acme","forged"]}}]}`:  http.StatusBadRequest,
 	} {
 		if status, answer := ask("acme", request); status != want {
 			t.Errorf("%s: status %d, want %d: %s", request, status, want, answer)
