@@ -62,7 +62,7 @@ type Owner struct {
 
 // Move is the last change of a handler's plan.
 type Move struct {
-	At time.Time `json:"at,omitzero"`
+	At time.Time `json:"at"`
 	// Schedules is how many the new plan allowed then. If that number is lowered later, no further schedule is held.
 	Schedules int `json:"schedules"`
 	// Whole is the last move of the whole customer that the handler knows of. It may have come before the handler.
