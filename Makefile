@@ -1,7 +1,7 @@
 # `make` alone lists the main targets. Nothing here needs root or installs anything.
 
-SHELL       := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# The flags are not in .SHELLFLAGS, which macOS's make 3.81 ignores.
+SHELL := /bin/bash -euo pipefail
 .DEFAULT_GOAL := help
 
 # One build for every machine: no C compiler, no C library. Only the race detector needs both.
@@ -15,10 +15,14 @@ TEST        := .make/test $(if $(COSTS),-costs)
 DESCRIBE    := awk -F ':.*\#\# ' '{ printf "  make %-16s %s\n", $$1, $$2 }'
 
 # The folders with sources for WASI, testdata included, which ./... leaves out.
-WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -r -n1 dirname | sort -u | sed 's,^,./,')
+WASI_DIRS = $(shell git ls-files -co --exclude-standard '*.go' | xargs grep -l '^//go:build wasip1' | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
 # No target is a file.
-.PHONY: $(shell grep -oE '^[a-z][a-z-]*' Makefile)
+.PHONY: $(shell grep -oE '^[a-z][a-z0-9-]*' Makefile)
+
+# These stop at once on another system. The lines come first, so that no other prerequisite runs before them.
+check guests packages release: need-gnu
+test-javascript test-python test-systems: need-debian
 
 # What a new contributor needs, in that order.
 FIRST := run build quick test test-breaks test-all check test-race test-compat test-long bench release clean clean-caches
@@ -28,7 +32,7 @@ help: ## list the main targets
 	@echo "  make help-all lists the soaks and the other targets too."
 
 help-all: ## list all targets
-	@grep '^[a-z-]*:.*## ' Makefile | $(DESCRIBE)
+	@grep '^[a-z0-9-]*:.*## ' Makefile | $(DESCRIBE)
 
 run: plugins ## build, start the host on its embedded broker with ./config.toml, send sample work
 	@.make/run
@@ -40,7 +44,7 @@ build: ## build bin/guesthand
 plugins: build ## build the sample handlers into plugins/
 	@.make/plugins
 
-guests: ## rebuild the committed .wasm files whose toolchain is here
+guests: ## rebuild the committed .wasm files whose toolchain is here (needs GNU tools)
 	@found=$$(.make/rust --find); eval "$$found"; .make/guests
 
 quick: ## test the changed packages and their importers, in about a minute; BASE=COMMIT says since when
@@ -77,6 +81,9 @@ test-go: ## run Go's own tests on optimized code; P="sort time" names other pack
 
 test-arm64: ## run generated functions, and one message in each language, on arm64 under qemu (about 5 minutes)
 	@found=$$(.make/brokers qemu); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -v ./host/internal/sandbox/engine/internal/processortest
+
+test-systems: ## run the README's tour on arm64 under qemu, on Linux without pagemap or memfd, under Wine, and under tight limits (needs Debian)
+	@found=$$(.make/brokers qemu wine); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -v $(E2E)/systems
 
 test-moto: ## run the tests that use an SQS emulator on moto (needs moto_server or micromamba)
 	@.make/test-moto
@@ -115,7 +122,7 @@ test-pip: ## compare the results of popular Python packages in a handler with th
 test-native: ## run the own test suites of Python's libraries in C and Rust, and the newest packages that use them (needs Python 3.13)
 	@.make/test-native
 
-test-javascript: ## run test262 and the Web Platform Tests in a handler, against the list of known failures
+test-javascript: ## run test262 and the Web Platform Tests in a handler, against the list of known failures (needs Debian)
 	@.make/test-javascript
 
 test-python: ## run CPython's own regression tests in a handler (needs Debian)
@@ -126,10 +133,16 @@ race: ## run all tests under the race detector (needs a C compiler)
 
 test-race race: need-cc
 
+need-gnu:
+	@.make/need gnu "make $(MAKECMDGOALS)"
+
+need-debian:
+	@.make/need debian "make $(MAKECMDGOALS)"
+
 need-cc:
 	@command -v "$$(go env CC)" >/dev/null || { echo "make: the race detector needs cgo, and there is no C compiler ($$(go env CC)) here" >&2; exit 1; }
 
-check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts check-crates ## formatting, linters, go.mod, other systems, rules of the tree, the exported Go names
+check: check-format check-vet check-wasi check-static check-tidy check-build check-guests check-tree check-api check-scripts check-crates ## formatting, linters, go.mod, other systems, rules of the tree, the exported Go names (needs GNU tools)
 
 check-format:
 	@out=$$(gofmt -l .); [ -z "$$out" ] || { echo "not formatted by gofmt:"; echo "$$out"; exit 1; } >&2
@@ -255,10 +268,10 @@ soak-memory: ## drain backlogs of 1 KB to 7 MB, and read their dead letters, on 
 soak-tcp: ## run handlers against 10,000 peers that hang, reset or flood
 	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestTCPHostilePeers$$' -v $(E2E)/capabilities
 
-release: ## build archives for all systems, Debian packages, a wheel, an npm package and a crate into dist/, with checksums
+release: ## build archives for all systems, Debian packages, a wheel, an npm package and a crate into dist/, with checksums (needs GNU tools)
 	@.make/release
 
-packages: ## build only the wheel, the npm package and the crate into dist/
+packages: ## build only the wheel, the npm package and the crate into dist/ (needs GNU tools)
 	@TARGETS= .make/release
 
 clean: ## remove what build and cover left; data/ and plugins/ stay

@@ -1,4 +1,5 @@
 // Command portable checks that the module's packages compile for other systems: portable GOOS...
+// It checks their tests too, except for Windows, where the tests do not run.
 //
 // It checks types, like the compiler, but generates no code and skips the function bodies of dependencies. That takes
 // seconds, where `go build` takes minutes for each system.
@@ -16,6 +17,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 // listed is a package as `go list` describes it.
@@ -38,7 +40,8 @@ func main() {
 
 // check returns the errors of the first package in dir that does not compile for a system.
 func check(dir, system string) error {
-	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,DepOnly", "./...")
+	tests := fmt.Sprint("-test=", system != "windows")
+	list := exec.Command("go", "list", "-deps", tests, "-json=ImportPath,Dir,GoFiles,ImportMap,DepOnly", "./...")
 	list.Dir, list.Stderr = dir, os.Stderr
 	list.Env = append(os.Environ(), "GOOS="+system, "GOARCH=amd64", "CGO_ENABLED=0")
 	out, err := list.Output()
@@ -50,6 +53,9 @@ func check(dir, system string) error {
 		var p listed
 		if err := packages.Decode(&p); err != nil {
 			return fmt.Errorf("go list: %w", err)
+		}
+		if strings.HasSuffix(p.ImportPath, ".test") { // the generated main package of a test
+			continue
 		}
 		if checked[p.ImportPath], err = p.check(files, checked); err != nil {
 			return err

@@ -23,4 +23,11 @@ func TestFindsWhatOneSystemLacks(t *testing.T) {
 	if err := check(dir, "windows"); err == nil || !strings.Contains(err.Error(), "main.go:5:23: undefined: syscall.Kill") {
 		t.Errorf("windows: %v", err)
 	}
+	const test = "package main\n\nimport \"syscall\"\n\nvar _ = syscall.Gettid\n"
+	if err := os.WriteFile(filepath.Join(dir, "main_test.go"), []byte(test), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := check(dir, "darwin"); err == nil || !strings.Contains(err.Error(), "main_test.go:5:17: undefined: syscall.Gettid") {
+		t.Errorf("darwin, with a test for Linux: %v", err)
+	}
 }

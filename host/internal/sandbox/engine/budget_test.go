@@ -87,6 +87,9 @@ func TestTurnsForMemory(t *testing.T) {
 
 // A run that got no memory and was then stopped ends with the reason of the stop.
 func TestStopAfterMemoryRanOut(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux shows how much memory a process uses")
+	}
 	e := newEngine(t, engine.Options{Memory: ownMemory(t) + 256<<20})
 	m := started(t, e, wat(t, "hazard"), engine.Config{Memory: 1 << 30})
 	var holder sync.WaitGroup

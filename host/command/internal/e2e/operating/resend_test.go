@@ -88,7 +88,7 @@ roles = ["inspect"]
 	}
 	s.Says("resend "+id+" --wait --payload other --header x-shop=south", 0, "other for south")
 	s.Says("resend "+id+" --wait --payload= --header X-Shop=", 0, " for none")
-	if out := s.Shell("guesthand resend "+id+" --wait --edit", "VISUAL=sed -i s/4711/4799/"); !strings.Contains(out, `{"order":4799,`) {
+	if out := s.Shell("guesthand resend "+id+" --wait --edit", "VISUAL=sed -i.old s/4711/4799/"); !strings.Contains(out, `{"order":4799,`) {
 		t.Errorf("a resend after an edit printed %q, want the order 4799", out)
 	}
 	if out := s.Shell("guesthand resend "+id+" --edit 2>&1", `VISUAL=printf 'Zo\353' >`); !strings.Contains(out, "perhaps Windows-1252") {
