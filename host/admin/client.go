@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host"
 	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/perms"
+	"github.com/guesthand/guesthand/host/internal/base/syserr"
 	"github.com/guesthand/guesthand/host/internal/config/plugindir"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -154,7 +155,7 @@ func (c *Client) stream(ctx context.Context, method, path string, header http.He
 func notSent(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial" ||
-		errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, os.ErrNotExist)
+		errors.Is(syserr.Portable(err), syscall.ECONNREFUSED) || errors.Is(err, os.ErrNotExist)
 }
 
 // Send implements Service.

@@ -22,6 +22,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/serve"
 	"github.com/guesthand/guesthand/host/command/internal/setup"
 	"github.com/guesthand/guesthand/host/internal/base/scratch"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // Options say how a program differs from the standard one.
@@ -39,6 +40,7 @@ func Main(o Options) { os.Exit(run(o)) }
 
 // run runs the command line, and returns the exit status.
 func run(o Options) int {
+	sysmem.FitProcessors()
 	if err := checkDrivers(o.Drivers); err != nil {
 		fmt.Fprintf(os.Stderr, "guesthand: %v\n", err)
 		return cli.ExitUsage

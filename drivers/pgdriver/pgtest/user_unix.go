@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/user"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -52,11 +53,11 @@ func asOther(cmd *exec.Cmd) {
 	}
 }
 
-// children returns a process's child processes. It returns none on systems without /proc.
+// children returns a process's child processes. Systems without /proc, such as macOS, have pgrep.
 func children(pid int) []int {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
-	if err != nil {
-		return nil
+	if err != nil && runtime.GOOS != "linux" {
+		b, _ = exec.Command("pgrep", "-P", strconv.Itoa(pid)).Output() // it fails if there are none
 	}
 	var pids []int
 	for _, f := range strings.Fields(string(b)) {
@@ -78,8 +79,13 @@ func suspend(pid int) {
 	while(func() bool { return strings.ContainsAny(state(pid), "RSD") })
 }
 
-// state returns the letter that /proc has for a process, or "".
+// state returns the letter that the system has for a process, or "".
 func state(pid int) string {
+	if runtime.GOOS != "linux" {
+		b, _ := exec.Command("ps", "-o", "state=", "-p", strconv.Itoa(pid)).Output() // it fails if there is no such process
+		letters := strings.TrimSpace(string(b))
+		return letters[:min(1, len(letters))]
+	}
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return ""

@@ -190,6 +190,9 @@ func openStore(ctx context.Context, path string, readOnly bool) (s *store, err e
 	return s, s.openReader(ctx)
 }
 
+// ErrEmpty is the error for reading a file that a host has created, but has not given its tables yet.
+var ErrEmpty = errors.New("the ledger has no tables yet")
+
 // openReader opens the connections for reading. It checks the version too, because a command may be
 // older than the host that wrote the file.
 func (s *store) openReader(ctx context.Context) (err error) {
@@ -200,8 +203,13 @@ func (s *store) openReader(ctx context.Context) (err error) {
 		return err
 	}
 	s.read.SetMaxOpenConns(4)
-	if s.version, err = version(ctx, s.read); err != nil {
+	var tables int // in the same statement, because a host may be creating them
+	err = s.read.QueryRowContext(ctx, "SELECT user_version, (SELECT count(*) FROM sqlite_master) FROM pragma_user_version").Scan(&s.version, &tables)
+	if err != nil {
 		return err
+	}
+	if s.version == 0 && tables == 0 {
+		return ErrEmpty
 	}
 	switch s.version {
 	case schemaVersion:

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -42,9 +43,13 @@ func NewBuild(g *cli.Globals) *cobra.Command {
 			"of its language. It is started once, so that errors in the script show up now.\n\n" +
 			"It also takes a job as it was written for AWS Lambda and SQS (in Go too), for Cloudflare Queues, for Celery\n" +
 			"or for BullMQ, and a Go program with workers of River or asynq: see docs/moving/applications.md.\n\n" +
-			"If test --warm has written NAME" + samplesExt + " beside the module or the source, the module keeps its warm image.",
-		Example: "  guesthand build resize.ts -o plugins/resize.wasm",
+			"If test --warm has written NAME" + samplesExt + " beside the module or the source, the module keeps its warm image.\n\n" +
+			"Given a project's folder, the command runs the build.sh there. On Windows that needs no Unix shell.",
+		Example: "  guesthand build resize.ts -o plugins/resize.wasm\n  guesthand build hello",
 		RunE: func(c *cobra.Command, args []string) error {
+			if isProject(args[0]) {
+				return runProjectBuild(g, c, args[0], out != "" || !reflect.ValueOf(request).IsZero())
+			}
 			if out == "" {
 				out = strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".wasm"
 			}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/guesthand/guesthand/host"
+	"github.com/guesthand/guesthand/host/command/internal/buildscript"
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/command/internal/operate"
 	"github.com/guesthand/guesthand/host/config"
@@ -51,7 +51,7 @@ func NewDev(g *cli.Globals) *cobra.Command {
 			} else {
 				g.IgnoreHost("guesthand dev without --deploy")
 			}
-			if _, err := os.Stat("build.sh"); err != nil {
+			if _, err := os.Stat(buildscript.Name); err != nil {
 				return cli.Fail(cli.ExitUsage, "name the folder of a project; guesthand new creates one", err)
 			}
 			return (&devLoop{g: g, out: c.OutOrStdout(), deploy: deploy, commit: commit}).run(c.Context(), once)
@@ -123,22 +123,10 @@ func (d *devLoop) run(ctx context.Context, once bool) error {
 
 // round builds the module and tests it. With --deploy, it also deploys the module.
 func (d *devLoop) round(ctx context.Context) error {
-	began := time.Now()
-	script := exec.CommandContext(ctx, "./build.sh")
-	script.Stdout = os.Stderr
-	script.Stderr = os.Stderr
-	script.Env = append(os.Environ(), config.EnvFile+"="+d.g.Config)
-	if self, err := os.Executable(); err == nil && os.Getenv("GUESTHAND") == "" {
-		script.Env = append(script.Env, "GUESTHAND="+self) // the build.sh of a script calls guesthand build
-	}
-	if err := script.Run(); err != nil {
-		return cli.Fail(cli.ExitNotFine, "", fmt.Errorf("build.sh: %w", err))
-	}
-	module, err := newestModule()
+	module, err := buildProject(ctx, d.g)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, "built %s in %s\n", module, time.Since(began).Round(10*time.Millisecond))
 	passed, err := test(ctx, d.g, d.out, module, testFlags{commit: d.commit})
 	if err != nil {
 		return err
@@ -192,25 +180,6 @@ func (d *devLoop) followLogs(ctx context.Context, s host.Service, runs ledger.Fi
 	if err := operate.FollowLogs(ctx, d.g, d.out, s, q); err != nil {
 		fmt.Fprintf(os.Stderr, "guesthand: the lines of %s are not shown: %s\n", runs.Job, cli.Printable(err.Error()))
 	}
-}
-
-// newestModule returns the module that the build has written.
-func newestModule() (newest string, err error) {
-	files, err := filepath.Glob("*.wasm")
-	if err != nil {
-		return "", err
-	}
-	var at time.Time
-	for _, file := range files {
-		if info, err := os.Stat(file); err == nil && info.ModTime().After(at) {
-			newest = file
-			at = info.ModTime()
-		}
-	}
-	if newest == "" {
-		return "", cli.Fail(cli.ExitNotFine, "", errors.New("build.sh has written no .wasm file"))
-	}
-	return newest, nil
 }
 
 // sources lists the project's files, the configuration and the .env files, each with its size and modification time. It

@@ -47,7 +47,7 @@ func (g *Globals) Connect(ctx context.Context) (s host.Service, done func(), err
 	if err != nil {
 		return nil, nil, Fail(ExitUsage, "set `data` to the running host's directory, or name the host with "+HostExample, err)
 	}
-	client, err := admin.DialSocket(ctx, SocketPath(data))
+	client, err := DialHost(ctx, data)
 	switch {
 	case err == nil:
 		return client, func() {}, nil
@@ -125,5 +125,9 @@ func readLedger(ctx context.Context, c *config.Config, log *slog.Logger) (*ledge
 	if _, err := os.Stat(c.Ledger.Path); err != nil {
 		return nil, nil
 	}
-	return ledger.Open(ctx, ledger.Options{Path: c.Ledger.Path, ReadOnly: true, Logger: log})
+	l, err := ledger.Open(ctx, ledger.Options{Path: c.Ledger.Path, ReadOnly: true, Logger: log})
+	if errors.Is(err, ledger.ErrEmpty) {
+		return nil, nil
+	}
+	return l, err
 }

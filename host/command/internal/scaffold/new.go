@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"text/template"
@@ -125,6 +126,8 @@ func (p *Project) fill() error {
 }
 `),
 		".gitignore": []byte(p.module() + "\n.env\n" + p.lang.ignore),
+		".gitattributes": []byte("# Git for Windows would change line ends, and with them the module and the sample messages.\n" +
+			"* text=auto eol=lf\npayloads/** -text\n"),
 	}
 	if err := p.addSchema(); err != nil {
 		return err
@@ -219,9 +222,12 @@ func (p *Project) shortList() []string {
 }
 
 func (p *Project) next() []string {
-	command := hint.Quote(commandFrom(p.name))
+	command := hint.UsersShell().Program(commandFrom(p.name))
 	build := "./build.sh"
-	if slices.Contains([]string{"javascript", "typescript", "python"}, p.lang.Name) && command != "guesthand" {
+	switch {
+	case runtime.GOOS == "windows":
+		build = command + " build ."
+	case slices.Contains([]string{"javascript", "typescript", "python"}, p.lang.Name) && command != "guesthand":
 		build = "GUESTHAND=" + command + " " + build // build.sh runs this program to build the script
 	}
 	steps := []string{hint.Command("cd", p.name).String()}
@@ -239,7 +245,7 @@ func (p *Project) next() []string {
 // otherwise the program's path.
 func commandFrom(dir string) string {
 	const name = "guesthand"
-	if _, err := exec.LookPath(name); err == nil {
+	if _, err := exec.LookPath(name); err == nil { // Windows also finds it in this folder, but reports that as an error
 		return name
 	}
 	file, err := os.Executable()

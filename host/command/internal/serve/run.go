@@ -70,6 +70,8 @@ func run(early context.Context, g *cli.Globals) error {
 	reload := make(chan struct{}, 1)
 	go onSignals(ctx, stop, signals, reload, log)
 
+	started := cli.AnnounceStart(ctx, c.Data)
+	defer started()
 	h, err := host.New(ctx, host.Options{Config: c, Logger: log, LockWait: LockWait, Version: g.Version,
 		Compiler: cli.CompilerProcess, OtherCacheDir: cli.UserCacheDir()})
 	switch {
@@ -88,7 +90,11 @@ func run(early context.Context, g *cli.Globals) error {
 	var reloading sync.WaitGroup
 	reloading.Go(func() { r.run(ctx, reload) })
 	api.OnReload(r.ask)
-	err = serve(ctx, stop, c, h, api, n, log)
+	listeners, err := listen(ctx, c, log)
+	started()
+	if err == nil {
+		err = serve(ctx, stop, listeners, h, api, n)
+	}
 	stop()
 	reloading.Wait()
 	if err = errors.Join(err, h.Close(context.WithoutCancel(ctx))); err == nil {
@@ -99,12 +105,7 @@ func run(early context.Context, g *cli.Globals) error {
 
 // serve runs the host and its API until ctx ends and the host has drained. The API keeps answering
 // during the drain.
-func serve(ctx context.Context, stop context.CancelFunc, c *config.Config, h *host.Host, api *admin.Server, n *notifier,
-	log *slog.Logger) error {
-	listeners, err := listen(ctx, c, log)
-	if err != nil {
-		return err
-	}
+func serve(ctx context.Context, stop context.CancelFunc, listeners []net.Listener, h *host.Host, api *admin.Server, n *notifier) error {
 	apiCtx, endAPI := context.WithCancel(context.WithoutCancel(ctx))
 	var serving sync.WaitGroup
 	var apiErr error
@@ -120,7 +121,7 @@ func serve(ctx context.Context, stop context.CancelFunc, c *config.Config, h *ho
 		<-ctx.Done()
 		n.stopping(h.Config().Drain + stopBudget)
 	})
-	err = h.Run(ctx)
+	err := h.Run(ctx)
 	stop()
 	endAPI()
 	serving.Wait()

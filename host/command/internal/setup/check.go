@@ -33,7 +33,7 @@ import (
 
 // Finding is one line of output.
 type Finding struct {
-	Kind  string `json:"kind"` // config, plugin, broker, queue, data, database, history
+	Kind  string `json:"kind"` // config, plugin, broker, queue, data, database, history, system
 	Name  string `json:"name"`
 	Level string `json:"level"` // ok, warning, error
 	Text  string `json:"text"`
@@ -148,7 +148,7 @@ func findings(ctx context.Context, g *cli.Globals) ([]Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	fs := append(configFindings(c), found...)
+	fs := slices.Concat(configFindings(c), checkSystem(c), found)
 	fs = append(fs, checkQueues(ctx, c, jobs, quiet)...)
 	handlers := slices.AppendSeq(slices.Collect(maps.Values(jobs)), maps.Values(c.Handlers)) // also those without a module yet
 	fs = append(fs, checkDatabases(ctx, c, handlers, quiet)...)
@@ -262,7 +262,7 @@ func checkSenders(c *config.Config, jobs map[string]config.Handler) (fs []Findin
 
 // checkQueues opens every queue and compares the broker's limits with the retry policies.
 func checkQueues(ctx context.Context, c *config.Config, jobs map[string]config.Handler, log *slog.Logger) (fs []Finding) {
-	client, err := admin.DialSocket(ctx, cli.SocketPath(c.Data))
+	client, err := cli.DialHost(ctx, c.Data)
 	running := err == nil
 	opening := c
 	if running {

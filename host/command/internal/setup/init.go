@@ -24,7 +24,8 @@ var smallConfig []byte
 const schemaFile = "config.schema.json"
 
 const afterInit = `Next, in that folder:
-  guesthand new hello --lang python && hello/build.sh && cp hello/hello.wasm plugins/
+  guesthand new hello --lang python
+  guesthand build hello/handler.py -o plugins/hello.wasm
   guesthand run
   guesthand send default hello --payload Ada --wait     # in another terminal
 `

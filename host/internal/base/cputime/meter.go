@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 	_ "unsafe" // for go:linkname
+
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // Only the system knows how long a thread has really run, and asking it can cost as much as a small run. So a Meter
@@ -34,12 +36,11 @@ var readings = sync.Pool{New: func() any { return new(reading) }}
 //go:linkname currentThread runtime.getm
 func currentThread() uintptr
 
-// Any lock of the host can block thousands of runs at once, and Go ends a process that has 10,000 threads. So at most
-// maxThreads meters have a thread. threads counts them.
-var (
-	maxThreads = int32(128 + 2*runtime.NumCPU())
-	threads    atomic.Int32
-)
+// threads counts the meters that have a thread.
+var threads atomic.Int32
+
+// maxThreads is the most meters that may have one.
+func maxThreads() int32 { return int32(sysmem.ThreadShares().Meters) }
 
 // Meter adds up the processor time of one goroutine between Start and Stop. Meanwhile the goroutine has its thread to
 // itself, so the result is right even if the goroutine blocks or is preempted. But it then occupies that thread, so a
@@ -60,7 +61,7 @@ func (m *Meter) Running() bool { return m.running }
 func (m *Meter) Start(now time.Time) {
 	m.running = true
 	m.began = now
-	if threads.Add(1) > maxThreads {
+	if threads.Add(1) > maxThreads() {
 		threads.Add(-1)
 		return
 	}

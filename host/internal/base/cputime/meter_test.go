@@ -96,9 +96,9 @@ func blockMeters(n int) (release func()) {
 func TestBlockedMetersTakeABoundedNumberOfThreads(t *testing.T) {
 	created := pprof.Lookup("threadcreate")
 	before := created.Count()
-	blockMeters(4 * int(maxThreads))()
-	if got := created.Count() - before; got > 2*int(maxThreads) {
-		t.Errorf("%d blocked meters have made %d threads, want about %d", 4*maxThreads, got, maxThreads)
+	blockMeters(4 * int(maxThreads()))()
+	if got := created.Count() - before; got > 2*int(maxThreads()) {
+		t.Errorf("%d blocked meters have made %d threads, want about %d", 4*maxThreads(), got, maxThreads())
 	}
 	if got := threads.Load(); got != 0 {
 		t.Errorf("after all meters have stopped, %d count as having a thread, want 0", got)
@@ -106,7 +106,7 @@ func TestBlockedMetersTakeABoundedNumberOfThreads(t *testing.T) {
 }
 
 func TestMeterWithoutAThread(t *testing.T) {
-	release := blockMeters(int(maxThreads))
+	release := blockMeters(int(maxThreads()))
 	var m Meter
 	now := time.Now()
 	m.Start(now)

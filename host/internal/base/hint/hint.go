@@ -1,14 +1,12 @@
-// Package hint writes the commands that errors and notes suggest. People paste them into a POSIX shell, and their
+// Package hint writes the commands that errors and notes suggest. People paste them into their shell, and their
 // arguments may come from a producer. So each argument must arrive as one word, and never as a flag or as shell code.
 //
-// The dashboard has the same rules in the function command of host/admin/page/base.js.
+// The dashboard has the rules for a POSIX shell in the function command of host/admin/page/base.js.
 package hint
 
 import (
 	"slices"
 	"strings"
-
-	"github.com/guesthand/guesthand/drivers"
 )
 
 // Line is a command line.
@@ -44,5 +42,5 @@ func (l Line) String() string {
 
 func looksLikeFlag(s string) bool { return strings.HasPrefix(s, "-") }
 
-// Quote returns text as one word of a shell.
-func Quote(text string) string { return drivers.ShellWord(text) }
+// Quote returns text as one word of the user's shell.
+func Quote(text string) string { return UsersShell().Quote(text) }

@@ -1,10 +1,12 @@
-// Package sysmem measures how much memory this process uses, and how much more it can get.
+// Package sysmem measures how much memory this process uses, and how much more it can get. It also knows the system's limits on
+// address space and threads.
 package sysmem
 
 import (
 	"bufio"
 	"bytes"
 	"fmt"
+	"iter"
 	"math"
 	"os"
 	"path"
@@ -13,49 +15,52 @@ import (
 	"strings"
 )
 
-// Free is how much memory this process can still get, according to the machine and to each of its control
-// groups. It is math.MaxUint64 if the system does not say.
+// Free is how much memory this process, or a new one, can still get: according to the machine, to each of its control
+// groups, and to the limit on address space. It is math.MaxUint64 if the system does not say.
 func Free() uint64 {
-	free := uint64(math.MaxUint64)
-	if kib, ok := field("/proc/meminfo", "MemAvailable:"); ok {
-		free = kib << 10
-	}
-	groups, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return free
-	}
-	for line := range strings.Lines(string(groups)) {
-		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(parts) != 3 {
-			continue
-		}
-		for dir := path.Clean("/" + parts[2]); ; dir = path.Dir(dir) {
-			switch {
-			case parts[1] == "": // version 2
-				free = min(free, unifiedFree("/sys/fs/cgroup"+dir))
-			case parts[1] == "memory": // version 1
-				free = min(free, groupFree("/sys/fs/cgroup/memory"+dir,
-					"memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"))
-			}
-			if dir == "/" {
-				break
-			}
-		}
+	free := min(machineFree(), AddressSpace().Room)
+	for dir := range groups("memory") {
+		free = min(free, unifiedFree(dir), groupFree(dir, "memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"))
 	}
 	return free
 }
 
+// groups yields the folders of the process's control groups and of their parents: those of version 2, and those of one
+// controller of version 1.
+func groups(controller string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		all, _ := os.ReadFile("/proc/self/cgroup") // only Linux has it
+		for line := range strings.Lines(string(all)) {
+			parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
+			if len(parts) != 3 || parts[1] != "" && parts[1] != controller {
+				continue
+			}
+			for dir := path.Clean("/" + parts[2]); ; dir = path.Dir(dir) {
+				if !yield(path.Join("/sys/fs/cgroup", parts[1], dir)) {
+					return
+				}
+				if dir == "/" {
+					break
+				}
+			}
+		}
+	}
+}
+
 // Limit returns the most memory that this process should use: the configured size, or if that is 0, what the process has now
-// and three quarters of the free memory. It is math.MaxUint64 if neither is known.
+// and three quarters of the free memory. It is math.MaxUint64 if neither is known. Under a limit on address space it is at most
+// half of that space, because instances reserve much more than they use.
 func Limit(configured uint64) uint64 {
-	if configured > 0 {
-		return configured
+	limit := configured
+	if limit == 0 {
+		if limit = Free(); limit != math.MaxUint64 {
+			limit = Runtime() + limit/4*3
+		}
 	}
-	free := Free()
-	if free == math.MaxUint64 {
-		return free
+	if q := AddressSpace(); q.Name != "" {
+		limit = min(limit, max(q.Room/2, HeapReserve))
 	}
-	return Runtime() + free/4*3
+	return limit
 }
 
 // Part returns the nth part of a limit, as a number that sums and small multiples do not overflow.

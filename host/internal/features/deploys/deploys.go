@@ -21,6 +21,7 @@ import (
 	metered "github.com/guesthand/guesthand/host/internal/features/usage"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
+	"github.com/guesthand/guesthand/host/internal/fleet/vet"
 	"github.com/guesthand/guesthand/host/internal/pipeline/stage"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
@@ -57,6 +58,12 @@ func open(ctx context.Context, s *feature.Site) (_ feature.Part, err error) {
 		return feature.Part{}, fmt.Errorf("engine: %w", err)
 	}
 	if why := engine.Slow(); why != "" {
+		s.Log.Warn(why)
+	}
+	if why := engine.SlowMemory(); why != "" {
+		s.Log.Info(why)
+	}
+	if why := vet.TightLimit(s.Config()); why != "" {
 		s.Log.Warn(why)
 	}
 	c, meter, plugins := s.Config(), feature.Of[metered.Usage](s.Parts).Meter, s.Host.Plugins

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/syserr"
 )
 
 // Fixed limits.
@@ -258,6 +260,7 @@ func (c *Client) failure(err error) error {
 	if err == context.DeadlineExceeded && c.o.Timeout > 0 { //nolint:errorlint // a wrapped one names its cause
 		return fmt.Errorf("%w: the server's answer was not complete in time (http.timeout is %s)", ErrTimedOut, c.o.Timeout)
 	}
+	err = syserr.Portable(err)
 	kind := ErrUnavailable
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded) {

@@ -9,6 +9,7 @@ import (
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/image"
 )
 
 const (
@@ -17,6 +18,16 @@ const (
 	// confirmEvery is how long a confirmation of a warm image's preconditions is valid, unless a run fails.
 	confirmEvery = 10 * time.Second
 )
+
+// SlowMemory says why fresh memory takes a slower way on this system, or returns "" if it does not.
+func SlowMemory() string {
+	err := image.Slow()
+	if err == nil {
+		return ""
+	}
+	return "fresh memory takes a slower way on this system, which costs a script up to a few milliseconds for each message (the memory image: " +
+		err.Error() + "); see docs/operating/systems.md"
+}
 
 // images has the snapshots that a module's instances are made from. The cold snapshot is taken after the start. A module
 // with samples also gets a warm snapshot. A snapshot stays valid as long as its reader is a user of the module's pool.
@@ -78,6 +89,8 @@ func (im *images) useCold(s *snapshot) {
 	if unshared := s.image.Unshared(); unshared != nil {
 		why += "; each instance has a copy of the image (" + unshared.Error() + ")"
 		m.memory.recordUsage(baseCost + s.image.Size())
+	} else if slow := image.Slow(); slow != nil && !m.kind.SharesMemory {
+		why += "; that takes a slower way, because the system does not say which pages a run has written (" + slow.Error() + ")"
 	}
 	m.report.updateInfo(func(info *ModuleInfo) { info.InstancesWhy = why })
 	im.count(s)

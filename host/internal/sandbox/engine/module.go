@@ -68,7 +68,7 @@ func newModule(e *Engine, cfg Config, p *program, info ModuleInfo) *Module {
 	m.pool = pool{gate: e.gate, images: &m.images, release: m.release, released: make(chan struct{})}
 	m.line = line{idle: m.pool.countIdle, saturated: processorsSaturated, maxPatience: cfg.Timeout / 8}
 	m.supply = supplier{m: m, starts: make(chan struct{}, maxStarts())}
-	m.memory = reserver{gate: e.gate, pool: &m.pool, kind: m.kind, firstInLine: make(chan struct{}, 1)}
+	m.memory = reserver{gate: e.gate, pool: &m.pool, kind: m.kind, span: cfg.Memory, firstInLine: make(chan struct{}, 1)}
 	m.images.m = m
 	m.firstUse.m = m
 	m.report = newReporter(e.logger, cfg.Job, info)

@@ -27,6 +27,10 @@ const (
 // MemoryShare returns how much of its memory limit the process uses, where 1 is all of it.
 func (e *Engine) MemoryShare() float64 { return e.budget.Share() }
 
+// TightLimit describes the system's limit that lets a host run fewer messages at once than it has slots, or returns "". memory is
+// the host's setting, and each the memory limit of a handler.
+func TightLimit(memory, each uint64, slots int) string { return budget.Tight(memory, each, slots) }
+
 // memoryGate lets the runs of all modules take turns when the engine's memory budget is used up.
 type memoryGate struct {
 	budget    *budget.Budget
@@ -49,15 +53,23 @@ func (g *memoryGate) wakeOne() {
 // grow adds size bytes to a reservation that has held bytes. If the budget is used up, grow first closes idle instances
 // and then collects garbage. It reports whether there was enough memory.
 func (g *memoryGate) grow(size, held uint64) bool {
-	if g.budget.Take(size, held) {
+	return g.insist(func() bool { return g.budget.Take(size, held) })
+}
+
+// insist repeats a request to the budget in the way of grow.
+func (g *memoryGate) insist(take func() bool) bool {
+	if take() {
 		return true
 	}
 	g.closeIdle()
-	if g.budget.Take(size, held) {
+	if take() {
 		return true
 	}
+	if g.budget.IsCrowded() { // garbage is not the cause
+		return false
+	}
 	g.budget.Collect()
-	return g.budget.Take(size, held)
+	return take()
 }
 
 // awaitOverdue waits until no run is overdue. Otherwise small runs would take all memory that becomes free, and a large
@@ -100,6 +112,7 @@ type reserver struct {
 	gate *memoryGate
 	pool *pool
 	kind *kind.Kind
+	span uint64 // the address space of an instance, in bytes
 
 	estimate    atomic.Uint64 // what an instance has recently cost, in bytes
 	firstInLine chan struct{} // holds a value while a run waits for memory; the module's other runs wait behind that run
@@ -145,6 +158,7 @@ func (r *reserver) handOver(reserved uint64, inst *instance) {
 		inst.memory.reserved += reserved
 	}
 	r.gate.budget.GiveBack(reserved)
+	r.gate.budget.Made(r.span)
 }
 
 // reserve reserves memory for a new instance. If there is not enough, it waits until other runs have ended. If an instance
@@ -161,7 +175,7 @@ func (r *reserver) reserve(runStop *stop.Signal) (reserved uint64, idle *instanc
 		}
 	}
 	need := max(baseCost, r.estimate.Load())
-	if r.gate.budget.Take(need, 0) {
+	if r.gate.budget.Admit(need, r.span) {
 		return need, nil
 	}
 	return r.waitInLine(runStop)
@@ -186,7 +200,7 @@ func (r *reserver) waitInLine(runStop *stop.Signal) (reserved uint64, idle *inst
 			return 0, inst
 		}
 		need := max(baseCost, r.estimate.Load())
-		if g.grow(need, 0) {
+		if g.insist(func() bool { return g.budget.Admit(need, r.span) }) {
 			return need, nil
 		}
 		g.budget.Warn()

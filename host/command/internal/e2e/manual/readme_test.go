@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +20,6 @@ import (
 	"github.com/guesthand/guesthand/drivers/redisdriver"
 	"github.com/guesthand/guesthand/drivers/sqsdriver"
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
-	"github.com/guesthand/guesthand/plugins/examples/examplestest"
 )
 
 // The table in docs/reference/brokers.md agrees with the capabilities that the drivers state.
@@ -77,61 +75,9 @@ func TestManualShowsCaps(t *testing.T) {
 	row("lists stored keys by prefix without reading the others", flag(func(c drivers.Caps) bool { return c.SeeksPrefix }))
 }
 
-// These parts of the README's session differ from run to run: ids, which the README shortens, times,
-// dead letters' entries, milliseconds, and the width of columns.
-var (
-	sessionID     = regexp.MustCompile(`\b[0-9a-f]{6}(\.\.\.|[0-9a-f]{2}(-[0-9a-f]{4}){3}-[0-9a-f]{12})`)
-	sessionVaries = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}|\b\d+\.[0-9a-z]+\b|\s+`)
-)
-
-func sessionText(s string) string {
-	return strings.TrimSpace(sessionVaries.ReplaceAllString(sessionID.ReplaceAllString(s, "ID"), " "))
-}
-
 // The commands of the README's console session print the output that the README shows.
 func TestReadmeSession(t *testing.T) {
-	readme, err := os.ReadFile(sitetest.Root + "README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	config, err := os.ReadFile(sitetest.Root + "config.toml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := sitetest.New(t, strings.Replace(string(config), `listen = "127.0.0.1:7070"`, `listen = "none"`, 1))
-	if err := os.Mkdir(filepath.Join(s.Dir, "bin"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	s.Write("bin/guesthand", fmt.Sprintf("#!/bin/sh\n%s=1 exec '%s' \"$@\"\n", sitetest.BeMain, os.Args[0]))
-	if err := os.Chmod(filepath.Join(s.Dir, "bin", "guesthand"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	s.Put("orders.wasm", examplestest.Wasm(t, "orders"))
-	s.Start()
-	var typed []string
-	for _, block := range sitetest.ConsoleBlock.FindAllStringSubmatch(string(readme), -1) {
-		typed = append(typed, strings.Split("\n"+block[1], "\n$ ")[1:]...)
-	}
-	last := ""
-	for _, one := range typed {
-		command, want, _ := strings.Cut(strings.ReplaceAll(one, "\\\n", ""), "\n")
-		c := exec.Command("sh", "-c", sessionID.ReplaceAllString(command, last))
-		c.Dir = s.Dir
-		c.Env = append(os.Environ(), "GUESTHAND_CONFIG=", "PATH="+filepath.Join(s.Dir, "bin")+string(os.PathListSeparator)+os.Getenv("PATH"))
-		out, err := c.CombinedOutput() // one command is expected to fail
-		switch got := string(out); {
-		case want == "" && err != nil:
-			t.Fatalf("%s: %v\n%s", command, err, got)
-		case want != "" && sessionText(got) != sessionText(want):
-			t.Errorf("%s\nprints\n%s\nbut README.md shows\n%s", command, got, want)
-		}
-		if id := sessionID.Find(out); id != nil {
-			last = string(id)
-		}
-	}
-	if len(typed) < 9 {
-		t.Errorf("%d commands found", len(typed))
-	}
+	sitetest.Tour(t, string(sitetest.TreeFile(t, "README.md")), os.Args[0])
 }
 
 // make run refuses to start if another program listens on its address.

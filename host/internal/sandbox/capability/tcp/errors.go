@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/guesthand/guesthand/abi"
+	"github.com/guesthand/guesthand/host/internal/base/syserr"
 	"github.com/guesthand/guesthand/host/internal/sandbox/capability"
 )
 
@@ -50,13 +51,13 @@ func causeOf(k *capability.Kind, err error) string {
 	return err.Error()
 }
 
-// bare returns a socket's error without its addresses. The local port would make each dead letter's cause unique.
+// bare returns a socket's error as Linux has it, and without its addresses. The local port would make each dead letter's cause unique.
 func bare(err error) error {
 	if call, ok := errors.AsType[*os.SyscallError](err); ok {
-		return call.Err
+		return syserr.Portable(call.Err)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		return op.Err
+		return syserr.Portable(op.Err)
 	}
 	return err
 }
@@ -67,11 +68,11 @@ func dialError(to server, err error) error {
 	case errors.Is(err, capability.ErrNotGranted):
 		why := strings.TrimPrefix(bare(err).Error(), capability.ErrNotGranted.Error()+": ")
 		return fmt.Errorf("%w: connect to %s: %s", capability.ErrNotGranted, to, why)
-	case os.IsTimeout(err):
+	case os.IsTimeout(err) || errors.Is(bare(err), syscall.ETIMEDOUT):
 		return fmt.Errorf("%w: connect to %s: no answer in time (tcp.timeout)", capability.ErrTimedOut, to)
 	case lookup != nil && lookup.IsNotFound:
 		err = errNoHost
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(bare(err), syscall.ECONNREFUSED):
 		err = errRefused
 	}
 	return fmt.Errorf("%w: connect to %s: %w", capability.ErrUnavailable, to, bare(err))

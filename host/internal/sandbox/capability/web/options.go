@@ -137,7 +137,7 @@ func ofServer(h http.Header) http.Header {
 }
 
 // systemCode returns the name that libraries know for a failed connection. It reads the error's text, because records
-// and journals keep nothing else.
+// and journals keep nothing else. The package syserr has made that text the same on every system.
 func systemCode(err error) (code string, ok bool) {
 	switch {
 	case strings.HasSuffix(err.Error(), "connection refused"):

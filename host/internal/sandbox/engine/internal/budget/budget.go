@@ -34,13 +34,15 @@ type Budget struct {
 	Max uint64
 
 	limit  uint64
-	crowd  uint64 // the most reservations at a time
+	system system
 	logger *slog.Logger
 
 	mu        sync.Mutex
 	instances uint64    // reserved for instances
 	holders   uint64    // how many have a reservation
 	mappings  int       // that instances take beyond their usual ones
+	promised  uint64    // address space for instances that are being made
+	refusedBy string    // the system's limit that has refused the latest instance; "" if memory was short
 	images    uint64    // the memory images of all modules, which the system does not count as the process's own
 	lent      uint64    // the part of the limit that a compiler process needs
 	rest      uint64    // used but not reserved at the last measurement
@@ -56,8 +58,7 @@ type Budget struct {
 // New makes a budget with the given limit. If that is 0, it takes the default of sysmem.Limit.
 func New(limit uint64, logger *slog.Logger) *Budget {
 	safe := sysmem.Limit(0)
-	return &Budget{limit: cmp.Or(limit, safe), Max: max(limit, safe), crowd: max(1, sysmem.Mappings()/mappingsEach),
-		logger: logger}
+	return &Budget{limit: cmp.Or(limit, safe), Max: max(limit, safe), system: thisSystem(), logger: logger}
 }
 
 // Take reserves size bytes for an instance that already holds some. It reports whether they fit below the limit. If no
@@ -65,17 +66,22 @@ func New(limit uint64, logger *slog.Logger) *Budget {
 func (b *Budget) Take(size, holds uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	return b.take(size, holds)
+}
+
+// take is Take for a caller that holds mu.
+func (b *Budget) take(size, holds uint64) bool {
+	if holds == 0 {
+		if b.refusedBy = b.crowdedBy(); b.refusedBy != "" {
+			return false
+		}
+	}
 	b.measure(time.Now())
-	if b.instances > holds && b.rest+b.instances+size+b.lent > b.limit || holds == 0 && b.crowded() {
+	if b.instances > holds && b.rest+b.instances+size+b.lent > b.limit {
 		return false
 	}
 	b.change(holds, holds+size)
 	return true
-}
-
-// crowded reports whether the process may have no mappings for another instance. The caller holds mu.
-func (b *Budget) crowded() bool {
-	return b.holders > 0 && b.holders+uint64(b.mappings/mappingsUsed) >= b.crowd
 }
 
 // AddMappings counts mappings that an instance takes beyond the usual ones. A negative n gives them back.
@@ -204,8 +210,8 @@ func (b *Budget) Warn() {
 	defer b.mu.Unlock()
 	if now := time.Now(); now.Sub(b.warned) > time.Minute {
 		b.warned = now
-		if b.crowded() {
-			b.logger.Warn("the system allows no more instances, messages wait until others have ended; raise vm.max_map_count",
+		if b.refusedBy != "" {
+			b.logger.Warn("the system allows no more instances, messages wait until others have ended; raise "+b.refusedBy,
 				"instances", b.holders)
 			return
 		}

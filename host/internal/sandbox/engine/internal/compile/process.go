@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/codecache"
 )
 
@@ -38,6 +39,9 @@ func (t *firstBytes) Write(b []byte) (int, error) {
 func startCompiler(cmd *exec.Cmd, cache *codecache.Cache) (*compiler, error) {
 	p := &compiler{cmd: cmd, dir: cache.TempDir(), cache: cache}
 	cmd.Stderr = &p.stderr
+	if sysmem.ThreadShares().Tight {
+		cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1")
+	}
 	var err error
 	if p.in, err = cmd.StdinPipe(); err == nil {
 		p.out, err = cmd.StdoutPipe()
@@ -96,6 +100,11 @@ func (p *compiler) readReply() (reply, error) {
 func (p *compiler) killed() bool {
 	state := p.cmd.ProcessState // nil if the system does not report how processes end
 	return state != nil && !state.Exited()
+}
+
+// lackedThreads reports whether the system has refused the process a thread. Call it only after end.
+func (p *compiler) lackedThreads() bool {
+	return bytes.Contains(p.stderr.Bytes(), []byte("failed to create new OS thread"))
 }
 
 // end ends the process and removes what it left.

@@ -210,6 +210,8 @@ func (c *Processes) load(ctx context.Context, core []byte, cfg Settings, memory 
 			patience(cfg.CompileTime))
 	case p.idle != nil: // the process ended while it was idle
 		return c.load(ctx, core, cfg, memory)
+	case p.lackedThreads():
+		return codecache.Trial{}, check.RefuseForNow("the process that compiled it has reached the system's limit on threads")
 	case p.killed():
 		return codecache.Trial{}, check.RefuseForNow(
 			"the process that compiled it was killed; the machine may be out of memory: %v", err)

@@ -6,13 +6,15 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/clock"
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/codecache"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
 // A compilation may use a third of the free memory. Usually at most two run at a time, and the host's own runs need the rest.
 // On a small machine a third may be too little for a module. That module is compiled alone, and gets both thirds. If even they are
-// too little while runs have the memory, the host starts no new runs until enough of them have ended.
+// too little while runs have the memory, the host starts no new runs until enough of them have ended. Under a tight limit on threads,
+// each module is compiled alone.
 
 const (
 	freeShare = 3
@@ -52,7 +54,7 @@ func (c *Processes) makeRoom(ctx context.Context, core []byte, earlier codecache
 	}
 	need = min(need, cfg.CompileMemory)
 	share := c.Free() / freeShare
-	if share >= min(cfg.CompileMemory, max(need, usualMemory)) {
+	if share >= min(cfg.CompileMemory, max(need, usualMemory)) && !sysmem.ThreadShares().Tight {
 		return min(cfg.CompileMemory, share), func() { c.room.Release(1) }, nil
 	}
 	c.room.Release(1)

@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // memfd holds an image that instances map copy-on-write. So they share every page that none of them has written.
@@ -27,6 +29,9 @@ func writtenPages(memory []byte) []span {
 	}
 	return written
 }
+
+// Slow returns why restoring an image takes a slower way on this system, or nil.
+func Slow() error { return pagemap.check() }
 
 // share gives an outline its bytes, in a memfd. An error means that the system refuses one.
 func (i *Image) share(memory []byte) error {
@@ -80,6 +85,9 @@ func (f memfd) fill(write func(memfd) error) (err error) {
 
 func (f memfd) newSpace() (Space, error) {
 	i := f.image
+	if !sysmem.MayReserve(i.maximum) {
+		return nil, errors.New("reserve memory: the limit on address space leaves no room")
+	}
 	b, err := unix.Mmap(-1, 0, int(i.maximum), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("reserve memory: %w", err)

@@ -37,6 +37,7 @@ func (p *pagemapFile) check() error {
 	p.once.Do(func() {
 		p.fd, p.err = unix.Open("/proc/self/pagemap", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if p.err != nil {
+			p.err = fmt.Errorf("open /proc/self/pagemap: %w", p.err)
 			return
 		}
 		p.scans = true

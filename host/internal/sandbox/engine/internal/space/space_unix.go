@@ -4,13 +4,15 @@ package space
 
 import (
 	"golang.org/x/sys/unix"
+
+	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
 // New reserves address space for maximum bytes. The system provides zeroed pages when they are first touched.
 // For a fresh instance with a 1 MiB stack that costs a tenth of clearing Go memory. Growing copies nothing, and
 // the garbage collector never sees the memory.
 func New(maximum uint64, onHeap bool) Space {
-	if onHeap || maximum == 0 {
+	if onHeap || maximum == 0 || !sysmem.MayReserve(maximum) {
 		return &heap{maximum: maximum}
 	}
 	b, err := unix.Mmap(-1, 0, int(maximum), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)

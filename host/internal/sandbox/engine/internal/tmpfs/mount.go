@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/syserr"
 	"github.com/guesthand/guesthand/host/internal/sandbox/folders"
 )
 
@@ -181,6 +182,7 @@ func (f *FS) errnoOf(err error) Errno {
 			f.owner.Refused(readOnlyAnswer, refused.Why)
 		}
 	}
+	err = syserr.Portable(err)
 	for _, known := range errnos {
 		if errors.Is(err, known.err) {
 			return known.errno

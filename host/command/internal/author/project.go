@@ -1,0 +1,96 @@
+package author
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/guesthand/guesthand/host/command/internal/buildscript"
+	"github.com/guesthand/guesthand/host/command/internal/cli"
+	"github.com/guesthand/guesthand/host/config"
+	"github.com/guesthand/guesthand/host/internal/base/bounded"
+)
+
+// envBuilding names the project whose build.sh has started this process.
+const envBuilding = "GUESTHAND_BUILDING"
+
+// isProject reports whether path is a folder with a build.sh.
+func isProject(path string) bool {
+	_, err := os.Stat(filepath.Join(path, buildscript.Name))
+	return err == nil
+}
+
+// runProjectBuild is the command build for a project's folder.
+func runProjectBuild(g *cli.Globals, c *cobra.Command, dir string, hasFlags bool) error {
+	if hasFlags {
+		return cli.Fail(cli.ExitUsage, "put them into build.sh, or name the handler's file",
+			errors.New("the flags of build have no effect on a project's folder"))
+	}
+	if err := enter(g, dir); err != nil {
+		return cli.Fail(cli.ExitUsage, "", err)
+	}
+	module, err := buildProject(c.Context(), g)
+	if err != nil || !g.JSON { // the script has said what it has built
+		return err
+	}
+	wasm, err := bounded.Module.Read(module)
+	if err != nil {
+		return err
+	}
+	digest := sha256.Sum256(wasm)
+	return printBuilt(g, c.OutOrStdout(), built{Module: filepath.Join(dir, module), Size: len(wasm), Digest: hex.EncodeToString(digest[:])})
+}
+
+// buildProject runs the build.sh of the current directory, and returns the module that it has written.
+func buildProject(ctx context.Context, g *cli.Globals) (module string, err error) {
+	dir, err := os.Getwd()
+	if err != nil {
+		return "", err
+	}
+	if os.Getenv(envBuilding) == dir {
+		return "", cli.Fail(cli.ExitUsage, "in build.sh, name the handler's file", errors.New("build.sh would run itself for ever"))
+	}
+	env := []string{config.EnvFile + "=" + g.Config, envBuilding + "=" + dir}
+	if self, err := os.Executable(); err == nil && os.Getenv("GUESTHAND") == "" {
+		env = append(env, "GUESTHAND="+self) // the build.sh of a script calls guesthand build
+	}
+	began := time.Now()
+	if err := buildscript.Run(ctx, ".", env, os.Stderr); err != nil {
+		hint := ""
+		if _, missing := errors.AsType[*buildscript.MissingError](err); missing && runtime.GOOS == "windows" {
+			hint = "Git Bash, a part of Git for Windows, has the tools of Unix; run this command there"
+		}
+		return "", cli.Fail(cli.ExitNotFine, hint, err)
+	}
+	if module, err = newestModule(); err == nil {
+		fmt.Fprintf(os.Stderr, "built %s in %s\n", module, time.Since(began).Round(10*time.Millisecond))
+	}
+	return module, err
+}
+
+// newestModule returns the module that the build has written.
+func newestModule() (newest string, err error) {
+	files, err := filepath.Glob("*.wasm")
+	if err != nil {
+		return "", err
+	}
+	var at time.Time
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil && info.ModTime().After(at) {
+			newest = file
+			at = info.ModTime()
+		}
+	}
+	if newest == "" {
+		return "", cli.Fail(cli.ExitNotFine, "", errors.New("build.sh has written no .wasm file"))
+	}
+	return newest, nil
+}

@@ -1,0 +1,5 @@
+package syserr
+
+import "syscall"
+
+var equivalents map[syscall.Errno]syscall.Errno
