@@ -40,11 +40,15 @@ data:
     token = "env:GUESTHAND_TOKEN"
     deploy = true
 
+    [admin.tokens.prometheus]
+    token = "env:METRICS_TOKEN"
+    roles = ["read"]
+
     [ledger]
     path = "/data/ledger.db"
 ---
 # kubectl create secret generic guesthand --from-literal=token=$(openssl rand -hex 32) \
-#   --from-literal=store-key=$(openssl rand -hex 32)
+#   --from-literal=store-key=$(openssl rand -hex 32) --from-literal=metrics-token=$(openssl rand -hex 32)
 # makes the secret that is used below.
 apiVersion: v1
 kind: Service
@@ -99,9 +103,9 @@ spec:
             - name: STORE_KEY
               valueFrom:
                 secretKeyRef: { name: guesthand, key: store-key }
-            # The memory limit below, less what is not Go's: guests' memory is mapped beside it.
-            - name: GOMEMLIMIT
-              value: 384MiB
+            - name: METRICS_TOKEN
+              valueFrom:
+                secretKeyRef: { name: guesthand, key: metrics-token }
           ports:
             - name: admin
               containerPort: 7070
@@ -125,8 +129,9 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+          # A host needs a core to renew its leases in time. It takes its `memory` from the limit, so it may use all that it requests.
           resources:
-            requests: { cpu: 250m, memory: 256Mi }
+            requests: { cpu: "1", memory: 1Gi }
             limits: { memory: 1Gi }
           volumeMounts:
             - { name: data, mountPath: /data }
@@ -144,3 +149,19 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 10Gi }
+# If your cluster has the Prometheus Operator, uncomment the rest. The scrape job then has the name that alerts.yaml
+# expects. Without the operator, scrape /metrics on each pod's port `admin`, with metrics-token as the bearer token.
+# ---
+# apiVersion: monitoring.coreos.com/v1
+# kind: ServiceMonitor
+# metadata:
+#   name: guesthand
+#   labels: { app.kubernetes.io/name: guesthand }
+# spec:
+#   selector:
+#     matchLabels: { app.kubernetes.io/name: guesthand }
+#   endpoints:
+#     - port: admin
+#       path: /metrics
+#       authorization:
+#         credentials: { name: guesthand, key: metrics-token }

@@ -79,6 +79,9 @@ func TestPod(t *testing.T) {
 	if !m.service.Spec.PublishNotReadyAddresses {
 		t.Error("while no module loads, producers and the dashboard cannot reach the host")
 	}
+	if r := c.Resources; r.Requests.Cpu().MilliValue() < 1000 || !r.Requests.Memory().Equal(*r.Limits.Memory()) {
+		t.Errorf("the host needs a core, and may use its whole limit of memory: %+v", r)
+	}
 	if c.StartupProbe == nil {
 		t.Error("there is no startup probe, so a slow start would look like a dead host")
 	}
@@ -136,7 +139,7 @@ func TestConfiguration(t *testing.T) {
 	c.Env = append(os.Environ(), "CGO_ENABLED=0")
 	for _, v := range m.set.Spec.Template.Spec.Containers[0].Env { // only the secrets that the pod gets
 		if v.ValueFrom != nil {
-			c.Env = append(c.Env, v.Name+"=sixteen-or-more-characters")
+			c.Env = append(c.Env, v.Name+"=sixteen-or-more-characters-for-"+v.Name)
 		}
 	}
 	if out, err := c.CombinedOutput(); err != nil {

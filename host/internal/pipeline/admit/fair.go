@@ -307,7 +307,7 @@ func (f *fair) setAsideLargest() {
 }
 
 // giveUpOrder lets the held messages of a customer wait as in an ordinary queue. A full plan may have more customers than there are
-// subqueues, and their messages would keep the queue from receiving those of other plans.
+// subqueues, and the queue could then not receive other plans' messages.
 func (f *fair) giveUpOrder(c *customer) {
 	for _, m := range c.held {
 		f.countHeld(m, -1)

@@ -59,6 +59,7 @@ type container struct {
 	volumes     []string // the folders that can be written to
 	env         []string // as NAME=VALUE
 	healthCheck string   // the arguments of a command of guesthand, if the sample has one
+	scrapeToken string   // the token with which Prometheus reads the metrics, if the sample has one
 	probe       string   // the path of a startup probe, if the sample has one
 }
 
@@ -124,15 +125,12 @@ func composeSample(t *testing.T) []container {
 func kubernetesSample(t *testing.T) []container {
 	file := packaging(t, "kubernetes.yaml")
 	c := container{
-		config:     findOne(t, file, `(?s)^  config\.toml: \|\n(.*?)^---$`),
-		configPath: findOne(t, file, `^ +- \{ name: config, mountPath: (\S+), readOnly: true \}`) + "/config.toml",
-		volumes:    findAll(t, file, `^ +- \{ name: \w+, mountPath: (\S+) \}`),
-		env:        imageEnv(t),
-		probe:      findOne(t, file, `startupProbe:\n +httpGet: \{ path: (\S+),`),
-	}
-	for _, variable := range findAll(t, file, `^ +- name: ([A-Z_]+\n +value: \S+)$`) {
-		words := strings.Fields(variable)
-		c.env = append(c.env, words[0]+"="+words[2])
+		config:      findOne(t, file, `(?s)^  config\.toml: \|\n(.*?)^---$`),
+		configPath:  findOne(t, file, `^ +- \{ name: config, mountPath: (\S+), readOnly: true \}`) + "/config.toml",
+		volumes:     findAll(t, file, `^ +- \{ name: \w+, mountPath: (\S+) \}`),
+		env:         imageEnv(t),
+		scrapeToken: secretOf(findOne(t, file, `- name: (\w+)\n.*\n.*key: `+findOne(t, file, `credentials: .*key: (\S+) \}`))),
+		probe:       findOne(t, file, `startupProbe:\n +httpGet: \{ path: (\S+),`),
 	}
 	for _, name := range findAll(t, file, `^ +- name: ([A-Z_]+)\n +valueFrom:`) {
 		c.env = append(c.env, name+"="+secretOf(name))
@@ -227,9 +225,12 @@ func (h *containerHost) expectHealthy() {
 		}
 	}
 	if h.probe != "" {
-		h.expectStatus(h.probe, http.StatusOK)
+		h.expectStatus(h.probe, "", http.StatusOK)
 	}
-	h.expectStatus("/v1/queues", http.StatusUnauthorized)
+	h.expectStatus("/v1/queues", "", http.StatusUnauthorized)
+	if h.scrapeToken != "" {
+		h.expectStatus("/metrics", h.scrapeToken, http.StatusOK)
+	}
 }
 
 func (h *containerHost) expectUnhealthy() {
@@ -239,16 +240,23 @@ func (h *containerHost) expectUnhealthy() {
 	}
 }
 
-func (h *containerHost) expectStatus(path string, want int) {
+func (h *containerHost) expectStatus(path, token string, want int) {
 	h.t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: sitetest.Patience}
-	res, err := client.Get(h.url + path)
+	req, err := http.NewRequest(http.MethodGet, h.url+path, nil)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	res, err := client.Do(req)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode != want {
-		h.t.Errorf("GET %s without a token = %d, want %d", path, res.StatusCode, want)
+		h.t.Errorf("GET %s with the token %q = %d, want %d", path, token, res.StatusCode, want)
 	}
 }
 

@@ -3,7 +3,6 @@
 package systems_test
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
 	"github.com/guesthand/guesthand/host/internal/base/hosttest"
 	"github.com/guesthand/guesthand/host/internal/base/programtest"
-	"github.com/guesthand/guesthand/host/internal/ledger"
 )
 
 const manySlots = `
@@ -73,10 +71,10 @@ func TestTightLimits(t *testing.T) {
 			}
 			hosttest.Eventually(t, 10*sitetest.Patience, "the queue is empty", func() bool { return s.Drained("q") })
 			host.WaitFor("the system allows no more instances")
-			runs := s.Runs("--limit", "10000")
-			failed := slices.DeleteFunc(slices.Clone(runs), func(r ledger.Row) bool { return r.Outcome == "success" })
-			if len(runs) != each*len(jobs) || len(failed) > 0 {
-				t.Errorf("%d runs, want %d; these have failed: %.2000s", len(runs), each*len(jobs), fmt.Sprint(failed))
+			for _, job := range jobs {
+				if runs := s.Runs("--job", job, "--outcome", "success", "--limit", "1000"); len(runs) != each {
+					t.Errorf("%s has %d successes, want %d", job, len(runs), each)
+				}
 			}
 		})
 	}

@@ -27,7 +27,7 @@ import (
 const (
 	// smallFix is how many bytes of its own a serving job may have even beyond its customer's share.
 	smallFix = 256 << 10
-	// collectPatience is how long a deploy that needs room waits for other changes, which keep it from collecting pieces.
+	// collectPatience is how long a deploy that needs room waits for other changes. It cannot collect pieces until they end.
 	collectPatience = 3 * time.Second
 )
 
@@ -121,7 +121,7 @@ func (h *holding) keysOf(versions ...record.Version) keySet {
 	return keys
 }
 
-// bytes returns the size of some pieces, without those that are also in except.
+// bytes returns the size of some pieces. It leaves out the pieces in except.
 func (h *holding) bytes(keys, except keySet) (n int64) {
 	for key := range keys {
 		if !except[key] {
