@@ -22,6 +22,9 @@ import (
 // envBuilding names the project whose build.sh has started this process.
 const envBuilding = "GUESTHAND_BUILDING"
 
+// coarsestTime is the step of the file times on FAT.
+const coarsestTime = 2 * time.Second
+
 // isProject reports whether path is a folder with a build.sh.
 func isProject(path string) bool {
 	_, err := os.Stat(filepath.Join(path, buildscript.Name))
@@ -70,19 +73,23 @@ func buildProject(ctx context.Context, g *cli.Globals) (module string, err error
 		}
 		return "", cli.Fail(cli.ExitNotFine, hint, err)
 	}
-	if module, err = newestModule(); err == nil {
+	module, written, err := newestModule()
+	switch {
+	case err != nil:
+	case written.Before(began.Add(-coarsestTime)): // an incremental build may leave it alone
+		fmt.Fprintf(os.Stderr, "note: build.sh has written no module; the newest one is %s\n", module)
+	default:
 		fmt.Fprintf(os.Stderr, "built %s in %s\n", module, time.Since(began).Round(10*time.Millisecond))
 	}
 	return module, err
 }
 
-// newestModule returns the module that the build has written.
-func newestModule() (newest string, err error) {
+// newestModule returns the module that the build has written, and when.
+func newestModule() (newest string, at time.Time, err error) {
 	files, err := filepath.Glob("*.wasm")
 	if err != nil {
-		return "", err
+		return "", at, err
 	}
-	var at time.Time
 	for _, file := range files {
 		if info, err := os.Stat(file); err == nil && info.ModTime().After(at) {
 			newest = file
@@ -90,7 +97,7 @@ func newestModule() (newest string, err error) {
 		}
 	}
 	if newest == "" {
-		return "", cli.Fail(cli.ExitNotFine, "", errors.New("build.sh has written no .wasm file"))
+		return "", at, cli.Fail(cli.ExitNotFine, "", errors.New("build.sh has written no .wasm file"))
 	}
-	return newest, nil
+	return newest, at, nil
 }

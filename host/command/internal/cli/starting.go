@@ -32,6 +32,9 @@ func AnnounceStart(ctx context.Context, data string) (started func()) {
 
 // DialHost connects to the host on a data directory. If that host is just starting, DialHost waits for it.
 func DialHost(ctx context.Context, data string) (*admin.Client, error) {
+	if client, err := admin.DialSocket(ctx, SocketPath(data)); err == nil { // a second host may hold the lock
+		return client, nil
+	}
 	if _, err := os.Stat(startLock(data)); err == nil {
 		AnnounceStart(ctx, data)()
 	}

@@ -47,6 +47,7 @@ const windowsPlain = `abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ012345
 
 // Quote returns text as one word. Windows does not tell its two shells apart for certain, so they get the same word. A character that
 // either would act on between quotes is written as an expression of PowerShell. cmd.exe then gets a wrong text, but runs nothing of it.
+// A quote becomes a question mark, because Windows PowerShell 5.1 would let it split the word, also into flags.
 func (s Shell) Quote(text string) string {
 	if s == POSIX {
 		return drivers.ShellWord(text)
@@ -54,10 +55,11 @@ func (s Shell) Quote(text string) string {
 	if text != "" && strings.Trim(text, windowsPlain) == "" && !looksLikeFlag(text) { // PowerShell splits -a.b
 		return text
 	}
+	text = strings.ReplaceAll(text, `"`, "?")
 	var b strings.Builder
 	for i, r := range text {
 		escapesQuote := r == '\\' && i == len(text)-1
-		if unicode.IsPrint(r) && !strings.ContainsRune("\"“”„`$%!", r) && !escapesQuote {
+		if unicode.IsPrint(r) && !strings.ContainsRune("“”„`$%!", r) && !escapesQuote {
 			b.WriteRune(r)
 			continue
 		}

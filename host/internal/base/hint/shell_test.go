@@ -26,7 +26,7 @@ func TestWordsOnWindows(t *testing.T) {
 		"it's a & b; größe": `"it's a & b; größe"`,
 		"@a,b":              `"@a,b"`,
 		"-a.b":              `"-a.b"`,
-		`" & calc`:          `"$([char]34) & calc"`,
+		`" & calc`:          `"? & calc"`,
 		"$(calc)`%X%”":      `"$([char]36)(calc)$([char]96)$([char]37)X$([char]37)$([char]8221)"`,
 		`a\ b\`:             `"a\ b$([char]92)"`,
 		"a\n\U000e0001":     `"a$([char]10)$([char]56128)$([char]56321)"`,

@@ -116,6 +116,7 @@ func (m *Module) release() {
 func (m *Module) Start(ctx context.Context) error {
 	m.starting.Lock()
 	defer m.starting.Unlock()
+	defer m.engine.gate.awaitStartRoom(ctx, m.cfg.Memory)()
 	return m.measureStart(ctx, m.start)
 }
 

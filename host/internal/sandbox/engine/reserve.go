@@ -27,10 +27,6 @@ const (
 // MemoryShare returns how much of its memory limit the process uses, where 1 is all of it.
 func (e *Engine) MemoryShare() float64 { return e.budget.Share() }
 
-// TightLimit describes the system's limit that lets a host run fewer messages at once than it has slots, or returns "". memory is
-// the host's setting, and each the memory limit of a handler.
-func TightLimit(memory, each uint64, slots int) string { return budget.Tight(memory, each, slots) }
-
 // memoryGate lets the runs of all modules take turns when the engine's memory budget is used up.
 type memoryGate struct {
 	budget    *budget.Budget
@@ -64,9 +60,6 @@ func (g *memoryGate) insist(take func() bool) bool {
 	g.closeIdle()
 	if take() {
 		return true
-	}
-	if g.budget.IsCrowded() { // garbage is not the cause
-		return false
 	}
 	g.budget.Collect()
 	return take()
@@ -203,7 +196,7 @@ func (r *reserver) waitInLine(runStop *stop.Signal) (reserved uint64, idle *inst
 		if g.insist(func() bool { return g.budget.Admit(need, r.span) }) {
 			return need, nil
 		}
-		g.budget.Warn()
+		g.budget.Warn(r.span)
 		select {
 		case <-time.After(budget.MeasureEvery):
 		case <-tick.C:

@@ -20,6 +20,10 @@ func (m *Module) Run(c *Call) (r Result) {
 
 	r.Started = clock.now()
 	c.prepare(m)
+	if threads := m.engine.budget; threads.LimitsRuns() {
+		defer threads.AwaitThread(c.Done())()
+		r.Started = clock.now()
+	}
 	inst, open := m.enter(c)
 	if !open {
 		c.finish()

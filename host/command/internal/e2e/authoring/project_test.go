@@ -20,6 +20,8 @@ func TestBuildProjectFromWindows(t *testing.T) {
 	s.Says("dev hello --once", 0, "ok    hello.txt")
 	s.Says("build hello --no-start", sitetest.ExitUsage, "put them into build.sh")
 	s.Says("build hello -o other.wasm", sitetest.ExitUsage, "put them into build.sh")
+	s.Write("hello/build.sh", "touch -t 202001010000 hello.wasm")
+	s.Says("build hello", 0, "has written no module; the newest one is hello.wasm")
 	s.Write("hello/build.sh", `"$GUESTHAND" build .`)
 	s.Says("build hello", sitetest.ExitNotFine, "would run itself for ever")
 	if got := s.Shell("cd hello && git init -q && git check-attr text eol build.sh payloads/hello.txt"); !strings.Contains(got, "build.sh: eol: lf") ||

@@ -80,6 +80,28 @@ func TestTightLimits(t *testing.T) {
 	}
 }
 
+// A configuration may ask for more memory than the address space has. Handlers then keep their images, and one that takes too much fails alone.
+func TestMoreMemoryThanAddressSpace(t *testing.T) {
+	t.Parallel()
+	s, limited := limitedSite(t, busyModules(t, nil), "--as=4294967296")
+	s.Write("config.toml", `memory = "4GiB"`+manySlots+"[limits]\nmemory = \"3GiB\"\nmax_memory = \"3GiB\"\n")
+	s.Write("fill.js", `export default (m) => { const all = []; for (let i = 0; i < m.text; i++) all.push(new ArrayBuffer(1 << 24)); return "fits"; }`)
+	jobs := []string{"a", "b", "c", "d"}
+	s.Shell("guesthand build fill.js && for job in " + strings.Join(jobs, " ") + "; do cp fill.wasm plugins/$job.wasm; done")
+	host := s.StartWith(limited("run"))
+	for _, job := range jobs {
+		if got := s.SendAndWait(job, "4"); !strings.Contains(got, "fits") {
+			t.Errorf("64 MiB in %s: %s", job, got)
+		}
+	}
+	if got := s.SendAndWait("a", "100"); !strings.Contains(got, "memory") {
+		t.Errorf("1,600 MiB: %s", got)
+	}
+	if lost := host.Find(1, "memory image", "must start an instance"); len(lost) > 0 {
+		t.Errorf("a handler has lost its image: %s", lost)
+	}
+}
+
 // busyModules returns a folder with the program, and with a module for each job in plugins.
 func busyModules(t *testing.T, jobs []string) string {
 	s := sitetest.New(t, manySlots)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -85,7 +86,8 @@ func TestOnWindows(t *testing.T) {
 	w := startWindows(t)
 	const token = "a-token-for-the-laptop"
 	address := "127.0.0.1:" + sitetest.VacantPort(t)
-	linux := sitetest.New(t, sitetest.Quiet+fmt.Sprintf("[admin]\nlisten = %q\ntoken = %q\ndeploy = true\n", address, token))
+	linux := sitetest.New(t, sitetest.Quiet+fmt.Sprintf("[admin]\nlisten = %q\ntoken = \"file:token\"\ndeploy = true\n", address))
+	linux.Write("token", token)
 	linux.Start()
 	w.env = append(w.env, "GUESTHAND_TOKEN="+token)
 
@@ -93,7 +95,7 @@ func TestOnWindows(t *testing.T) {
 		t.Run(lang, func(t *testing.T) {
 			next := sitetest.Lines[struct{ Next []string }](t, w.guesthand(t, ".", "new", lang, "--lang", lang, "--json"))[0].Next
 			next[len(next)-1] += " --host http://" + address // the last one deploys
-			w.Write("next.cmd", strings.Join(next, " || exit 1\r\n")+" || exit 1\r\n")
+			w.Write("next.cmd", strings.Join(append(next, ""), "\r\nif errorlevel 1 exit 1\r\n"))
 			w.run(t, ".", "cmd", "/c", "next.cmd")
 			if got := linux.SendAndWait(lang, "Ada"); strings.TrimSpace(got) != "Hello, Ada!" {
 				t.Errorf("after %q, the host on Linux answers %q", next, got)
@@ -122,13 +124,20 @@ func TestOnWindows(t *testing.T) {
 const failingCalls = `import net from "node:net";
 import fs from "node:fs";
 const said = (e) => [e.code, e.message, e.cause?.code, e.cause?.message].join(" ").replace(/127.0.0.1:\d+->/, "");
-const socket = (port) => new Promise((done) => net.connect(port, "127.0.0.1").on("error", (e) => done(said(e))).resume().write("x"));
+const socket = (port) => new Promise((done) => net.connect(port, "127.0.0.1").on("error", (e) => done(said(e)))
+	.on("close", () => done("closed")).resume().write("x"));
+const get = (port) => fetch("http://127.0.0.1:" + port).catch(said);
+// Wine reports a reset as the end of the stream, unless the read has begun before it.
+const untilReset = async (call, tries = 100) => {
+	const text = await call();
+	return text.includes("ECONNRESET") || !tries ? text : untilReset(call, tries - 1);
+};
 const file = (call) => { try { call(); } catch (e) { return e.code; } };
 export default async (message) => {
 	const [refused, reset, silent] = message.text.split(" ");
 	fs.mkdirSync("/files/full/inside", { recursive: true });
-	return [await socket(+refused), await socket(+reset),
-		...await Promise.all([refused, reset, silent].map((port) => fetch("http://127.0.0.1:" + port).catch(said))),
+	return [await socket(+refused), await untilReset(() => socket(+reset)),
+		await get(refused), await untilReset(() => get(reset)), await get(silent),
 		file(() => fs.readFileSync("/files/missing")), file(() => fs.readFileSync("/files/no/folder"))].join("\n");
 }`
 
@@ -158,7 +167,7 @@ folders = { write = ["files"] }
 	linux.Must("build", "job.js")
 	invoke := []string{"invoke", "job.wasm", "--json", "--payload", strings.TrimSpace(fmt.Sprintln(ports...))}
 	result := func(out string) string {
-		return sitetest.Lines[sitetest.Invocation](t, out[strings.Index(out, `{"`):])[0].Result
+		return sitetest.Lines[sitetest.Invocation](t, regexp.MustCompile(`(?m)^\{".*`).FindString(out))[0].Result
 	}
 	want, got := result(linux.Must(invoke...)), result(w.guesthand(t, "errors", invoke...))
 	if got != want || strings.Count(want, "ECONNREFUSED") < 2 || strings.Count(want, "ECONNRESET") < 2 || strings.Count(want, "ENOENT") != 2 {

@@ -2,7 +2,6 @@
 package budget
 
 import (
-	"cmp"
 	"log/slog"
 	"runtime/debug"
 	"sync"
@@ -35,6 +34,7 @@ type Budget struct {
 
 	limit  uint64
 	system system
+	atWork chan struct{} // holds a value for each run; nil unless threads are short
 	logger *slog.Logger
 
 	mu        sync.Mutex
@@ -42,7 +42,6 @@ type Budget struct {
 	holders   uint64    // how many have a reservation
 	mappings  int       // that instances take beyond their usual ones
 	promised  uint64    // address space for instances that are being made
-	refusedBy string    // the system's limit that has refused the latest instance; "" if memory was short
 	images    uint64    // the memory images of all modules, which the system does not count as the process's own
 	lent      uint64    // the part of the limit that a compiler process needs
 	rest      uint64    // used but not reserved at the last measurement
@@ -55,10 +54,16 @@ type Budget struct {
 	collected  time.Time
 }
 
-// New makes a budget with the given limit. If that is 0, it takes the default of sysmem.Limit.
-func New(limit uint64, logger *slog.Logger) *Budget {
-	safe := sysmem.Limit(0)
-	return &Budget{limit: cmp.Or(limit, safe), Max: max(limit, safe), system: thisSystem(), logger: logger}
+// New makes a budget with the limit that sysmem.Limit makes of the given one, which may be 0.
+func New(limit uint64, logger *slog.Logger) *Budget { return newOn(thisSystem(), limit, logger) }
+
+func newOn(s system, limit uint64, logger *slog.Logger) *Budget {
+	b := &Budget{limit: sysmem.Limit(limit), system: s, logger: logger}
+	b.Max = min(max(b.limit, sysmem.Limit(0)), s.maxSpan())
+	if s.threads.Tight {
+		b.atWork = make(chan struct{}, max(1, s.threads.Runs))
+	}
+	return b
 }
 
 // Take reserves size bytes for an instance that already holds some. It reports whether they fit below the limit. If no
@@ -71,13 +76,8 @@ func (b *Budget) Take(size, holds uint64) bool {
 
 // take is Take for a caller that holds mu.
 func (b *Budget) take(size, holds uint64) bool {
-	if holds == 0 {
-		if b.refusedBy = b.crowdedBy(); b.refusedBy != "" {
-			return false
-		}
-	}
 	b.measure(time.Now())
-	if b.instances > holds && b.rest+b.instances+size+b.lent > b.limit {
+	if b.instances > holds && b.rest+b.instances+size+b.lent > b.limit || holds == 0 && b.crowded() {
 		return false
 	}
 	b.change(holds, holds+size)
@@ -182,8 +182,12 @@ func (b *Budget) Exceeded(now time.Time) bool {
 	return b.resident.Load() > b.limit
 }
 
-// Share returns the part of the limit that is used or reserved.
+// Share returns the part of the limit that is used or reserved. It is 1 if the address space is nearly used up, because an image takes
+// much more of that than of memory.
 func (b *Budget) Share() float64 {
+	if b.system.addresses.Name != "" && b.system.addressesLeft() < 3*sysmem.HeapReserve {
+		return 1
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.measure(time.Now())
@@ -204,19 +208,30 @@ func (b *Budget) Collect() {
 	b.measured = time.Time{}
 }
 
-// Warn logs that messages wait, at most once a minute.
-func (b *Budget) Warn() {
+// Warn logs that messages wait for an instance whose memory may grow to span bytes, at most once a minute.
+func (b *Budget) Warn(span uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if now := time.Now(); now.Sub(b.warned) > time.Minute {
-		b.warned = now
-		if b.refusedBy != "" {
-			b.logger.Warn("the system allows no more instances, messages wait until others have ended; raise "+b.refusedBy,
-				"instances", b.holders)
-			return
-		}
+	switch {
+	case !b.warningIsDue():
+	case b.crowded():
+		b.logger.Warn(noMore+"vm.max_map_count", "instances", b.holders)
+	case b.lacksAddresses(span):
+		b.logger.Warn(noMore+b.system.addressText(), "instances", b.holders)
+	default:
 		b.logger.Warn("the host is near its memory limit, messages wait until others have ended", "limit", bytesize.Text(b.limit))
 	}
+}
+
+const noMore = "the system allows no more instances, messages wait until others have ended; raise "
+
+// warningIsDue reports true once a minute. The caller holds mu.
+func (b *Budget) warningIsDue() bool {
+	due := time.Since(b.warned) > time.Minute
+	if due {
+		b.warned = time.Now()
+	}
+	return due
 }
 
 // Text is the error text of a run for which there was no more memory.

@@ -2,12 +2,13 @@ package budget
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/guesthand/guesthand/host/internal/base/bytesize"
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
 
-// Besides memory, the system may limit a process's mappings, threads and address space. Each bounds the number of instances.
+// Besides memory, the system may limit a process's mappings, threads and address space. Each bounds the runs at a time.
 
 // system has those limits. Tests change them.
 type system struct {
@@ -26,34 +27,46 @@ func thisSystem() system {
 func (b *Budget) Admit(size, span uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.holders > 0 && b.lacksAddresses(span) {
-		b.refusedBy = b.system.addressText()
-		return false
-	}
-	if !b.take(size, 0) {
+	if b.lacksAddresses(span) || !b.take(size, 0) {
 		return false
 	}
 	b.promised += span
 	return true
 }
 
-// Made says that the system now counts the address space of an admitted instance, if there is one.
+// AdmitStart promises address space to the start of a module, if there is enough or if waiting would free none. A start is short,
+// so it may take what instances leave to the heap. After true, the caller must call Made.
+func (b *Budget) AdmitStart(span uint64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.lacks(span + 2*sysmem.HeapReserve) {
+		return false
+	}
+	b.promised += span
+	return true
+}
+
+// Made ends a promise of address space. The system now counts the instance, if there is one.
 func (b *Budget) Made(span uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.promised -= span
 }
 
-// IsCrowded reports whether one of the system's limits has refused the latest instance.
-func (b *Budget) IsCrowded() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.refusedBy != ""
+// lacksAddresses reports whether another instance would take address space that the heap may need. The caller holds mu.
+func (b *Budget) lacksAddresses(span uint64) bool { return b.lacks(span + forHeap(b.limit)) }
+
+// lacks reports whether others have left less than size bytes of address space. The caller holds mu.
+func (b *Budget) lacks(size uint64) bool {
+	return b.system.addresses.Name != "" && b.holders+b.promised > 0 && b.system.addressesLeft() < b.promised+size
 }
 
-// lacksAddresses reports whether another instance would take address space that the heap may need. The caller holds mu.
-func (b *Budget) lacksAddresses(span uint64) bool {
-	return b.system.addresses.Name != "" && b.system.addressesLeft() < b.promised+span+forHeap(b.limit)
+// maxSpan is the highest memory limit of a handler that leaves address space for its start. It is never below a handler's default.
+func (s system) maxSpan() uint64 {
+	if s.addresses.Name == "" {
+		return math.MaxUint64
+	}
+	return max(s.addresses.Room/3, 64<<20)
 }
 
 // forHeap is the address space by which the rest of the process may still grow under a memory limit.
@@ -61,16 +74,29 @@ func forHeap(limit uint64) uint64 {
 	return max(limit-min(limit, sysmem.Runtime()), 2*sysmem.HeapReserve)
 }
 
-// crowdedBy names the limit that allows no further instance, or returns "". The caller holds mu.
-func (b *Budget) crowdedBy() string {
-	switch {
-	case b.holders == 0:
-	case b.holders+uint64(b.mappings/mappingsUsed) >= b.system.mappings/mappingsEach:
-		return "the limit on mappings (vm.max_map_count)"
-	case b.holders >= b.system.threads.Runs:
-		return b.system.threadText()
+// crowded reports whether the process may have no mappings for another instance. The caller holds mu.
+func (b *Budget) crowded() bool {
+	return b.holders > 0 && b.holders+uint64(b.mappings/mappingsUsed) >= b.system.mappings/mappingsEach
+}
+
+// LimitsRuns reports whether each run must call AwaitThread.
+func (b *Budget) LimitsRuns() bool { return b.atWork != nil }
+
+// AwaitThread waits until the system has a thread for another run, or until the run is stopped. The run must call leave at its end.
+func (b *Budget) AwaitThread(stopped <-chan struct{}) (leave func()) {
+	if len(b.atWork) == cap(b.atWork) {
+		b.mu.Lock()
+		if b.warningIsDue() {
+			b.logger.Warn(noMore+b.system.threadText(), "instances", cap(b.atWork))
+		}
+		b.mu.Unlock()
 	}
-	return ""
+	select {
+	case b.atWork <- struct{}{}:
+		return func() { <-b.atWork }
+	case <-stopped:
+		return func() {}
+	}
 }
 
 func (s system) threadText() string {
@@ -91,7 +117,7 @@ func (s system) tight(memory, span uint64, slots int) string {
 	runs, limit := s.threads.Runs, s.threadText()
 	if s.addresses.Name != "" {
 		room := s.addresses.Room
-		if fit := (room - min(room, forHeap(memory))) / max(1, span); fit < runs {
+		if fit := (room - min(room, forHeap(memory))) / max(1, min(span, s.maxSpan())); fit < runs {
 			runs, limit = fit, s.addressText()
 		}
 	}

@@ -4,7 +4,9 @@ import (
 	"log/slog"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
 )
@@ -15,26 +17,70 @@ func unlimited() system {
 	return system{mappings: math.MaxUint64, threads: sysmem.Threads{Runs: math.MaxUint64}}
 }
 
-// admitAll admits instances until the budget refuses one, and returns the warning.
-func admitAll(s system, made func(*Budget)) (n int, warning string) {
-	var log strings.Builder
-	b := New(4*gib, slog.New(slog.NewTextHandler(&log, nil)))
-	b.system = s
-	for ; n < 100 && b.Admit(1, gib); n++ {
-		made(b)
-	}
-	if b.IsCrowded() {
-		b.Warn()
-	}
-	return n, log.String()
+func logged(s system) (*Budget, *strings.Builder) {
+	log := new(strings.Builder)
+	return newOn(s, 4*gib, slog.New(slog.NewTextHandler(log, nil))), log
 }
 
-func TestThreadsBoundInstances(t *testing.T) {
-	for runs, want := range map[uint64]int{0: 1, 1: 1, 7: 7} {
+func TestThreadsBoundRuns(t *testing.T) {
+	if b, _ := logged(unlimited()); b.LimitsRuns() {
+		t.Error("runs wait for threads without a limit")
+	}
+	for runs, want := range map[uint64]int32{0: 1, 1: 1, 7: 7} {
+		synctest.Test(t, func(t *testing.T) {
+			s := unlimited()
+			s.threads = sysmem.Threads{Quota: sysmem.Quota{Name: "pids.max", Limit: 40}, Tight: true, Runs: runs}
+			b, log := logged(s)
+			var passed atomic.Int32
+			end, stopped := make(chan struct{}), make(chan struct{})
+			for range 20 {
+				go func() {
+					defer b.AwaitThread(stopped)()
+					passed.Add(1)
+					<-end
+				}()
+				synctest.Wait()
+			}
+			expect := func(when string, want int32) {
+				if synctest.Wait(); passed.Load() != want {
+					t.Errorf("with threads for %d runs, %d have passed %s, want %d", runs, passed.Load(), when, want)
+				}
+			}
+			expect("at first", want)
+			end <- struct{}{}
+			expect("after one end", want+1)
+			close(stopped)
+			expect("after a stop", 20)
+			close(end)
+			if strings.Count(log.String(), "raise the limit of 40 threads (pids.max)") != 1 {
+				t.Errorf("the log has %s", log)
+			}
+		})
+	}
+}
+
+// A start may take what runs leave to the heap. It waits only if somebody else can give address space back.
+func TestStartsTakeTurns(t *testing.T) {
+	s := unlimited()
+	s.addresses, s.addressesLeft = sysmem.Quota{Name: "ulimit -v", Room: 3 * gib}, func() uint64 { return 3 * gib }
+	b, _ := logged(s)
+	if b.Max != gib {
+		t.Errorf("a handler may have %d bytes, want a third of the room", b.Max)
+	}
+	if !b.AdmitStart(4*gib) || b.AdmitStart(gib) || b.Admit(1, 1) {
+		t.Error("a start that is too large must go alone")
+	}
+	if b.Made(4 * gib); !b.AdmitStart(gib) || !b.AdmitStart(gib) || b.AdmitStart(gib) {
+		t.Error("exactly two starts fit beside the heap's reserve")
+	}
+}
+
+func TestShareFollowsAddressSpace(t *testing.T) {
+	for left, full := range map[uint64]bool{gib: false, gib / 4: true} {
 		s := unlimited()
-		s.threads = sysmem.Threads{Quota: sysmem.Quota{Name: "pids.max", Limit: 40}, Runs: runs}
-		if n, warning := admitAll(s, func(*Budget) {}); n != want || !strings.Contains(warning, "raise the limit of 40 threads (pids.max)") {
-			t.Errorf("with threads for %d runs: %d instances, and %s", runs, n, warning)
+		s.addresses, s.addressesLeft = sysmem.Quota{Name: "ulimit -v"}, func() uint64 { return left }
+		if b, _ := logged(s); (b.Share() == 1) != full {
+			t.Errorf("with %d bytes left, the share is %f", left, b.Share())
 		}
 	}
 }
@@ -45,12 +91,16 @@ func TestAddressSpaceBoundsInstances(t *testing.T) {
 		for _, takes := range []bool{false, true} {
 			s, left := unlimited(), room
 			s.addresses, s.addressesLeft = sysmem.Quota{Name: "ulimit -v", Limit: 12 * gib}, func() uint64 { return left }
-			n, warning := admitAll(s, func(b *Budget) {
+			b, log := logged(s)
+			n := 0
+			for ; n < 100 && b.Admit(1, gib); n++ {
 				if takes {
 					left -= min(left, gib)
 					b.Made(gib)
 				}
-			})
+			}
+			b.Warn(gib)
+			warning := log.String()
 			if n != want || !strings.Contains(warning, "12 GiB on address space (ulimit -v)") {
 				t.Errorf("in %d bytes, taken %t: %d instances, want %d; %s", room, takes, n, want, warning)
 			}

@@ -70,7 +70,12 @@ func (f memfd) write(memory []byte, chosen func(page int) bool) error {
 	return nil
 }
 
+var errNoAddresses = errors.New("the limit on address space leaves no room")
+
 func (f memfd) fill(write func(memfd) error) (err error) {
+	if !sysmem.MayReserve(f.image.size) {
+		return errNoAddresses
+	}
 	if err := unix.Ftruncate(f.fd, int64(f.image.size)); err != nil {
 		return fmt.Errorf("size the image: %w", err)
 	}
@@ -86,7 +91,7 @@ func (f memfd) fill(write func(memfd) error) (err error) {
 func (f memfd) newSpace() (Space, error) {
 	i := f.image
 	if !sysmem.MayReserve(i.maximum) {
-		return nil, errors.New("reserve memory: the limit on address space leaves no room")
+		return nil, errNoAddresses
 	}
 	b, err := unix.Mmap(-1, 0, int(i.maximum), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 	if err != nil {

@@ -1,6 +1,8 @@
 // Package space provides bytes that grow up to a maximum, for the memories of guests.
 package space
 
+import "github.com/guesthand/guesthand/host/internal/base/sysmem"
+
 // Space holds the bytes of a memory.
 type Space interface {
 	// Resize returns the memory with the given size, which is at most the space's maximum. It returns nil if
@@ -16,9 +18,16 @@ type heap struct {
 	b       []byte
 }
 
+// smallHeap is the size up to which a memory may take from the heap's reserve, so that one small run always goes on.
+const smallHeap = sysmem.HeapReserve / 4
+
 func (h *heap) Resize(size uint64) []byte {
 	if size > uint64(cap(h.b)) {
-		b := make([]byte, size, min(h.maximum, max(size, 2*uint64(cap(h.b)))))
+		room := min(h.maximum, max(size, 2*uint64(cap(h.b))))
+		if room > smallHeap && !sysmem.MayReserve(room) { // Go would end the process
+			return nil
+		}
+		b := make([]byte, size, room)
 		copy(b, h.b)
 		h.b = b
 	}
