@@ -4,11 +4,9 @@
 package systems_test
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/guesthand/guesthand/host/command/internal/e2e/sitetest"
@@ -16,20 +14,7 @@ import (
 	"github.com/guesthand/guesthand/host/internal/base/loopbacktest"
 )
 
-// withoutMemfd as the first argument makes the test binary execute the other arguments without memfd.
-const withoutMemfd = "without-memfd"
-
-func TestMain(m *testing.M) {
-	if len(os.Args) > 2 && os.Args[1] == withoutMemfd {
-		err := hosttest.RefuseMemfd()
-		if err == nil {
-			err = syscall.Exec(os.Args[2], os.Args[2:], os.Environ())
-		}
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	sitetest.Main(loopbacktest.Confine(m))
-}
+func TestMain(m *testing.M) { sitetest.Main(loopbacktest.Confine(m)) }
 
 // longForm skips a test that first builds the program for another system, which takes minutes.
 func longForm(t *testing.T) {
