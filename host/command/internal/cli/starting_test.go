@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -27,6 +29,22 @@ func TestCommandWaitsForAStartingHost(t *testing.T) {
 				t.Errorf("beside a start of %s: %v after %s, want an error after %s", start, err, took, want)
 			}
 		})
+	}
+}
+
+// A second host on the same directory holds the lock while it waits for the first to end.
+func TestRunningHostAnswersBesideAStartingOne(t *testing.T) {
+	t.Chdir(t.TempDir()) // a socket's path must be short
+	l, err := net.Listen("unix", SocketPath("."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	defer AnnounceStart(t.Context(), ".")()
+	ctx, cancel := context.WithTimeout(t.Context(), startWait/2)
+	defer cancel()
+	if _, err := DialHost(ctx, "."); err != nil {
+		t.Errorf("the command has waited for the lock: %v", err)
 	}
 }
 

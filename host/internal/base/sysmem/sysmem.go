@@ -28,9 +28,13 @@ func Free() uint64 {
 // groups yields the folders of the process's control groups and of their parents: those of version 2, and those of one
 // controller of version 1.
 func groups(controller string) iter.Seq[string] {
+	all, _ := os.ReadFile("/proc/self/cgroup") // only Linux has it
+	return groupsIn(string(all), controller)
+}
+
+func groupsIn(list, controller string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		all, _ := os.ReadFile("/proc/self/cgroup") // only Linux has it
-		for line := range strings.Lines(string(all)) {
+		for line := range strings.Lines(list) {
 			parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
 			if len(parts) != 3 || parts[1] != "" && parts[1] != controller {
 				continue

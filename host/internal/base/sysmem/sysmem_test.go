@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -20,6 +21,14 @@ func TestUnifiedFree(t *testing.T) {
 		if free := unifiedFree(dir); free != 300 {
 			t.Errorf("max and high %q: %d bytes are free, want 300", limits, free)
 		}
+	}
+}
+
+func TestGroups(t *testing.T) {
+	got := slices.Collect(groupsIn("8:pids:/a\n4:memory:/b\n\n0::/c/d\n", "pids"))
+	want := []string{"/sys/fs/cgroup/pids/a", "/sys/fs/cgroup/pids", "/sys/fs/cgroup/c/d", "/sys/fs/cgroup/c", "/sys/fs/cgroup"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
