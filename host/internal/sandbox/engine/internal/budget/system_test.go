@@ -70,7 +70,7 @@ func TestStartsTakeTurns(t *testing.T) {
 	if !b.AdmitStart(4*gib) || b.AdmitStart(gib) || b.Admit(1, 1) {
 		t.Error("a start that is too large must go alone")
 	}
-	if b.Made(4 * gib); !b.AdmitStart(gib) || !b.AdmitStart(gib) || b.AdmitStart(gib) {
+	if b.Made(4 * gib); !b.AdmitStart(gib) || !b.AdmitStart(3*gib/2) || b.AdmitStart(gib/2) {
 		t.Error("exactly two starts fit beside the heap's reserve")
 	}
 }

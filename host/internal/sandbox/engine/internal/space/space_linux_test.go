@@ -19,8 +19,12 @@ func TestSpaceLeavesRoomForTheHeap(t *testing.T) {
 	if _, err := fmt.Sscan(string(sizes), &pages); err != nil {
 		t.Fatal(err)
 	}
-	limit := pages*uint64(os.Getpagesize()) + room
-	if err := unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_AS, &limit); err != nil {
+		t.Fatal(err)
+	}
+	limit.Cur = pages*uint64(os.Getpagesize()) + room
+	if err := unix.Setrlimit(unix.RLIMIT_AS, &limit); err != nil {
 		t.Fatal(err)
 	}
 	half, most := New(room/2, false), New(room/2-64<<20, false)
