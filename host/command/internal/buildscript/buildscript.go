@@ -57,7 +57,7 @@ func Run(ctx context.Context, dir string, env []string, out io.Writer) error {
 
 func interpret(ctx context.Context, system, dir string, text []byte, env []string, out io.Writer) error {
 	if bytes.HasPrefix(text, []byte("#!")) && !slices.Contains([]string{"sh", "dash", "bash"}, fileutil.Shebang(text)) {
-		return fmt.Errorf("%s is no script for sh or bash, so it runs only on Unix, as an executable file with LF line ends", Name)
+		return fmt.Errorf("%s is not a script for sh or bash, so it runs only on Unix, as an executable file with LF line ends", Name)
 	}
 	script, err := syntax.NewParser().Parse(bytes.NewReader(text), Name)
 	if err != nil {

@@ -64,7 +64,7 @@ func TestSystemRunsItsOwnInterpreter(t *testing.T) {
 
 func TestFailures(t *testing.T) {
 	for text, want := range map[string]string{
-		"#!/usr/bin/env python3\nprint(1)":   "is no script for sh or bash",
+		"#!/usr/bin/env python3\nprint(1)":   "is not a script for sh or bash",
 		"#!/usr/bin/env bash\nexit 4":        "exit status 4",
 		"exit 3":                             "build.sh: exit status 3",
 		"\nif":                               "build.sh:2:1:",

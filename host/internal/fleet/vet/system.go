@@ -6,11 +6,15 @@ import (
 )
 
 // TightLimit describes the system's limit on this process that would leave slots of the queues unused, or returns "". It
-// assumes handlers with the default of memory.
+// assumes the handler with the most memory in the configuration.
 func TightLimit(c *config.Config) string {
 	slots := 0
 	for _, q := range c.Queues {
 		slots += q.Concurrency
 	}
-	return engine.TightLimit(c.Memory, c.Limits.Default.Memory, slots)
+	each := c.Limits.Default.Memory
+	for _, h := range c.Handlers {
+		each = max(each, h.Memory)
+	}
+	return engine.TightLimit(c.Memory, each, slots)
 }

@@ -145,7 +145,7 @@ func (e *Engine) load(ctx context.Context, wasm []byte, cfg Config, level rewrit
 	cfg = cfg.withDefaults()
 	if cfg.Memory > e.budget.Max { // a single run could get the process killed
 		cfg.Memory = e.budget.Max &^ (1<<20 - 1)
-		e.logger.Warn("the machine has less free memory than the handler may use, lowering the handler's limit",
+		e.logger.Warn(e.budget.WhyMax()+", lowering the handler's limit",
 			logkey.Job, cfg.Job, "limit", sizeText(cfg.Memory))
 	}
 	settings := compile.Settings{

@@ -24,7 +24,7 @@ func TestBuildProjectFromWindows(t *testing.T) {
 	s.Says("build hello", 0, "has written no module; the newest one is hello.wasm")
 	s.Write("hello/build.sh", `"$GUESTHAND" build .`)
 	s.Says("build hello", sitetest.ExitNotFine, "would run itself for ever")
-	if got := s.Shell("cd hello && git init -q && git check-attr text eol build.sh payloads/hello.txt"); !strings.Contains(got, "build.sh: eol: lf") ||
+	if got := s.Shell("cd hello && git init -q && git check-attr text eol -- build.sh payloads/hello.txt"); !strings.Contains(got, "build.sh: eol: lf") ||
 		!strings.Contains(got, "hello.txt: text: unset") {
 		t.Errorf("Git may change the project's line ends:\n%s", got)
 	}

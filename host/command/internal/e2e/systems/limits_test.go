@@ -97,6 +97,7 @@ func TestMoreMemoryThanAddressSpace(t *testing.T) {
 	if got := s.SendAndWait("a", "100"); !strings.Contains(got, "memory") {
 		t.Errorf("1,600 MiB: %s", got)
 	}
+	host.WaitFor("on address space (ulimit -v, LimitAS) leaves less memory than the handler may use")
 	if lost := host.Find(1, "memory image", "must start an instance"); len(lost) > 0 {
 		t.Errorf("a handler has lost its image: %s", lost)
 	}

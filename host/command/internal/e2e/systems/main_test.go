@@ -1,6 +1,6 @@
 //go:build linux
 
-// These tests run the whole program on other systems, as far as Linux can stand in for them, and under the system's limits.
+// These tests run the whole program on stand-ins for other systems, and under the system's limits.
 package systems_test
 
 import (

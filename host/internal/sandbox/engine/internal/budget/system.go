@@ -69,6 +69,14 @@ func (s system) maxSpan() uint64 {
 	return max(s.addresses.Room/3, 64<<20)
 }
 
+// WhyMax says why a handler gets no more than Max.
+func (b *Budget) WhyMax() string {
+	if b.system.addresses.Name != "" && b.Max == b.system.maxSpan() {
+		return b.system.addressText() + " leaves less memory than the handler may use"
+	}
+	return "the machine has less free memory than the handler may use"
+}
+
 // forHeap is the address space by which the rest of the process may still grow under a memory limit.
 func forHeap(limit uint64) uint64 {
 	return max(limit-min(limit, sysmem.Runtime()), 2*sysmem.HeapReserve)
@@ -117,8 +125,9 @@ func (s system) tight(memory, span uint64, slots int) string {
 	runs, limit := s.threads.Runs, s.threadText()
 	if s.addresses.Name != "" {
 		room := s.addresses.Room
-		if fit := (room - min(room, forHeap(memory))) / max(1, min(span, s.maxSpan())); fit < runs {
-			runs, limit = fit, s.addressText()
+		span = max(1, min(span, s.maxSpan()))
+		if fit := (room - min(room, forHeap(memory))) / span; fit < runs {
+			runs, limit = fit, s.addressText()+", with "+bytesize.Text(span)+" for each run,"
 		}
 	}
 	switch {

@@ -59,13 +59,13 @@ func TestThreadsBoundRuns(t *testing.T) {
 	}
 }
 
-// A start may take what runs leave to the heap. It waits only if somebody else can give address space back.
+// A start may take what runs leave to the heap. It waits only if a run or another start can give address space back.
 func TestStartsTakeTurns(t *testing.T) {
 	s := unlimited()
 	s.addresses, s.addressesLeft = sysmem.Quota{Name: "ulimit -v", Room: 3 * gib}, func() uint64 { return 3 * gib }
 	b, _ := logged(s)
-	if b.Max != gib {
-		t.Errorf("a handler may have %d bytes, want a third of the room", b.Max)
+	if b.Max != gib || !strings.Contains(b.WhyMax(), "ulimit -v") {
+		t.Errorf("a handler may have %d bytes, because %s; want a third of the room", b.Max, b.WhyMax())
 	}
 	if !b.AdmitStart(4*gib) || b.AdmitStart(gib) || b.Admit(1, 1) {
 		t.Error("a start that is too large must go alone")
@@ -115,9 +115,9 @@ func TestTightNamesTheLimitThatDecides(t *testing.T) {
 	}{
 		{16, 20 * gib, ""},
 		{15, 20 * gib, "threads (pids.max) lets about 15 messages run at once, and the queues have 16 slots"},
-		{15, 10 * gib, "address space (ulimit -v) lets about 6 messages"},
+		{15, 10 * gib, "address space (ulimit -v), with 1 GiB for each run, lets about 6 messages"},
 		{0, 10 * gib, "threads (pids.max) seems too low for even one run"},
-		{15, gib, "address space (ulimit -v) seems too low for even one run"},
+		{15, 3 * gib, "address space (ulimit -v), with 1 GiB for each run, seems too low for even one run"},
 	} {
 		s := system{threads: sysmem.Threads{Quota: sysmem.Quota{Name: "pids.max"}, Runs: c.threads}, addresses: sysmem.Quota{Name: "ulimit -v", Room: c.room}}
 		if got := s.tight(4*gib, gib, 16); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
