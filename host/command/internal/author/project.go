@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -62,7 +63,7 @@ func buildProject(ctx context.Context, g *cli.Globals) (module string, err error
 		return "", cli.Fail(cli.ExitUsage, "in build.sh, name the handler's file", errors.New("build.sh would run itself for ever"))
 	}
 	env := []string{config.EnvFile + "=" + g.Config, envBuilding + "=" + dir}
-	if self, err := os.Executable(); err == nil && os.Getenv("GUESTHAND") == "" {
+	if self, err := os.Executable(); err == nil && !namesProgram(os.Getenv("GUESTHAND"), runtime.GOOS) {
 		env = append(env, "GUESTHAND="+self) // the build.sh of a script calls guesthand build
 	}
 	began := time.Now()
@@ -82,6 +83,18 @@ func buildProject(ctx context.Context, g *cli.Globals) (module string, err error
 		fmt.Fprintf(os.Stderr, "built %s in %s\n", module, time.Since(began).Round(10*time.Millisecond))
 	}
 	return module, err
+}
+
+// namesProgram reports whether build.sh should keep a value of GUESTHAND. Windows may have inherited a path of Unix, as from WSL.
+func namesProgram(value, system string) bool {
+	if value == "" || system != "windows" {
+		return value != ""
+	}
+	_, err := exec.LookPath(value)
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "note: Windows cannot run %s, which GUESTHAND names, so build.sh gets this program\n", cli.Printable(value))
+	}
+	return err == nil
 }
 
 // newestModule returns the module that the build has written, and when.

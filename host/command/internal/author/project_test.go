@@ -46,3 +46,14 @@ func TestBuildProject(t *testing.T) {
 		})
 	}
 }
+
+func TestNamesProgram(t *testing.T) {
+	for _, c := range []struct {
+		value, system string
+		want          bool
+	}{{"", "linux", false}, {"/absent", "linux", true}, {"/absent", "windows", false}, {os.Args[0], "windows", true}} {
+		if got := namesProgram(c.value, c.system); got != c.want {
+			t.Errorf("%q on %s: %t, want %t", c.value, c.system, got, c.want)
+		}
+	}
+}

@@ -29,7 +29,7 @@ func startWindows(t *testing.T) *windows {
 	server := tool(t, "GUESTHAND_TEST_WINESERVER")
 	w := &windows{Site: &sitetest.Site{T: t, Dir: prefix}, wine: tool(t, "GUESTHAND_TEST_WINE"), env: append(os.Environ(),
 		"WINEPREFIX="+prefix, "WINESERVER="+server, "WINEDEBUG=-all", "WINEDLLOVERRIDES=mscoree=;mshtml=;winemenubuilder.exe=d",
-		"LC_ALL=C.UTF-8", "GUESTHAND_CONFIG=", "GUESTHAND_CACHE=", "GOROOT=", "GOCACHE=", "GOPATH=", "GOMODCACHE=", "GOPROXY=off",
+		"LC_ALL=C.UTF-8", "GUESTHAND=/bin/true", "GUESTHAND_CONFIG=", "GUESTHAND_CACHE=", "GOROOT=", "GOCACHE=", "GOPATH=", "GOMODCACHE=", "GOPROXY=off",
 		"GOFLAGS=-work", // Wine 8 cannot delete a folder in the way of Go
 		`WINEPATH=Z:`+strings.ReplaceAll(goForWindows(t), "/", `\`)+`\bin`)}
 	t.Cleanup(func() {
