@@ -63,8 +63,8 @@ func buildProject(ctx context.Context, g *cli.Globals) (module string, err error
 		return "", cli.Fail(cli.ExitUsage, "in build.sh, name the handler's file", errors.New("build.sh would run itself for ever"))
 	}
 	env := []string{config.EnvFile + "=" + g.Config, envBuilding + "=" + dir}
-	if self, err := os.Executable(); err == nil && !namesProgram(os.Getenv("GUESTHAND"), runtime.GOOS) {
-		env = append(env, "GUESTHAND="+self) // the build.sh of a script calls guesthand build
+	if program, err := programForScript(os.Getenv("GUESTHAND"), runtime.GOOS); err == nil { // else the script looks in the PATH
+		env = append(env, "GUESTHAND="+program)
 	}
 	began := time.Now()
 	if err := buildscript.Run(ctx, ".", env, os.Stderr); err != nil {
@@ -85,16 +85,21 @@ func buildProject(ctx context.Context, g *cli.Globals) (module string, err error
 	return module, err
 }
 
-// namesProgram reports whether build.sh should keep a value of GUESTHAND. Windows may have inherited a path of Unix, as from WSL.
-func namesProgram(value, system string) bool {
-	if value == "" || system != "windows" {
-		return value != ""
+// programForScript returns the guesthand that build.sh should call: the one that GUESTHAND names, or else this one. Windows may
+// have inherited a path of Unix, as from WSL.
+func programForScript(named, system string) (string, error) {
+	if named == "" {
+		return os.Executable()
 	}
-	_, err := exec.LookPath(value)
+	if system != "windows" {
+		return named, nil
+	}
+	found, err := exec.LookPath(named)
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "note: Windows cannot run %s, which GUESTHAND names, so build.sh gets this program\n", cli.Printable(value))
+		fmt.Fprintf(os.Stderr, "note: Windows cannot run %s, which GUESTHAND names, so build.sh gets this program\n", cli.Printable(named))
+		return os.Executable()
 	}
-	return err == nil
+	return filepath.Abs(found) // the path may lack its drive
 }
 
 // newestModule returns the module that the build has written, and when.

@@ -47,13 +47,16 @@ func TestBuildProject(t *testing.T) {
 	}
 }
 
-func TestNamesProgram(t *testing.T) {
-	for _, c := range []struct {
-		value, system string
-		want          bool
-	}{{"", "linux", false}, {"/absent", "linux", true}, {"/absent", "windows", false}, {os.Args[0], "windows", true}} {
-		if got := namesProgram(c.value, c.system); got != c.want {
-			t.Errorf("%q on %s: %t, want %t", c.value, c.system, got, c.want)
+func TestProgramForScript(t *testing.T) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ named, system, want string }{
+		{"", "linux", self}, {"/absent", "linux", "/absent"}, {"/absent", "windows", self}, {"/bin/../bin/sh", "windows", "/bin/sh"},
+	} {
+		if got, err := programForScript(c.named, c.system); err != nil || got != c.want {
+			t.Errorf("%q on %s: %q, %v; want %q", c.named, c.system, got, err, c.want)
 		}
 	}
 }
