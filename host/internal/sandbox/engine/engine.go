@@ -50,6 +50,7 @@ type Engine struct {
 
 // New makes an engine. If the cache directory cannot be used, New logs that and continues without it.
 func New(o Options) (*Engine, error) {
+	Slow() // the first runtime writes wazero's version to a variable without a lock, so only one goroutine may make it
 	logger := o.Logger
 	logger = cmp.Or(logger, slog.Default())
 	cache := codecache.Open(o.CacheDir, logger, o.CacheProbe)
