@@ -11,11 +11,10 @@ var (
 	// Helpers, what handlers do not have, and tests that go through all of Unicode.
 	otherFiles = regexp.MustCompile(`/(shell|browser)\.js$|_FIXTURE|/(Atomics|ShadowRealm|Temporal|decorator|dynamic-import)/|` +
 		`/(property-escapes|CharacterClassEscapes)/|codeURI.*_A2\.[45]_T1`)
-	// A handler evaluates scripts, not modules. Mozilla's marks stand for proposals.
-	otherFlags = regexp.MustCompile(`module|skip |shell-option`)
-	// What is newer than ES2023.
-	newerFeatures = regexp.MustCompile(`(?m)^features:.*(Array.fromAsync|iterator-helpers|set-methods|Float16Array|` +
-		`resizable-arraybuffer|arraybuffer-transfer|regexp-v-flag|regexp-duplicate-named-groups)`)
+	// A handler evaluates scripts, not modules. Mozilla's copy also marks helpers, and names in its marks what Firefox lacks.
+	otherFlags = regexp.MustCompile(`module|not a test file`)
+	// What Node 22 lacks too.
+	newerFeatures = regexp.MustCompile(`(?m)^features:.*(tail-call-optimization|ShadowRealm|legacy-regexp|import-assertions)`)
 )
 
 func Test262(t *testing.T) {
@@ -30,7 +29,7 @@ func Test262(t *testing.T) {
 		if rest, ok := strings.CutPrefix(test.Source, "// |reftest|"); ok {
 			test.Flags, _, _ = strings.Cut(rest, "\n")
 		}
-		needsHooks := strings.Contains(test.Source, "$262") || strings.Contains(test.Source, "$DETACHBUFFER")
+		needsHooks := strings.Contains(test.Source, "$262")
 		if needsHooks || otherFlags.MatchString(test.Flags) || newerFeatures.MatchString(test.Source) {
 			continue
 		}

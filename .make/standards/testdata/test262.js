@@ -2,6 +2,7 @@
 const evaluate = eval;
 evaluate(guesthand.config("harness"));
 globalThis.reportCompare = () => {}; // Mozilla's copy ends each test with this call
+globalThis.$262 = { detachArrayBuffer: (buffer) => buffer.detached || buffer.transfer() };
 process.on("unhandledRejection", () => {});
 
 export default (message) =>

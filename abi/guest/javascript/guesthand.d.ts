@@ -1,4 +1,4 @@
-// The types of everything that a handler in JavaScript or TypeScript can use besides the language itself, ES2023.
+// The types of everything that a handler in JavaScript or TypeScript can use besides the language itself, which is that of Node 22.
 // A handler is a module with a default export of type guesthand.Handler. Times are in milliseconds.
 
 declare namespace guesthand {

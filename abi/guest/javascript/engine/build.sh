@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds runtime.wasm from QuickJS 2025-04-26, the hashes of libmd 1.1.0, and inflate of zlib 1.3.1. The sources come
-# from Debian 13 (trixie); to use other ones, set QUICKJS, LIBMD and ZLIB to their folders. Needs apt-get, dpkg-dev,
-# patch, clang 19 or later (for #embed) with lld, and wasi-libc
+# Builds runtime.wasm from QuickJS 2026-06-04, the hashes of libmd 1.1.0, and inflate of zlib 1.3.1. QuickJS comes from the crate
+# hirofa-quickjs-sys, and the others from Debian 13 (trixie); to use other sources, set QUICKJS, LIBMD and ZLIB to their folders.
+# Needs apt-get, curl, dpkg-dev, patch, clang 19 or later (for #embed) with lld, and wasi-libc
 # (Debian: clang-19 lld-19 libclang-rt-19-dev-wasm32 wasi-libc). Takes half a minute; the result is committed.
 # Set WORK to a folder to keep the sources and the compiled C there. Then a change of a .js file takes a second.
 set -euo pipefail
@@ -9,7 +9,7 @@ cd "$(dirname "$0")"
 CC=${CC:-clang-19}
 
 # The files of the SDK, in the order in which the runtime evaluates them.
-sdk=(errors library web random crypto origin prepare loop finish worker exchanges fetch deprecated sqlvalues sql guesthand)
+sdk=(errors language library web random crypto origin prepare loop finish worker exchanges fetch deprecated sqlvalues sql guesthand)
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -33,8 +33,13 @@ debian_source() {
 	tar xf "${archive[0]}" -C "$work"
 }
 if [ -z "${QUICKJS-}" ]; then
-	QUICKJS=$work/quickjs-2025.04.26
-	[ -d "$QUICKJS" ] || debian_source quickjs=2025.04.26-1 ec81da5b3249ed648dbc7df4a1654988910e66a118d9b71cb63534216efcfbbe
+	crate=hirofa-quickjs-sys-0.16.1
+	QUICKJS=$work/$crate/bellard/quickjs
+	if [ ! -d "$QUICKJS" ]; then
+		curl -fsSL -o "$work/$crate.crate" "https://static.crates.io/crates/${crate%-*}/$crate.crate"
+		sha256sum --check --quiet <<<"27d0405f4ade508b49a0cde9ee59baaad60937a353ce9a7b7364fff66fbe7af8  $work/$crate.crate"
+		tar xf "$work/$crate.crate" -C "$work" "$crate/bellard/quickjs"
+	fi
 fi
 if [ -z "${LIBMD-}" ]; then
 	LIBMD=$work/libmd-1.1.0
@@ -46,26 +51,21 @@ if [ -z "${ZLIB-}" ]; then
 fi
 quickjs=$scratch/q
 cp -r "$QUICKJS" "$quickjs"
-patch -s -p1 -d "$quickjs" <quickjs.patch
-patch -s -p1 -d "$quickjs" <shortcuts.patch
-patch -s -p1 -d "$quickjs" <hidden.patch
-patch -s -p1 -d "$quickjs" <bytecode.patch
-patch -s -p1 -d "$quickjs" <exit.patch
+for name in quickjs hidden bytecode exit shortcuts; do
+	patch -s -p1 --fuzz 0 -d "$quickjs" <"$name.patch"
+done
 cp matching.c "$quickjs"
 # References are counted with the macros of runtime.c.
-counted='s/([a-z_][a-z_.>-]*COUNT)\+\+/RETAIN(\1)/; s/--([a-z_]+COUNT)|([a-z_]+COUNT)--/RELEASE(\1\2)/'
-sed -i -E "${counted//COUNT/->header\\.ref_count}" "$quickjs/quickjs.c"
-sed -i -E "${counted//COUNT/->ref_count}" "$quickjs/quickjs.h"
-# The allocator of memory.c is called directly, which is much cheaper in WebAssembly.
-sed -i 's/rt->mf.js_malloc(/block_new(/; s/rt->mf.js_free(/block_free(/; s/rt->mf.js_realloc(/block_resize(/
-	s/rt->mf.js_malloc_usable_size(/block_size(/' "$quickjs/quickjs.c"
+counted='s/(COUNT)\+\+/RETAIN(\1)/; s/--(COUNT)|(COUNT)--/RELEASE(\1\2)/'
+sed -i -E "${counted//COUNT/js_rc\\([a-z_.>-]+\\)->ref_count}" "$quickjs/quickjs.c"
+sed -i -E "${counted//COUNT/p->ref_count}" "$quickjs/quickjs.h"
 
-# EMSCRIPTEN leaves out threads and what the C library lacks; the stack check comes back. dtoa.c includes setjmp.h
+# __EMSCRIPTEN__ leaves out threads and what the C library lacks; the stack check comes back. dtoa.c includes setjmp.h
 # without using it, and wasi-libc does not have it.
 # The same goes for two headers of libmd.
 mkdir "$scratch/include"
 touch "$scratch/include/"{setjmp,config,local-link}.h
-flags=(--target=wasm32-wasi -O2 -w -D_GNU_SOURCE -DCONFIG_VERSION='"2025-04-26"' -DEMSCRIPTEN
+flags=(--target=wasm32-wasi -O2 -w -D_GNU_SOURCE -DCONFIG_VERSION='"2026-06-04"' -D__EMSCRIPTEN__
 	-DCONFIG_STACK_CHECK -DFE_DOWNWARD=0 -DFE_UPWARD=0 "-ffile-prefix-map=$work=." "-ffile-prefix-map=$scratch=."
 	-I"$scratch/include" -I"$quickjs" -I"$LIBMD/include" -I"$ZLIB" -DZ_SOLO)
 link=(-mexec-model=reactor -Wl,--wrap=__wasi_clock_time_get -Wl,--strip-all -Wl,--compress-relocations

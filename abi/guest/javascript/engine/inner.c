@@ -164,7 +164,7 @@ static uint8_t *widen(uint8_t *p, size_t had, size_t size) {
 		void *volatile room = malloc(size - had + (1 << 16));
 		free(room);
 	}
-	return realloc(p, size);
+	return js_realloc_rt(rt, p, size);
 }
 
 /* innerMemory(old, size) returns a buffer that begins with the bytes of old, and detaches that. It returns undefined if
@@ -174,18 +174,16 @@ static JSValue js_inner_memory(JSContext *c, JSValueConst self, int argc, JSValu
 	if (JS_ToUint32(ctx, &size, argv[1])) return JS_EXCEPTION;
 	uint8_t *old = buffer_data(argv[0], &had), *p = old;
 	js_trigger_gc(rt, size - had); /* instances are often garbage with cycles */
-	JSValue buffer = JS_NewArrayBuffer(ctx, NULL, 0, free_buffer, NULL, FALSE);
+	JSValue buffer = JS_NewArrayBuffer(ctx, NULL, 0, free_buffer, rt, FALSE); /* with an opaque value, transfer refuses it */
 	if (JS_IsException(buffer)) return buffer;
 	int64_t untouched = old ? INT64_MAX : guest_size();
-	size_t room = old ? malloc_usable_size(old) : 0;
+	size_t room = js_malloc_usable_size_rt(rt, old);
 	if (!old || size > room) {
 		p = widen(old, room, size);
 		if (!p) {
-			starved = true;
 			JS_FreeValue(ctx, buffer);
 			return JS_UNDEFINED;
 		}
-		rt->malloc_state.malloc_size += malloc_usable_size(p) - room;
 	}
 	/* Pages that are new to the guest hold zeros, and cost nothing until they are written. */
 	uintptr_t from = (uintptr_t)p + had, to = min_int64((uintptr_t)p + size, untouched);

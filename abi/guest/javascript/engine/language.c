@@ -27,14 +27,19 @@ static JSValue js_hide(JSContext *c, JSValueConst self, int argc, JSValueConst *
 
 /* ---- RegExp.$1 and the like */
 
+enum { LAST_GROUP = 10, BEFORE_MATCH, AFTER_MATCH, AROUND_MATCH };
+
 static void note_match(JSValueConst text, uint8_t **capture, int count) {
 	const JSString *s = JS_VALUE_GET_STRING(text);
 	set_value(ctx, &rt->matched, JS_DupValue(ctx, text));
-	for (int i = 0; i < (int)countof(rt->match); i++)
-		rt->match[i] = i < 2 * count && capture[i] && capture[i ^ 1] ? (capture[i] - s->u.str8) >> s->is_wide_char : 0;
+	memset(rt->match, 0, sizeof rt->match);
+	for (int i = 0; i < count; i++) {
+		int *place = &rt->match[2 * min_int(i, LAST_GROUP)];
+		bool took_part = capture[2 * i] && capture[2 * i + 1];
+		for (int k = 0; k < 2; k++) place[k] = took_part ? (capture[2 * i + k] - s->u.str8) >> s->is_wide_char : 0;
+		if (i) memmove(&rt->match[2 * LAST_GROUP], place, 2 * sizeof *place);
+	}
 }
-
-enum { BEFORE_MATCH = 10, AFTER_MATCH, AROUND_MATCH };
 
 static JSValue get_match(JSContext *c, JSValueConst self, int part) {
 	if (!JS_IsString(rt->matched)) return JS_NewString(ctx, "");
@@ -48,7 +53,7 @@ static const JSCFunctionListEntry match_properties[] = {
 	MATCH("$1", 1), MATCH("$2", 2), MATCH("$3", 3), MATCH("$4", 4), MATCH("$5", 5), MATCH("$6", 6), MATCH("$7", 7),
 	MATCH("$8", 8), MATCH("$9", 9), MATCH("$&", 0), MATCH("lastMatch", 0), MATCH("$_", AROUND_MATCH),
 	MATCH("input", AROUND_MATCH), MATCH("$`", BEFORE_MATCH), MATCH("leftContext", BEFORE_MATCH),
-	MATCH("$'", AFTER_MATCH), MATCH("rightContext", AFTER_MATCH),
+	MATCH("$'", AFTER_MATCH), MATCH("rightContext", AFTER_MATCH), MATCH("$+", LAST_GROUP), MATCH("lastParen", LAST_GROUP),
 };
 
 /* ---- Errors */
@@ -119,9 +124,11 @@ static JSValue throw_not_a_function(JSValueConst callee, JSValueConst self, cons
 
 /* makeFinal(error) keeps a script from catching an error. */
 static JSValue js_make_final(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
-	JS_SetUncatchableError(ctx, argv[0], true);
+	if (JS_IsObject(argv[0])) JS_VALUE_GET_OBJ(argv[0])->is_final = true;
 	return JS_UNDEFINED;
 }
+
+static bool is_final(JSValueConst error) { return JS_IsObject(error) && JS_VALUE_GET_OBJ(error)->is_final; }
 
 /* The runtime's own files must catch a final error, because the instance has more to do. */
 static bool is_of_runtime(const JSFunctionBytecode *b) {
@@ -131,7 +138,7 @@ static bool is_of_runtime(const JSFunctionBytecode *b) {
 
 /* Reports whether a callback of a promise is left out. The engine's own ones only pass the error on, as to an await. */
 static bool misses_exit(JSValueConst handler, JSValueConst error) {
-	return JS_IsUncatchableError(ctx, error) && (JS_GetFunctionBytecode(handler) || JS_GetClassID(handler) == JS_CLASS_BOUND_FUNCTION);
+	return is_final(error) && (JS_GetFunctionBytecode(handler) || JS_GetClassID(handler) == JS_CLASS_BOUND_FUNCTION);
 }
 
 /* ---- Local time */

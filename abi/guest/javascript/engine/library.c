@@ -38,5 +38,5 @@ static JSValue js_unpack(JSContext *c, JSValueConst self, int argc, JSValueConst
 /* memory(all) returns the size of the instance's memory, or of what the script's values take. */
 static JSValue js_memory(JSContext *c, JSValueConst self, int argc, JSValueConst *argv) {
 	int64_t all = (int64_t)__builtin_wasm_memory_size(0) << 16;
-	return JS_NewInt64(ctx, JS_ToBool(ctx, argv[0]) ? all : rt->malloc_state.malloc_size);
+	return JS_NewInt64(ctx, JS_ToBool(ctx, argv[0]) ? all : rt->malloc_ctx.malloc_state.malloc_size);
 }

@@ -1,65 +1,160 @@
 /* Faster matching of regular expressions. shortcuts.patch includes this file in libregexp.c.
  *
- * libregexp runs a pattern at every position of a text, and makes a call for each character of a repetition. */
+ * libregexp runs a pattern at every position of a text, and keeps a state of 12 bytes for each character of a repetition. */
 
-/* ---- The characters with which a match can begin. The header of a compiled pattern has a bit for each. */
+/* ---- Atoms: the instructions that match exactly one character */
 
-enum { NOT_ASCII = 128 }; /* stands for all higher characters too */
+enum { NOT_ASCII = 128 };
 
-static void add_firsts(uint8_t *set, uint32_t low, uint32_t high) {
+/* Returns the size of an atom, or 0 for another instruction. */
+static size_t atom_size(const uint8_t *pc) {
+	switch (*pc) {
+	case REOP_char ... REOP_not_space: return reopcode_info[*pc].size;
+	case REOP_range ... REOP_range_i: return 3 + 4 * get_u16(pc + 1);
+	case REOP_range32 ... REOP_range32_i: return 3 + 8 * get_u16(pc + 1);
+	}
+	return 0;
+}
+
+static BOOL ignores_case(const uint8_t *atom) {
+	return *atom == REOP_char_i || *atom == REOP_char32_i || *atom == REOP_range_i || *atom == REOP_range32_i;
+}
+
+static uint32_t range_bound(const uint8_t *atom, size_t i) {
+	return *atom <= REOP_range_i ? get_u16(atom + 3 + 2 * i) : get_u32(atom + 3 + 4 * i);
+}
+
+static BOOL in_ranges(const uint8_t *atom, uint32_t c) {
+	size_t count = get_u16(atom + 1), low = 0, high = count;
+	if (*atom <= REOP_range_i) c = min_uint32(c, 0xffff); /* that bound stands for all higher characters too */
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+		if (c > range_bound(atom, 2 * middle + 1)) low = middle + 1;
+		else high = middle;
+	}
+	return low < count && c >= range_bound(atom, 2 * low);
+}
+
+static BOOL atom_matches(const uint8_t *atom, uint32_t c, BOOL is_unicode) {
+	if (ignores_case(atom)) c = lre_canonicalize(c, is_unicode);
+	switch (*atom) {
+	case REOP_char ... REOP_char_i: return c == get_u16(atom + 1);
+	case REOP_char32 ... REOP_char32_i: return c == get_u32(atom + 1);
+	case REOP_dot: return !is_line_terminator(c);
+	case REOP_any: return TRUE;
+	case REOP_space: return lre_is_space(c) != 0;
+	case REOP_not_space: return !lre_is_space(c);
+	}
+	return in_ranges(atom, c);
+}
+
+/* ---- Sets with a bit for each ASCII character. The bit NOT_ASCII stands for all higher characters. */
+
+static void add_range(uint8_t *set, uint32_t low, uint32_t high) {
 	for (uint32_t c = min_uint32(low, NOT_ASCII); c <= min_uint32(high, NOT_ASCII); c++) set[c / 8] |= 1 << c % 8;
 }
 
-static BOOL is_first(const uint8_t *set, uint32_t c) {
+static BOOL in_set(const uint8_t *set, uint32_t c) {
 	c = min_uint32(c, NOT_ASCII);
 	return set[c / 8] >> c % 8 & 1;
 }
 
+/* Adds exactly the ASCII characters that an atom matches. It adds NOT_ASCII unless it is sure that no such character does. */
+static void add_atom(uint8_t *set, const uint8_t *atom, BOOL is_unicode) {
+	if (*atom == REOP_char) return add_range(set, get_u16(atom + 1), get_u16(atom + 1));
+	if (*atom == REOP_range) {
+		for (int i = 0; i < get_u16(atom + 1); i++) add_range(set, range_bound(atom, 2 * i), range_bound(atom, 2 * i + 1));
+		return;
+	}
+	for (uint32_t c = 0; c < NOT_ASCII; c++) set[c / 8] |= atom_matches(atom, c, is_unicode) << c % 8;
+	add_range(set, NOT_ASCII, NOT_ASCII);
+}
+
+/* ---- A greedy repetition of an atom. The instruction has the least and the most count and the atom's set; then comes the atom. */
+
+enum { REPEAT_LEAST = 0, REPEAT_MOST = 4, REPEAT_SET = 8, REPEAT_ATOM = REPEAT_SET + RE_FIRSTS_LEN };
+
+/* Repeats the code from a position on. Returns false if that code is not one atom. */
+static BOOL emit_repeat(REParseState *s, int atom, int least, int most) {
+	size_t size = s->byte_code.size - atom;
+	if (most < 2 || dbuf_error(&s->byte_code) || !size || atom_size(s->byte_code.buf + atom) != size) return FALSE;
+	if (dbuf_insert(&s->byte_code, atom, 1 + REPEAT_ATOM)) return FALSE;
+	uint8_t *pc = s->byte_code.buf + atom;
+	*pc++ = REOP_repeat;
+	put_u32(pc + REPEAT_LEAST, least);
+	put_u32(pc + REPEAT_MOST, most);
+	add_atom(memset(pc + REPEAT_SET, 0, RE_FIRSTS_LEN), pc + REPEAT_ATOM, s->is_unicode);
+	return TRUE;
+}
+
+/* Moves a position over at most so many characters, and returns how many of them are missing. */
+static uint32_t skip_repeats(const REExecContext *s, const uint8_t *pc, const uint8_t **position, uint32_t left) {
+	const uint8_t *at = *position, *end = s->cbuf_end, *set = pc + REPEAT_SET;
+	int type = s->cbuf_type;
+	for (; left && at < end; left--) {
+		const uint8_t *next = at;
+		uint32_t c;
+		GET_CHAR(c, next, end, type);
+		if (!in_set(set, c) || (c >= NOT_ASCII && !atom_matches(pc + REPEAT_ATOM, c, s->is_unicode))) break;
+		at = next;
+	}
+	*position = at;
+	return left;
+}
+
+/* Finds where the longest and the shortest repetition end. Returns the next instruction, or NULL if there is no match. */
+static const uint8_t *match_repeat(const REExecContext *s, const uint8_t *pc, const uint8_t **at, const uint8_t **shortest) {
+	uint32_t least = get_u32(pc + REPEAT_LEAST);
+	if (skip_repeats(s, pc, at, least)) return NULL;
+	*shortest = *at;
+	skip_repeats(s, pc, at, get_u32(pc + REPEAT_MOST) - least);
+	return pc + REPEAT_ATOM + atom_size(pc + REPEAT_ATOM);
+}
+
+/* ---- The characters with which a match can begin. The header of a compiled pattern has their set. */
+
 /* Follows every path from pc to its first character. Returns false if it cannot tell within the steps. A path that only
  * matches at the start of the text needs no bit, because that place is always tried. */
-static BOOL collect_firsts(uint8_t *set, const uint8_t *pc, int flags, int *steps) {
+static BOOL collect_firsts(uint8_t *set, const uint8_t *pc, BOOL is_unicode, int *steps) {
 	while (--*steps > 0) {
+		if (atom_size(pc)) {
+			add_atom(set, pc, is_unicode);
+			return TRUE;
+		}
 		const uint8_t *operand = pc + 1;
 		int op = *pc;
 		pc += reopcode_info[op].size;
 		switch (op) {
-		case REOP_char:
-			add_firsts(set, get_u16(operand), get_u16(operand));
-			return TRUE;
-		case REOP_range:
-			for (int n = get_u16(operand); n > 0; n--, pc += 4) add_firsts(set, get_u16(pc), get_u16(pc + 2));
-			return TRUE;
-		case REOP_line_start:
-			if (!(flags & LRE_FLAG_MULTILINE)) return TRUE;
+		case REOP_repeat:
+			for (int i = 0; i < RE_FIRSTS_LEN; i++) set[i] |= operand[REPEAT_SET + i];
+			if (get_u32(operand + REPEAT_LEAST)) return TRUE;
+			pc += atom_size(pc);
 			break;
+		case REOP_line_start:
+			return TRUE;
 		case REOP_line_end:
-			add_firsts(set, '\n', '\r');
-			add_firsts(set, CP_LS, CP_PS);
+		case REOP_line_end_m:
+			add_range(set, '\n', '\r');
+			add_range(set, CP_LS, CP_PS);
 			return TRUE;
 		case REOP_split_goto_first:
 		case REOP_split_next_first:
-		case REOP_loop:
-			if (!collect_firsts(set, pc, flags, steps)) return FALSE;
+		case REOP_loop ... REOP_loop_check_adv_split_next_first:
+			if (!collect_firsts(set, pc, is_unicode, steps)) return FALSE;
 			/* fall through */
 		case REOP_goto:
 		case REOP_lookahead: /* also behind; to ignore a condition only adds characters */
 		case REOP_negative_lookahead:
-			pc += (int32_t)get_u32(operand);
+			pc += (int32_t)get_u32(pc - 4); /* each of them ends with its distance */
 			break;
-		case REOP_simple_greedy_quant:
-			if (!collect_firsts(set, pc, flags, steps)) return FALSE;
-			if (get_u32(operand + 4) > 0) return TRUE; /* its least count */
-			pc += get_u32(operand);
-			break;
+		case REOP_line_start_m:
 		case REOP_save_start:
 		case REOP_save_end:
 		case REOP_save_reset:
-		case REOP_push_i32:
-		case REOP_drop:
-		case REOP_push_char_pos:
+		case REOP_set_i32:
+		case REOP_set_char_pos:
 		case REOP_check_advance:
-		case REOP_word_boundary:
-		case REOP_not_word_boundary:
+		case REOP_word_boundary ... REOP_not_word_boundary_i:
 			break;
 		default:
 			return FALSE;
@@ -70,54 +165,28 @@ static BOOL collect_firsts(uint8_t *set, const uint8_t *pc, int flags, int *step
 
 static void note_firsts(uint8_t *code) {
 	uint8_t *set = code + RE_HEADER_FIRSTS;
+	BOOL is_unicode = (lre_get_flags(code) & (LRE_FLAG_UNICODE | LRE_FLAG_UNICODE_SETS)) != 0;
 	int steps = 200;
-	if (!collect_firsts(set, code + RE_HEADER_LEN, code[RE_HEADER_FLAGS], &steps)) memset(set, 0xff, RE_FIRSTS_LEN);
+	if (!collect_firsts(set, code + RE_HEADER_LEN, is_unicode, &steps)) memset(set, 0xff, RE_FIRSTS_LEN);
 	code[RE_HEADER_ANCHORED] = !memcmp(set, (uint8_t[RE_FIRSTS_LEN]){0}, RE_FIRSTS_LEN);
-	if (!(code[RE_HEADER_FLAGS] & LRE_FLAG_IGNORECASE)) return;
-	for (int capital = 'A' / 8, small = 'a' / 8; small <= 'z' / 8; capital++, small++) set[capital] = set[small] |= set[capital];
-	add_firsts(set, NOT_ASCII, NOT_ASCII); /* the Kelvin sign is a K */
 }
 
 static const uint8_t *next_first(const REExecContext *s, const uint8_t *set, const uint8_t *at) {
 	const uint8_t *end = s->cbuf_end;
-	if (s->cbuf_type) while (at < end && !is_first(set, get_u16(at))) at += 2;
-	else while (at < end && !is_first(set, *at)) at++;
+	if (s->cbuf_type) while (at < end && !in_set(set, get_u16(at))) at += 2;
+	else while (at < end && !in_set(set, *at)) at++;
 	return at;
 }
 
 /* Finds the first match from a position on. It returns what lre_exec does. */
-static int search(REExecContext *s, uint8_t **capture, StackInt *stack, const uint8_t *code, const uint8_t *at) {
-	BOOL once = code[RE_HEADER_FLAGS] & LRE_FLAG_STICKY || code[RE_HEADER_ANCHORED];
+static int search(REExecContext *s, uint8_t **capture, const uint8_t *code, const uint8_t *at) {
+	BOOL once = lre_get_flags(code) & LRE_FLAG_STICKY || code[RE_HEADER_ANCHORED];
 	for (;;) {
 		if (!once && at != s->cbuf) at = next_first(s, code + RE_HEADER_FIRSTS, at);
-		int found = lre_exec_backtrack(s, capture, stack, 0, code + RE_HEADER_LEN, at, FALSE);
+		int found = lre_exec_backtrack(s, capture, code + RE_HEADER_LEN, at);
 		if (found || once || at >= s->cbuf_end) return found;
 		for (int i = 0; i < 2 * s->capture_count; i++) capture[i] = NULL;
 		uint32_t skipped;
 		GET_CHAR(skipped, at, s->cbuf_end, s->cbuf_type);
 	}
-}
-
-/* ---- Repetitions of one character */
-
-static BOOL in_ranges(const uint8_t *pair, const uint8_t *end, uint32_t c) {
-	for (; pair < end; pair += 4)
-		if (c <= get_u16(pair + 2)) return c >= get_u16(pair);
-	return FALSE;
-}
-
-/* Returns how many ASCII characters in a row match a repeated dot or class, whose code has size bytes. It may say too
- * few: the caller goes on in the general way. */
-static size_t count_repeats(const REExecContext *s, const uint8_t *pc, size_t size, const uint8_t *at, size_t most) {
-	BOOL dot = *pc == REOP_dot && size == 2, wide = s->cbuf_type != 0;
-	if (!dot && !(*pc == REOP_range && size == 4 + 4 * get_u16(pc + 1))) return 0;
-	uint32_t other_case = !s->ignore_case ? NOT_ASCII : s->is_unicode ? 'A' : 'a'; /* as in lre_canonicalize */
-	most = min_uint32(most, (s->cbuf_end - at) >> wide);
-	size_t n = 0;
-	for (; n < most; n++) {
-		uint32_t c = wide ? get_u16(at + 2 * n) : at[n];
-		if (c >= NOT_ASCII) break;
-		if (dot ? c == '\n' || c == '\r' : !in_ranges(pc + 3, pc + size - 1, c - other_case < 26 ? c ^ 0x20 : c)) break;
-	}
-	return n;
 }

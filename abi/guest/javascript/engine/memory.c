@@ -8,78 +8,90 @@
 #undef realloc
 #undef free
 
-/* ---- Allocation. The first small blocks after the start come from the nursery, all others from malloc, which would
- * spread them over the gaps between older blocks. */
+/* ---- Allocation. The first small blocks after the start come from the nursery, all others from QuickJS's allocator, which
+ * would spread them over the gaps between older blocks. */
 
 enum { GRAIN = 8, LARGEST = 2048 }; /* the step between sizes of blocks in the nursery, and the last size */
 
-/* Each block has its size in the four bytes before it. A size includes those bytes. */
+/* Each block has QuickJS's header, whose block_idx is the number of its grains. That number includes the header. */
 static _Alignas(GRAIN) uint8_t nursery[256 << 10];
-static size_t nursery_used = GRAIN;
+static size_t nursery_used;
 static void *nursery_freed[LARGEST / GRAIN + 1]; /* a list for each size */
 
 static bool starved; /* an allocation has failed. The script may have caught the exception. */
 
 static bool in_nursery(const void *p) { return (uintptr_t)p - (uintptr_t)nursery < sizeof nursery; }
 
-static size_t block_size(const void *p) {
-	return in_nursery(p) ? ((const uint32_t *)p)[-1] - sizeof(uint32_t) : malloc_usable_size((void *)p);
-}
-
-static void *nursery_take(size_t size) {
-	if (!started || size > LARGEST - sizeof(uint32_t)) return NULL;
-	size = (size + sizeof(uint32_t) + GRAIN - 1) / GRAIN * GRAIN;
-	void *p = nursery_freed[size / GRAIN];
-	if (p) {
-		nursery_freed[size / GRAIN] = *(void **)p;
-	} else if (nursery_used + size <= sizeof nursery) {
-		p = nursery + nursery_used;
-		((uint32_t *)p)[-1] = size;
-		nursery_used += size;
-	}
-	return p;
+static size_t block_size(JSMallocContext *s, const void *p) {
+	if (!in_nursery(p)) return __js_malloc_usable_size(s, p);
+	return js_rc((void *)p)->u.block_idx * GRAIN - sizeof(JSMallocBlockHeader);
 }
 
 /* malloc_size decides when QuickJS collects garbage. */
-static void *block_new(JSMallocState *s, size_t size) {
-	void *p = nursery_take(size);
-	if (!p) p = malloc(size);
-	if (p) s->malloc_size += block_size(p);
-	else starved = true;
+static void *block_new(JSMallocContext *s, size_t size) {
+	if (!started || size - 1 >= LARGEST - sizeof(JSMallocBlockHeader)) return __js_malloc(s, size);
+	size_t grains = (size + sizeof(JSMallocBlockHeader) + GRAIN - 1) / GRAIN;
+	void *p = nursery_freed[grains];
+	if (p) {
+		nursery_freed[grains] = *(void **)p;
+	} else if (nursery_used + grains * GRAIN <= sizeof nursery) {
+		p = nursery + nursery_used + sizeof(JSMallocBlockHeader);
+		js_rc(p)->u.block_idx = grains;
+		nursery_used += grains * GRAIN;
+	} else {
+		return __js_malloc(s, size);
+	}
+	s->malloc_state.malloc_size += grains * GRAIN;
 	return p;
 }
 
-static void block_free(JSMallocState *s, void *p) {
-	if (!p) return;
-	s->malloc_size -= block_size(p);
-	if (!in_nursery(p)) return free(p);
-	void **list = &nursery_freed[((uint32_t *)p)[-1] / GRAIN];
-	*(void **)p = *list;
-	*list = p;
+static void block_free(JSMallocContext *s, void *p) {
+	if (!in_nursery(p)) return __js_free(s, p);
+	size_t grains = js_rc(p)->u.block_idx;
+	s->malloc_state.malloc_size -= grains * GRAIN;
+	*(void **)p = nursery_freed[grains];
+	nursery_freed[grains] = p;
 }
 
-static void *block_resize(JSMallocState *s, void *old, size_t size) {
+static void *block_resize(JSMallocContext *s, void *old, size_t size) {
 	if (!size) {
 		block_free(s, old);
 		return NULL;
 	}
 	if (!old) return block_new(s, size);
-	size_t had = block_size(old);
-	if (!in_nursery(old)) {
-		void *p = realloc(old, size);
-		if (p) s->malloc_size += block_size(p) - had;
-		else starved = true;
-		return p;
-	}
+	if (!in_nursery(old) && js_rc(old)->u.block_idx == FREE_NIL) return __js_realloc(s, old, size); /* it is from malloc */
+	size_t had = block_size(s, old);
 	if (size <= had) return old;
 	void *p = block_new(s, size);
 	if (!p) return NULL;
+	js_rc(p)->gc_obj_type = js_rc(old)->gc_obj_type;
+	js_rc(p)->mark = js_rc(old)->mark;
+	js_rc(p)->ref_count = js_rc(old)->ref_count;
 	memcpy(p, old, had);
 	block_free(s, old);
 	return p;
 }
 
-static const JSMallocFunctions memory = {block_new, block_free, block_resize, block_size};
+/* QuickJS gets its large blocks, and its arenas for small ones, from these functions. */
+
+static void *system_resize(JSMallocState *s, void *old, size_t size) {
+	size_t had = malloc_usable_size(old);
+	void *p = realloc(old, size);
+	if (p) s->malloc_size += malloc_usable_size(p) - had;
+	else starved = true;
+	return p;
+}
+
+static void *system_new(JSMallocState *s, size_t size) { return system_resize(s, NULL, size); }
+
+static void system_free(JSMallocState *s, void *p) {
+	s->malloc_size -= malloc_usable_size(p);
+	free(p);
+}
+
+static size_t system_size(const void *p) { return malloc_usable_size((void *)p); }
+
+static const JSMallocFunctions memory = {system_new, system_free, system_resize, system_size};
 
 /* ---- Garbage */
 
@@ -90,7 +102,7 @@ extern uint8_t __heap_base;
 /* Returns the malloc_size at which to collect garbage next. QuickJS cannot do it when an allocation fails, so garbage
  * gets only half of the room that is left. */
 static size_t next_collection(size_t growth) {
-	int64_t live = rt->malloc_state.malloc_size;
+	int64_t live = rt->malloc_ctx.malloc_state.malloc_size;
 	/* A worker keeps each page that its garbage has touched, and a collection visits only what came after the start. */
 	if (immortal_size) growth = max_int64(live - immortal_size, 0) / 2 + (512 << 10);
 	int64_t room = memory_limit - (uintptr_t)&__heap_base - live - live / 8; /* blocks have headers and gaps */
@@ -105,7 +117,7 @@ static bool create_builtins(void) {
 	struct list_head *el;
 	list_for_each(el, &rt->gc_obj_list) {
 		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
-		if (header->gc_obj_type != JS_GC_OBJ_TYPE_JS_OBJECT) continue;
+		if (js_rc(header)->gc_obj_type != JS_GC_OBJ_TYPE_JS_OBJECT) continue;
 		JSObject *o = (JSObject *)header;
 		for (int i = 0; i < o->shape->prop_count; i++) {
 			JSShapeProperty *p = &get_shape_prop(o->shape)[i];
@@ -118,7 +130,7 @@ static bool create_builtins(void) {
 }
 
 static bool is_pending(JSGCObjectHeader *header) {
-	return header->gc_obj_type == JS_GC_OBJ_TYPE_JS_OBJECT &&
+	return js_rc(header)->gc_obj_type == JS_GC_OBJ_TYPE_JS_OBJECT &&
 	       JS_PromiseState(ctx, JS_MKPTR(JS_TAG_OBJECT, header)) == JS_PROMISE_PENDING;
 }
 
@@ -131,14 +143,14 @@ static void make_immortal(void) {
 	list_for_each_safe(el, next, &rt->gc_obj_list) {
 		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
 		/* QuickJS changes a shape in place if it has only one owner. */
-		if (header->gc_obj_type != JS_GC_OBJ_TYPE_SHAPE || header->ref_count > 1) header->ref_count = count;
+		if (js_rc(header)->gc_obj_type != JS_GC_OBJ_TYPE_SHAPE || js_rc(header)->ref_count > 1) js_rc(header)->ref_count = count;
 		if (is_pending(header)) continue; /* js_unawaited looks for it */
 		list_del(el);
 		list_add_tail(el, &immortals);
 	}
 	for (int i = 1; i < rt->atom_size; i++)
-		if (!atom_is_free(rt->atom_array[i]) && rt->atom_array[i]->header.ref_count < IMMORTAL)
-			rt->atom_array[i]->header.ref_count = count;
+		if (!atom_is_free(rt->atom_array[i]) && js_rc(rt->atom_array[i])->ref_count < IMMORTAL)
+			js_rc(rt->atom_array[i])->ref_count = count;
 }
 
 /* Enlarges the tables of shapes and names, unless they have room for so many more. */
@@ -147,9 +159,12 @@ static void make_room(int room) {
 	if (rt->atom_count + room > rt->atom_count_resize) JS_ResizeAtomHash(rt, rt->atom_hash_size * 2);
 }
 
-/* Uses up the small gaps between blocks. malloc takes the smallest gap first. */
+/* Uses up the arenas, and the small gaps between blocks. malloc takes the smallest gap first. */
 static void fill_gaps(void) {
 	enum { SMALLEST = 8, LARGE_GAP = 32 << 10 };
+	JSMallocContext *s = &rt->malloc_ctx;
+	for (int i = 0; i < JS_MALLOC_BLOCK_SIZE_COUNT; i++)
+		while (!list_empty(&s->free_arena_list[i])) __js_malloc(s, js_malloc_block_sizes[i] - sizeof(JSMallocBlockHeader));
 	uintptr_t first = 0, last = 0;
 	while (last - first < LARGE_GAP) {
 		void *volatile block = malloc(SMALLEST); /* volatile, or the compiler would leave the call out */
@@ -168,7 +183,7 @@ static bool settle_shared_memory(void) {
 	make_room(512); /* to enlarge a table writes to all of its entries */
 	make_immortal();
 	fill_gaps();
-	JS_SetGCThreshold(rt, rt->malloc_state.malloc_size + (512 << 10));
+	JS_SetGCThreshold(rt, rt->malloc_ctx.malloc_state.malloc_size + (512 << 10));
 	return true;
 }
 
@@ -179,7 +194,7 @@ static bool settle_memory(bool is_worker) {
 	if (!create_builtins()) return false;
 	make_room(256); /* or each message would enlarge the tables */
 	make_immortal();
-	if (is_worker) immortal_size = rt->malloc_state.malloc_size;
-	JS_SetGCThreshold(rt, next_collection(rt->malloc_state.malloc_size / 4 + (4 << 20)));
+	if (is_worker) immortal_size = rt->malloc_ctx.malloc_state.malloc_size;
+	JS_SetGCThreshold(rt, next_collection(rt->malloc_ctx.malloc_state.malloc_size / 4 + (4 << 20)));
 	return true;
 }

@@ -63,7 +63,8 @@
 
   /** Runs the steps, which may add more. Returns false if there are none. */
   shared.runPreparations = () => {
-    const due = steps ?? [];
+    // Without an image, each message would pay for the steps.
+    const due = steps && !host.attribute("start.imageless") ? steps : [];
     const mostMemory = Math.min(memory / 2, host.memory(false) + memory / 8); // messages need the rest
     for (const step of due) {
       try {

@@ -51,7 +51,7 @@ static JSValue js_handled(JSContext *c, JSValueConst self, int argc, JSValueCons
 static bool is_loose(JSValueConst promise) {
 	JSPromiseData *s = JS_GetOpaque(promise, JS_CLASS_PROMISE);
 	return s && s->promise_state == JS_PROMISE_PENDING && list_empty(&s->promise_reactions[0]) &&
-	       JS_VALUE_GET_OBJ(promise)->header.ref_count < IMMORTAL;
+	       js_rc(JS_VALUE_GET_OBJ(promise))->ref_count < IMMORTAL;
 }
 
 /* Returns how many loose promises come from reactions that only pass a result on, such as those of Promise.race. */
@@ -77,7 +77,7 @@ static JSValue js_unawaited(JSContext *c, JSValueConst self, int argc, JSValueCo
 	struct list_head *el;
 	list_for_each(el, &rt->gc_obj_list) {
 		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
-		if (header->gc_obj_type != JS_GC_OBJ_TYPE_JS_OBJECT) continue;
+		if (js_rc(header)->gc_obj_type != JS_GC_OBJ_TYPE_JS_OBJECT) continue;
 		JSValue object = JS_MKPTR(JS_TAG_OBJECT, header);
 		JSPromiseData *s = JS_GetOpaque(object, JS_CLASS_PROMISE);
 		if (s) n += is_loose(object) - count_relays(s);

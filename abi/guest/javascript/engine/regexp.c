@@ -2,13 +2,15 @@
  * each match, and split compiles the pattern again. Only a script that has changed RegExp could tell the difference.
  * shortcuts.patch calls these functions. runtime.c includes this file. */
 
+enum { MAX_GROUPS = 10 }; /* with the whole match; as many as note_match keeps */
+
 static JSProperty regexp_members[32]; /* of RegExp.prototype, before any script has run */
 static int regexp_member_count;
 
 static JSObject *regexp_prototype(void) { return JS_VALUE_GET_OBJ(ctx->class_proto[JS_CLASS_REGEXP]); }
 
 static void keep_forever(JSRuntime *runtime, JSGCObjectHeader *object) {
-	if (object->gc_obj_type == JS_GC_OBJ_TYPE_JS_OBJECT) object->ref_count++;
+	if (js_rc(object)->gc_obj_type == JS_GC_OBJ_TYPE_JS_OBJECT) js_rc(object)->ref_count++;
 }
 
 /* The built-in functions must have been created. */
@@ -28,17 +30,18 @@ static const uint8_t *plain_regexp(JSValueConst value, int without) {
 	if (!only_last_index || o->shape->proto != prototype || prototype->shape->prop_count < regexp_member_count) return NULL;
 	for (int i = 0; i < regexp_member_count; i++)
 		if (prototype->prop[i].u.value != regexp_members[i].u.value) return NULL;
+	if (!o->u.regexp.bytecode) return NULL;
 	const uint8_t *code = o->u.regexp.bytecode->u.str8;
-	return lre_get_flags(code) & without || lre_get_capture_count(code) > MAX_GROUPS ? NULL : code;
+	return lre_get_flags(code) & without || lre_get_alloc_count(code) > 2 * MAX_GROUPS ? NULL : code;
 }
 
 static JSValue regexp_flags(const uint8_t *code) {
-	static const uint8_t bits[] = {LRE_FLAG_INDICES, LRE_FLAG_GLOBAL,  LRE_FLAG_IGNORECASE, LRE_FLAG_MULTILINE,
-	                               LRE_FLAG_DOTALL,  LRE_FLAG_UNICODE, LRE_FLAG_STICKY};
+	static const uint16_t bits[] = {LRE_FLAG_INDICES, LRE_FLAG_GLOBAL,  LRE_FLAG_IGNORECASE,   LRE_FLAG_MULTILINE,
+	                                LRE_FLAG_DOTALL,  LRE_FLAG_UNICODE, LRE_FLAG_UNICODE_SETS, LRE_FLAG_STICKY};
 	char letters[countof(bits)];
 	int n = 0, flags = lre_get_flags(code);
 	for (int i = 0; i < countof(bits); i++)
-		if (flags & bits[i]) letters[n++] = "dgimsuy"[i];
+		if (flags & bits[i]) letters[n++] = "dgimsuvy"[i];
 	return js_new_string8_len(ctx, letters, n);
 }
 
@@ -61,7 +64,7 @@ static int find_match(const uint8_t *code, JSValueConst text, int from, group *g
 }
 
 static int after_character(const uint8_t *code, JSString *s, int at) {
-	return string_advance_index(s, at, lre_get_flags(code) & LRE_FLAG_UNICODE);
+	return string_advance_index(s, at, lre_get_flags(code) & (LRE_FLAG_UNICODE | LRE_FLAG_UNICODE_SETS));
 }
 
 static JSValue regexp_test(const uint8_t *code, JSValueConst text) {
@@ -91,46 +94,4 @@ static bool regexp_split(JSValueConst parts, const uint8_t *code, JSValueConst t
 		done = from = groups[0].end;
 	}
 	return found >= 0 && push_part(parts, s, (group){done, s->len});
-}
-
-/* Returns the group that the $ at an index stands for, or -1 unless it is $& or a group's single digit. */
-static int group_at(const uint8_t *code, JSString *template, int dollar) {
-	int c = dollar + 1 < template->len ? string_get(template, dollar + 1) : 0;
-	if (c == '&') return 0;
-	bool more_digits = dollar + 2 < template->len && is_digit(string_get(template, dollar + 2));
-	return c > '0' && c < '0' + lre_get_capture_count(code) && !more_digits ? c - '0' : -1;
-}
-
-static bool is_plain_template(const uint8_t *code, JSString *template) {
-	for (int i = 0; (i = string_indexof_char(template, '$', i)) >= 0; i += 2)
-		if (group_at(code, template, i) < 0) return false;
-	return true;
-}
-
-static JSValue regexp_replace(const uint8_t *code, JSValueConst text, JSString *template) {
-	JSString *s = JS_VALUE_GET_STRING(text);
-	group groups[MAX_GROUPS];
-	int done = 0, found = find_match(code, text, 0, groups);
-	if (!found) return JS_DupValue(ctx, text);
-	StringBuffer b; /* it keeps an error until its end */
-	string_buffer_init(ctx, &b, 0);
-	while (found > 0 && !b.error_status) {
-		string_buffer_concat(&b, s, done, groups[0].start);
-		int at = 0;
-		for (int dollar; (dollar = string_indexof_char(template, '$', at)) >= 0; at = dollar + 2) {
-			group g = groups[group_at(code, template, dollar)];
-			string_buffer_concat(&b, template, at, dollar);
-			if (g.start >= 0) string_buffer_concat(&b, s, g.start, g.end);
-		}
-		string_buffer_concat(&b, template, at, template->len);
-		done = groups[0].end;
-		if (!(lre_get_flags(code) & LRE_FLAG_GLOBAL)) break;
-		found = find_match(code, text, done > groups[0].start ? done : after_character(code, s, done), groups);
-	}
-	if (found < 0) {
-		string_buffer_free(&b);
-		return JS_EXCEPTION;
-	}
-	string_buffer_concat(&b, s, done, s->len);
-	return string_buffer_end(&b);
 }

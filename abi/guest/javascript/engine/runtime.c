@@ -60,13 +60,6 @@ static uint64_t random_seed(void); /* for Math.random */
 #define RETAIN(count) ((count) < IMMORTAL ? ++(count) : IMMORTAL)
 #define RELEASE(count) ((count) < IMMORTAL ? --(count) : IMMORTAL)
 
-/* From memory.c. QuickJS calls them in too many places to inline them. */
-struct JSMallocState;
-__attribute__((noinline)) static void *block_new(struct JSMallocState *s, size_t size);
-__attribute__((noinline)) static void block_free(struct JSMallocState *s, void *p);
-__attribute__((noinline)) static void *block_resize(struct JSMallocState *s, void *old, size_t size);
-static size_t block_size(const void *p);
-
 struct JSStackFrame;
 static void note_abandoned(struct JSStackFrame *frame); /* from stack.c */
 
@@ -136,8 +129,10 @@ static bool take(bytes *b, JSValueConst v) {
 	}
 	const JSTypedArray *view = JS_VALUE_GET_OBJ(v)->u.typed_array;
 	const JSArrayBuffer *buffer = view->buffer->u.array_buffer;
+	int64_t room = (int64_t)buffer->byte_length - view->offset; /* the buffer may have been detached or resized */
 	b->at = buffer->data + view->offset;
-	b->len = buffer->detached ? 0 : view->length;
+	b->len = room >= view->length ? view->length : 0;
+	if (view->track_rab) b->len = class == JS_CLASS_DATAVIEW ? max_int64(room, 0) : JS_VALUE_GET_OBJ(v)->u.array.count << typed_array_size_log2(class);
 	return true;
 }
 
@@ -552,7 +547,6 @@ __attribute__((constructor)) static void start(void) {
 	JS_AddIntrinsicDate(ctx);
 	JS_AddIntrinsicEval(ctx);
 	JS_AddIntrinsicStringNormalize(ctx);
-	JS_AddIntrinsicRegExpCompiler(ctx);
 	JS_AddIntrinsicRegExp(ctx);
 	JS_AddIntrinsicJSON(ctx);
 	JS_AddIntrinsicProxy(ctx);

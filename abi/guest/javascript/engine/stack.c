@@ -116,7 +116,7 @@ static struct {
 
 static void note_abandoned(JSStackFrame *frame) {
 	JSFunctionBytecode *code = JS_GetFunctionBytecode(frame->cur_func);
-	if (!code || code->header.ref_count < IMMORTAL || !code->has_debug) return; /* other code may be freed */
+	if (!code || js_rc(code)->ref_count < IMMORTAL || !code->has_debug) return; /* other code may be freed */
 	if (abandoned.is_complete) abandoned.count = 0;
 	abandoned.is_complete = false;
 	if (abandoned.count == MAX_AWAITERS) return;
@@ -188,7 +188,7 @@ static JSAsyncFunctionState *innermost_waiter(JSValueConst own_handler) {
 	struct list_head *el;
 	list_for_each(el, &rt->gc_obj_list) {
 		JSGCObjectHeader *header = list_entry(el, JSGCObjectHeader, link);
-		if (header->gc_obj_type != JS_GC_OBJ_TYPE_ASYNC_FUNCTION) continue;
+		if (js_rc(header)->gc_obj_type != JS_GC_OBJ_TYPE_ASYNC_FUNCTION) continue;
 		JSAsyncFunctionState *s = (JSAsyncFunctionState *)header;
 		if (s->is_completed || JS_IsUndefined(s->resolving_funcs[0])) continue; /* the second is a generator */
 		int rank = rank_of(s, own_handler);

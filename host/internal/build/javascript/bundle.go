@@ -152,7 +152,7 @@ func options(dir string, builtin *library, npm *packages, native *natives) api.B
 	}
 	return api.BuildOptions{
 		EntryPoints: []string{entry}, Bundle: true, Outfile: "handler.js", AbsWorkingDir: dir, LogLevel: api.LogLevelSilent,
-		Format: api.FormatESModule, Target: api.ES2023, Charset: api.CharsetUTF8, Loader: loaders,
+		Format: api.FormatESModule, Target: api.ES2024, Charset: api.CharsetUTF8, Loader: loaders,
 		Sourcemap: api.SourceMapExternal, SourcesContent: api.SourcesContentExclude, Metafile: true,
 		Platform: api.PlatformNode, MainFields: []string{"module", "main"},
 		Define: map[string]string{

@@ -38,7 +38,7 @@ var packedAdapters = sync.OnceValues(func() ([]byte, error) {
 	}
 	result := api.Build(api.BuildOptions{
 		Stdin: &api.StdinOptions{Contents: index.String()}, Bundle: true, LogLevel: api.LogLevelSilent,
-		Format: api.FormatCommonJS, Target: api.ES2023, Charset: api.CharsetUTF8, MinifySyntax: true,
+		Format: api.FormatCommonJS, Target: api.ES2024, Charset: api.CharsetUTF8, MinifySyntax: true,
 		Plugins: []api.Plugin{{Name: "adapters", Setup: func(bundler api.PluginBuild) {
 			bundler.OnResolve(api.OnResolveOptions{Filter: ".*"}, func(r api.OnResolveArgs) (api.OnResolveResult, error) {
 				return api.OnResolveResult{Namespace: adapterSpace, Path: path.Base(r.Path)}, nil

@@ -51,7 +51,13 @@ function methods(file, target, names) {
 }
 
 const TypedArray = Object.getPrototypeOf(Uint8Array);
-for (const type of [Number, BigInt, Date, Array, TypedArray]) methods("intl", type.prototype, "toLocaleString");
+for (const type of [Number, BigInt, Date, Array]) methods("intl", type.prototype, "toLocaleString");
+const { values } = TypedArray.prototype; // it refuses what is no typed array
+TypedArray.prototype.toLocaleString = {
+  toLocaleString(/** @type {[]} */ ...args) {
+    return [...values.call(this)].toLocaleString(...args);
+  },
+}.toLocaleString;
 methods("intl", Date.prototype, "toLocaleDateString toLocaleTimeString");
 methods("collator", String.prototype, "localeCompare");
 methods("rare", String.prototype, "toLocaleLowerCase toLocaleUpperCase");

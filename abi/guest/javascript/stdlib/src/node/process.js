@@ -21,6 +21,8 @@ function listenForExit(call, once) {
     console.warn(`instances cannot be reused, because ${origin} listens for the exit of the process`);
   }
   shared.atExit = (name) => {
+    // After a sample of a warm image, the other listeners would close what the real messages need.
+    if (host.attribute("warming")) return process.listeners(name).forEach((listener) => repeatable.has(listener) && listener(0));
     if (!process.listeners(name).every((listener) => repeatable.has(listener))) shared.exited = true;
     process.emit(name, 0);
   };
