@@ -28,6 +28,7 @@ class Exit:
         self.package = package
         self.name = "atexit's function " + getattr(function, "__qualname__", type(function).__name__)
         self.place, self.direct = _unfinished.origin()
+        self.lasting = not _run.Message._current or package in flushes  # it is not for one message's objects
 
     def run(self, function: Callable[[], object]) -> None:
         try:
@@ -35,11 +36,13 @@ class Exit:
         except (Exception, SystemExit) as e:
             _unfinished.failed(self.name, self.place, e, fatal=self.direct and isinstance(e, Exception))
 
-    def flush(self) -> None:
+    def flusher(self) -> Callable[[], object] | None:
         """The function itself may close what the next message needs."""
         owner = getattr(self.function, "__self__", None)
-        flush = flushes.get(self.package) or getattr(owner, "force_flush", None) or getattr(owner, "flush", None)
-        if flush:
+        return flushes.get(self.package) or getattr(owner, "force_flush", None) or getattr(owner, "flush", None)
+
+    def flush(self) -> None:
+        if flush := self.flusher():
             self.run(flush)
         else:
             exits.remove(self)
@@ -61,11 +64,18 @@ def unregister(function: Any, /) -> None:
     exits[:] = [entry for entry in exits if entry.function != function]
 
 
+def is_warming() -> bool:
+    return bool(host.attribute("warming") == b"1")
+
+
 def run_exits() -> None:
+    """After a sample of a warm image, the clients must stay open, and their functions must stay for the real messages."""
+    warming = bool(exits) and is_warming()
     for entry in exits[::-1]:
-        if entry.package == "weakref" and host.attribute("warming") == b"1":  # it would close the top level's clients
-            continue
-        if entry in exits:  # another one may have taken it back
+        if warming and (entry.lasting or entry.package == "weakref"):
+            if flush := entry.flusher():
+                entry.run(flush)
+        elif entry in exits:  # another one may have taken it back
             exits.remove(entry)
             entry.run(entry.call)
 
@@ -97,7 +107,7 @@ def flush_handlers(logging: Any) -> None:
 
 def flush_libraries() -> None:
     if fresh:
-        _threads.exiting = True
+        _threads.exiting = not is_warming()
         run_exits()
     else:
         for entry in exits[::-1]:

@@ -90,7 +90,9 @@ def start():
     gc.set_threshold(50_000)  # imports make many objects and little garbage
     handle = load()
     if not _threads.worker:
-        _packages.preload()
+        _draws.report_so_far()
+        if not isinstance(host.attribute("start.imageless"), bytes):  # or each message would pay for the preparations
+            _packages.preload()
         _threads.run_ready()
         _threads.warn_of_timers()
         _draws.report()

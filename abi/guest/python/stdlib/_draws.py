@@ -118,6 +118,11 @@ def adapt_random(random: Any) -> None:
         setattr(random, method.__name__, MethodType(method, random._inst))
 
 
+def adapt_uuid(uuid: Any) -> None:
+    """A handler has no network card, so uuid1 takes a random node. The search for a card would start programs."""
+    uuid._GETTERS.clear()
+
+
 def check_unused(key: int) -> None:
     """What a generator has given to the top level counts as a draw."""
     if key in seeded:
@@ -158,8 +163,6 @@ def is_safe(site: Site, shares: tuple[str, ...]) -> bool:
 
 
 def unsafe_sites() -> list[Site]:
-    for key in list(seeded):
-        check_unused(key)
     section = host.attribute("section.guesthand.shares")
     shares = tuple(section.decode().split("\n")) if isinstance(section, bytes) else ()
     return [site for site in sites if site and not is_safe(site, shares)]
@@ -171,15 +174,22 @@ def lines(site: Site) -> list[str]:
             for module, _, place in site]
 
 
-def report() -> None:
-    """Runs at the end of the start."""
-    global starting
-    starting = False
+def report_so_far() -> None:
     before = host.share(False)
     for site in unsafe_sites():
         host.attribute("start.draw." + "\n".join(lines(site)))
         draw(1)
+        del sites[site]
     host.share(before)
+
+
+def report() -> None:
+    """Runs at the end of the start."""
+    global starting
+    starting = False
+    for key in list(seeded):
+        check_unused(key)
+    report_so_far()
     sites.clear()
 
 
@@ -194,8 +204,11 @@ def renew() -> None:
             if (generator := weak()) is not None:
                 random._random.Random.seed(generator, int.from_bytes(draw(SEED)))
                 generator.gauss_next = None
+    if getattr(sys.modules.get("uuid"), "_node", None):
+        vars(sys.modules["uuid"])["_node"] = None
     _fork.fork()
 
 
 adapt["random"] = adapt_random
+adapt["uuid"] = adapt_uuid
 vars(os)["urandom"] = MethodType(urandom, os)

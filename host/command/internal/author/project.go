@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"github.com/guesthand/guesthand/host/command/internal/cli"
 	"github.com/guesthand/guesthand/host/config"
 	"github.com/guesthand/guesthand/host/internal/base/bounded"
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine"
 )
 
 // envBuilding names the project whose build.sh has started this process.
@@ -42,15 +44,42 @@ func runProjectBuild(g *cli.Globals, c *cobra.Command, dir string, hasFlags bool
 		return cli.Fail(cli.ExitUsage, "", err)
 	}
 	module, err := buildProject(c.Context(), g)
-	if err != nil || !g.JSON { // the script has said what it has built
+	if err != nil {
 		return err
 	}
 	wasm, err := bounded.Module.Read(module)
 	if err != nil {
 		return err
 	}
+	if err := warnOfStart(c.Context(), g, module, wasm); err != nil || !g.JSON { // the script has said what it has built
+		return err
+	}
 	digest := sha256.Sum256(wasm)
 	return printBuilt(g, c.OutOrStdout(), built{Module: filepath.Join(dir, module), Size: len(wasm), Digest: hex.EncodeToString(digest[:])})
+}
+
+// warnOfStart starts a module that a compiler has built, to say if each message would have to. The build of a script has started
+// its module. Other faults are left to the commands that run the module, because a build may lack its configuration.
+func warnOfStart(ctx context.Context, g *cli.Globals, module string, wasm []byte) error {
+	quiet := slog.New(slog.DiscardHandler)
+	e, err := userEngine(g, quiet)
+	if err != nil {
+		return err
+	}
+	defer e.Close(ctx)
+	cfg, _ := startConfig(g, module, quiet)
+	if info, err := e.Inspect(wasm); err != nil || isScript(info) || cfg.Instances == engine.Worker {
+		return nil
+	}
+	m, err := e.Load(ctx, wasm, cfg)
+	if err != nil {
+		return ctx.Err()
+	}
+	defer m.Close()
+	if m.Start(ctx) == nil && m.SlowStart() != "" {
+		fmt.Fprintf(os.Stderr, "WARN %s\n", cli.Printable(m.SlowStart()))
+	}
+	return ctx.Err()
 }
 
 // buildProject runs the build.sh of the current directory, and returns the module that it has written.

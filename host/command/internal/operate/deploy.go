@@ -101,6 +101,9 @@ func (f deployFlags) run(c *cobra.Command, g *cli.Globals, file string) error {
 			}
 			err = r.awaitHosts(ctx, change.Version)
 		}
+		if s, _ := r.status(ctx); err == nil && s.NoImage != "" { // without the status, only this note is missing
+			r.note("%s", s.NoImage)
+		}
 		return r.report(ctx, g, c.OutOrStdout(), err)
 	})
 }

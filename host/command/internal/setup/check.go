@@ -214,8 +214,10 @@ func checkModule(ctx context.Context, needed *limitsCheck, d *plugindir.Director
 	if s.Error != "" {
 		fs = []Finding{{"plugin", s.File, "error", s.Error}}
 	}
-	if s.Warning != "" {
-		fs = append(fs, Finding{"plugin", s.File, "warning", s.Warning})
+	for _, warning := range []string{s.Warning, s.NoImage} {
+		if warning != "" {
+			fs = append(fs, Finding{"plugin", s.File, "warning", warning})
+		}
 	}
 	return slices.Concat(fs, needed.of(ctx, d, s), checkProgram(ctx, needed.config, d, s))
 }

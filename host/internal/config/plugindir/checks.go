@@ -102,7 +102,7 @@ func (d *Directory) saveChecks() {
 // learn what it declares, or to warn of it.
 func (p *Plugin) sharedCheck() string {
 	f := p.version.facts
-	if len(f.Declared)+len(f.Program) > 0 || f.Warning != "" {
+	if len(f.Declared)+len(f.Program) > 0 || f.Warning != "" || f.NoImage != "" {
 		return ""
 	}
 	return fmt.Sprint(p.source.checkKey, " ", f.Size, " ", f.Dialect, " ", f.Instances)

@@ -142,6 +142,7 @@ type facts struct {
 	Dialect      engine.Dialect    `json:"dialect"`
 	Instances    engine.Instances  `json:"instances"`
 	InstancesWhy string            `json:"instances_why,omitempty"`
+	NoImage      string            `json:"no_image,omitempty"` // see Status.NoImage
 	Warning      string            `json:"warning,omitempty"`
 	Declared     map[string]string `json:"declared,omitempty"`
 	Program      declared.Program  `json:"program,omitempty"`
@@ -154,7 +155,7 @@ type facts struct {
 func factsOf(m *engine.Module, h config.Handler) facts {
 	info := m.Info()
 	f := facts{Digest: info.Digest, Size: info.Size, Dialect: info.Dialect, Instances: info.Instances,
-		InstancesWhy: info.InstancesWhy, Warning: info.Warning, Start: info.Start}
+		InstancesWhy: info.InstancesWhy, NoImage: m.SlowStart(), Warning: info.Warning, Start: info.Start}
 	f.Held = uint64(info.Size)
 	if info.Image != nil {
 		f.Held += info.Image.Kept

@@ -33,6 +33,8 @@ type Status struct {
 	Instances    engine.Instances `json:"instances"`
 	InstancesWhy string           `json:"instances_why"`
 	Warning      string           `json:"warning"` // about the module and its sidecar
+	// NoImage says what each message costs because the module has no memory image, why, and what helps. It is "" if it has one.
+	NoImage string `json:"no_image,omitempty"`
 	// Idle is true while the version is not in memory. Its next message loads it.
 	Idle bool `json:"idle,omitempty"`
 	// Plan and Customer are "" unless the handler was deployed within a plan.
@@ -115,7 +117,7 @@ func (d *Directory) statusLocked(j *job) Status {
 		s.State = Ready
 		s.Digest, s.Size, s.Loaded = f.Digest, f.Size, f.Since
 		s.Dialect, s.Instances, s.InstancesWhy = f.Dialect, f.Instances, f.InstancesWhy
-		s.Warning = j.serving.warning()
+		s.Warning, s.NoImage = j.serving.warning(), f.NoImage
 		s.Idle = j.isIdle()
 		s.Plan, s.Customer = j.serving.handler.Plan, j.serving.handler.Customer
 		if j.wakeErr != nil {

@@ -117,6 +117,8 @@ func (a *attributes) ofStart(name string) (value string, ok bool) {
 		return value, true
 	case "start.instances":
 		return r.m.kind.Name, true
+	case "start.imageless":
+		return "", r.servesOneMessage()
 	case "start.memory":
 		return strconv.FormatUint(r.m.cfg.Memory, 10), true
 	case "start.seed":
@@ -126,6 +128,16 @@ func (a *attributes) ofStart(name string) (value string, ok bool) {
 		return hex.EncodeToString(b[:]), true
 	}
 	return "", false
+}
+
+// servesOneMessage reports whether a start is known to be of a module that starts for each message. It is false if the run must
+// repeat on other hosts, because those of earlier releases do not tell the guest.
+func (r *run) servesOneMessage() bool {
+	cfg := &r.m.cfg
+	if r.m.kind.SharesMemory || cfg.Durable || cfg.Origin != nil {
+		return false
+	}
+	return r.m.Info().NoImage != "" || (r.start.draws != nil && r.start.draws.refuses(cfg.RandomAtStart))
 }
 
 // text returns one of the message's attributes that are text. known is false if the name is not among them.

@@ -38,6 +38,7 @@ type images struct {
 	// standby is the other snapshot of a module that has both, or nil.
 	standby       atomic.Pointer[snapshot]
 	preconditions atomic.Pointer[preconditions] // nil unless the warm snapshot is only valid under conditions
+	slowStart     atomic.Pointer[string]        // see Module.SlowStart
 	reseeds       atomic.Bool                   // see Module.Reseeds
 
 	swapping sync.Mutex // held while active and standby change places, so that freeAll finds both
@@ -64,12 +65,12 @@ func (im *images) isStandby(s *snapshot) bool { return s != nil && s == im.stand
 func (im *images) takeFirst(c *Call, started *instance) {
 	s, err := takeSnapshot(started, c.run.start, c.run.recording.image())
 	if err != nil {
-		im.reportNoImage(err, started.startTook)
+		im.reportNoImage(err, c.run.start, started.startTook)
 		return
 	}
 	if err := s.verify(c, started); err != nil {
 		s.image.Free()
-		im.reportNoImage(fmt.Errorf("try the memory image: %w", err), started.startTook)
+		im.reportNoImage(fmt.Errorf("try the memory image: %w", err), c.run.start, started.startTook)
 		return
 	}
 	im.useCold(s)
@@ -98,7 +99,7 @@ func (im *images) useCold(s *snapshot) {
 	im.active.Store(s)
 }
 
-func (im *images) reportNoImage(err error, startTook time.Duration) {
+func (im *images) reportNoImage(err error, start startReads, startTook time.Duration) {
 	m := im.m
 	reason := err.Error()
 	if m.kind.SharesMemory {
@@ -106,13 +107,20 @@ func (im *images) reportNoImage(err error, startTook time.Duration) {
 		m.report.updateInfo(func(info *ModuleInfo) { info.InstancesWhy += "; each instance starts for itself: " + reason })
 		return
 	}
-	if startTook >= slowStart || m.base.Load() != nil { // even from a base, a script's start takes much longer than a small run
-		m.report.warn("every message must start an instance, see docs/handlers/instances.md", logkey.Duration, startTook, logkey.Reason, reason)
+	startTook = startTook.Round(10 * time.Microsecond)
+	why := fmt.Sprintf("every message starts an instance, which takes %s: %s", startTook, reason)
+	m.report.updateInfo(func(info *ModuleInfo) { info.NoImage, info.InstancesWhy = reason, why })
+	// Even from a base, a script's start takes much longer than a small run. What the author can mend is always worth a warning.
+	if startTook < slowStart && m.base.Load() == nil && !start.clock && len(start.draws.Draws) == 0 {
+		return
 	}
-	m.report.updateInfo(func(info *ModuleInfo) {
-		info.NoImage = reason
-		info.InstancesWhy = fmt.Sprintf("every message starts an instance, which takes %s: %s", startTook.Round(10*time.Microsecond), reason)
-	})
+	attrs := []any{logkey.Duration, startTook, logkey.Reason, reason}
+	if other := m.otherInstances(); other != "" {
+		attrs = append(attrs, "otherwise", other)
+		why += "; otherwise " + other
+	}
+	im.slowStart.Store(&why)
+	m.report.warn("every message must start an instance, see docs/handlers/instances.md", attrs...)
 }
 
 // count adds a new snapshot's image to the memory budget and to the module's description.

@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -87,10 +89,33 @@ func (m *Module) Config() Config { return m.cfg }
 // Reseeds reports whether a new durable run has RunStart.Reseeded.
 func (m *Module) Reseeds() bool { return m.images.reseeds.Load() }
 
+// SlowStart says what each message costs because the module has no image, why, and what helps. It returns "" unless Start has
+// warned of that.
+func (m *Module) SlowStart() string {
+	if text := m.images.slowStart.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
 // Troubles returns what is wrong with the module's runs although they do not fail.
 func (m *Module) Troubles() []health.Trouble {
-	couldBeWorker := !m.kind.Background && m.cfg.Origin == nil && !m.program.runsOnce()
-	return m.report.listTroubles(m.kind.SharesMemory, couldBeWorker)
+	return m.report.listTroubles(m.kind.SharesMemory, m.otherInstances())
+}
+
+// otherInstances advises a kind of instance that starts less often, and that this module can have. It returns "" if there is none.
+func (m *Module) otherInstances() string {
+	const advice = "set instances = %q if messages may share memory"
+	exports := m.Info().Exports
+	switch {
+	case m.kind.Background || m.cfg.Origin != nil || m.cfg.Durable || m.program.runsOnce():
+		return ""
+	case !m.kind.SharesMemory:
+		return fmt.Sprintf(advice, Reuse)
+	case slices.Contains(exports, backgroundExport) || m.program.sharesStart: // Go, JavaScript and Python
+		return fmt.Sprintf(advice, Worker)
+	}
+	return ""
 }
 
 // Close unloads the module without waiting. Runs in flight finish, and the last one releases the code. Close

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 
@@ -34,10 +35,22 @@ func newDrawTracker(ctx context.Context, m *Module) *drawTracker {
 	d := &drawTracker{Log: new(draws.Log)}
 	d.controlStart = func(log *draws.Log, see func([]byte)) error {
 		err := controlStart(ctx, m, log, see)
-		d.controlLate = errors.Is(err, errSlowControlStart)
+		d.controlLate = errors.Is(err, errSlowControlStart) && !log.Halts()
 		return err
 	}
 	return d
+}
+
+// locate returns the place of a draw, which counts from 1, or of draws.AtClock. It is nil if the module has no names.
+func (d *drawTracker) locate(at int) (draws.Site, error) {
+	log := d.Halting(at)
+	err := d.controlStart(log, func([]byte) {})
+	return log.HaltedIn, err
+}
+
+// refuses reports whether a script has named a draw that already rules an image out.
+func (d *drawTracker) refuses(allowed []string) bool {
+	return slices.ContainsFunc(d.Draws, func(draw draws.Draw) bool { return draw.Site != nil && !draw.Site.AllowedBy(allowed) })
 }
 
 // missesImage reports whether a durable handler has no image only because this host was too slow. Other hosts begin the
@@ -53,6 +66,10 @@ func controlStart(ctx context.Context, m *Module, log *draws.Log, see func(memor
 	inst, end := m.supply.startWithoutMessage(ctx, &c, &drawTracker{Log: log})
 	if end.Cause == abi.Timeout {
 		return errSlowControlStart
+	}
+	if inst == nil && log.Halts() {
+		log.HaltedIn = c.run.ending.trap.Site()
+		return nil
 	}
 	if inst == nil {
 		return fmt.Errorf("a start with other random numbers has failed: %s", m.scrub.String(end.Text))
@@ -81,10 +98,11 @@ func (p *program) goStack(mod api.Module) func() []byte {
 }
 
 // randomness says which parts of an image must get new random numbers for each message. The runtimes of scripts reseed
-// themselves, so the host only does that for Go.
+// themselves, so the host only does that for Go and Rust.
 type randomness struct {
 	runtime  *gorandom.Generators // the generators of Go's runtime; nil unless the guest is Go
 	packages *gorandom.Renewal    // nil unless the guest's packages also keep random numbers
+	hashKeys []uint32             // see draws.FindHashKeys
 	// startedPerMessage is true if earlier releases of guesthand use no image for this module, and start an instance for
 	// each message. A run that such a release has stored can only be repeated in a newly started instance.
 	startedPerMessage bool
@@ -113,7 +131,9 @@ func findRandomness(inst *instance, start startReads, memory []byte) (found rand
 	case err != nil && (d.cold != nil || !errors.Is(err, gorandom.ErrNotGo)):
 		return found, err
 	case found.runtime == nil:
-		return randomness{startedPerMessage: len(d.Draws) > 0}, checkNothingShared(start, allowed)
+		found.startedPerMessage = len(d.Draws) > 0
+		found.hashKeys, err = checkNothingShared(start, memory, &inst.m.cfg)
+		return found, err
 	case d.cold != nil:
 		found.packages, err = d.cold.packages.After(memory, d.cold.runtime, found.runtime)
 	default:
@@ -126,20 +146,42 @@ func findRandomness(inst *instance, start startReads, memory []byte) (found rand
 	return found, err
 }
 
-// checkNothingShared is for a guest that the host cannot reseed. It returns an error if the start has read the clock, or
-// has drawn random numbers at a place that Config.RandomAtStart does not allow.
-func checkNothingShared(start startReads, allowed []string) error {
+// checkNothingShared is for a guest that is not Go. It returns an error if the start has read the clock, or has drawn random
+// numbers at a place that Config.RandomAtStart does not allow. Seeds of hash tables need no permission.
+func checkNothingShared(start startReads, memory []byte, cfg *Config) (hashKeys []uint32, err error) {
+	const mostLocated = 4 // each takes a start
+	d := start.draws
+	// A host of an earlier release may continue a durable run, and must come to the same image with the same random numbers.
+	examines := !cfg.Durable && !slices.Contains(cfg.RandomAtStart, draws.Unnamed)
 	var sites []draws.Site
-	for _, d := range start.draws.Draws {
-		sites = append(sites, d.Site)
+	hasAHash := false
+	for i := range d.Draws {
+		draw := &d.Draws[i]
+		if examines && hashKeys == nil {
+			if hashKeys = draws.FindHashKeys(memory, *draw); hashKeys != nil {
+				continue
+			}
+		}
+		if examines && draw.Site == nil && i < mostLocated {
+			if draw.Site, err = d.locate(i + 1); err != nil {
+				return nil, err
+			}
+		}
+		if !hasAHash && draws.SeedsAHash(memory, *draw) {
+			hasAHash = true
+			continue
+		}
+		sites = append(sites, draw.Site)
 	}
-	if err := draws.Refuse(sites, allowed); err != nil {
-		return err
+	if err := draws.Refuse(sites, cfg.RandomAtStart); err != nil || !start.clock {
+		return hashKeys, err
 	}
-	if start.clock { // guests may also make random numbers from the time
-		return errors.New("it reads the clock while starting, and messages would share what it made of that")
+	reader := ""
+	if site, _ := d.locate(draws.AtClock); site != nil { // the place only improves the text
+		reader = " in " + site.String()
 	}
-	return nil
+	// Guests may also make random numbers from the time.
+	return nil, fmt.Errorf("it reads the clock while starting%s, and messages would share what it made of that; read it in the handler", reader)
 }
 
 // reseed gives an instance's memory new random numbers.
@@ -149,6 +191,9 @@ func (r *randomness) reseed(memory api.Memory, rec *recording) {
 	}
 	if r.packages != nil && rec.reseeded() {
 		r.packages.Apply(wholeMemory(memory), rec.random())
+	}
+	for _, at := range r.hashKeys {
+		io.ReadFull(rec.random(), wholeMemory(memory)[at:][:draws.HashKeysSize]) //nolint:errcheck // no source of a run fails
 	}
 }
 

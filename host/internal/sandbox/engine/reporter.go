@@ -75,11 +75,11 @@ func (r *reporter) workerLost(why string) {
 	r.troubles.Caught(text, why)
 }
 
-// listTroubles returns Module.Troubles. couldBeWorker is true if worker instances would be a remedy for frequent starts.
-func (r *reporter) listTroubles(sharesMemory, couldBeWorker bool) []health.Trouble {
+// listTroubles returns Module.Troubles. other is Module.otherInstances.
+func (r *reporter) listTroubles(sharesMemory bool, other string) []health.Trouble {
 	advice := r.whyInstancesStart(sharesMemory) + "; remove that cause"
-	if couldBeWorker {
-		advice += `, or set instances = "worker" if messages may share memory`
+	if other != "" {
+		advice += ", or " + other
 	}
 	all := r.troubles.List()
 	if t, ok := r.troubles.Starts.Trouble(advice); ok {

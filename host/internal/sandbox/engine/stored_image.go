@@ -35,6 +35,7 @@ type storedStart struct {
 	Settings map[string][]string // a setting that is not set has no element, because gob cannot encode nil
 
 	Random            *gorandom.Stored
+	HashKeys          []uint32
 	StartedPerMessage bool
 
 	Declared     map[string]string
@@ -92,7 +93,7 @@ func (m *Module) storeImage() {
 	}
 	layout, size := s.image.Layout()
 	start := storedStart{Layout: layout, Globals: s.globals, Files: s.files.Store(), Clock: s.taken.Clock, Settings: map[string][]string{},
-		Random: gorandom.Store(s.random.runtime, s.random.packages), StartedPerMessage: s.random.startedPerMessage,
+		Random: gorandom.Store(s.random.runtime, s.random.packages), HashKeys: s.random.hashKeys, StartedPerMessage: s.random.startedPerMessage,
 		Declared: m.Declarations(), Program: m.report.program.List(), Capabilities: map[string]map[any]any{}, Info: *m.Info().Start}
 	for name, value := range s.taken.Settings {
 		if start.Settings[name] = nil; value != nil {
@@ -143,6 +144,7 @@ func (m *Module) readImage(from io.Reader) error {
 		}
 	}
 	s.random.runtime, s.random.packages = start.Random.Restore()
+	s.random.hashKeys = start.HashKeys
 	s.random.startedPerMessage = start.StartedPerMessage
 	var under *image.Image
 	if b := m.base.Load(); b != nil {

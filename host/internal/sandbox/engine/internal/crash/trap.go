@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/draws"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/rewrite"
 )
 
@@ -24,6 +25,7 @@ type Trap struct {
 	// Unreachable is true if the guest has executed the instruction of that name.
 	Unreachable bool
 
+	calls  string // a line for each, innermost first
 	caller string // see outsideCaller
 	isZigs bool   // the stack is that of a module in Zig
 }
@@ -48,6 +50,7 @@ func (f Functions) Describe(err error) Trap {
 			calls = append(calls, name)
 		}
 	}
+	t.calls = strings.Join(calls, "\n")
 	all := len(calls)
 	calls = withoutPanic(calls)
 	own := ownCall(calls)
@@ -71,6 +74,25 @@ func (f Functions) Describe(err error) Trap {
 		t.Stack = stackText(calls, own)
 	}
 	return t
+}
+
+// Site returns the calls outside the language's library and the SDK, from the innermost to the author's. It is nil if the
+// module has no names.
+func (t Trap) Site() (site draws.Site) {
+	calls := strings.Split(t.calls, "\n")
+	own := -1
+	if authorsCrate(calls) != "" || !strings.Contains(t.calls, "::") {
+		own = ownCall(calls)
+	}
+	for i, name := range calls {
+		switch crate := crateOf(name); {
+		case i == own:
+			return append(site, draws.Frame{Place: name})
+		case crate != name && !strings.HasPrefix(crate, "wasi") && !ofRustsLibrary.MatchString(name) && !ofSDK.MatchString(name):
+			site = append(site, draws.Frame{Package: crate, Place: name})
+		}
+	}
+	return site
 }
 
 // Calls returns the module's own functions in the stack trace of wazero's error, innermost first and counted without imports.

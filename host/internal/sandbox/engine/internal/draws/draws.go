@@ -5,6 +5,7 @@ package draws
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 )
@@ -45,7 +46,27 @@ type Log struct {
 	plan  [][]byte
 	later int64
 	spare *rand.ChaCha8
+	halt  int // see Halting
+
+	// HaltedIn is the place at which a start with a Log from Halting has ended.
+	HaltedIn Site
 }
+
+// AtClock lets Halting end a start at its first reading of a clock.
+const AtClock = -1
+
+// ErrHalted is the panic that ends a start with a Log from Halting. WebAssembly tells its calls in progress only with an error.
+var ErrHalted = errors.New("the start has reached the draw that the host looks for")
+
+// Halting returns the Log for a start that ends at a draw, which counts from 1, or AtClock.
+func (l *Log) Halting(at int) *Log {
+	twin := l.Twin(nil)
+	twin.halt = at
+	return twin
+}
+
+// Halts reports whether the Log is from Halting.
+func (l *Log) Halts() bool { return l.halt != 0 }
 
 // Name says who makes the next draw.
 func (l *Log) Name(s Site) { l.next = s }
@@ -54,6 +75,9 @@ func (l *Log) Name(s Site) { l.next = s }
 func (l *Log) Drew(b []byte, stack func() []byte) {
 	d := Draw{Site: l.next}
 	l.next = nil
+	if l.halt == len(l.Draws)+1 {
+		panic(ErrHalted)
+	}
 	if n := len(l.Draws); n < len(l.plan) && len(l.plan[n]) == len(b) {
 		copy(b, l.plan[n])
 	} else if l.twin {
@@ -76,6 +100,8 @@ func (l *Log) Drew(b []byte, stack func() []byte) {
 // Clock notes a reading of a clock, and returns what the guest gets.
 func (l *Log) Clock(now int64, wall bool, stack func() []byte) int64 {
 	switch {
+	case l.halt == AtClock:
+		panic(ErrHalted)
 	case !l.twin:
 		if len(l.readings) < maxReadings {
 			l.readings = append(l.readings, now)

@@ -11,7 +11,7 @@ import (
 // Frame is a call that has led to a draw.
 type Frame struct {
 	Package string // "" for the author's code
-	Place   string // FILE:LINE
+	Place   string // FILE:LINE; in a compiled language other than Go, the function
 }
 
 // Site has the calls outside the language's library, from the draw to the statement of the top level.

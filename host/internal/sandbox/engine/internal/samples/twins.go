@@ -29,11 +29,12 @@ type Trace struct {
 // Question identifies a call that is capability.Role.Aside.
 type Question struct{ Name, Target, Body string }
 
-// effect is a call, or a part of how a run has ended. Only its name, its place and the names of its headers may be shown.
+// effect is a call, or a part of how a run has ended. Only its name, its place and the names of its parts may be shown.
 type effect struct {
 	name, text string
 	context    string // see capability.Role
 	header     string // a line for each
+	body       string // the end of text
 	place      string // see madeBy
 	opens      bool
 	digested   bool // the text has only the digest of the body
@@ -52,7 +53,8 @@ func (t *Trace) Add(name, head string, body []byte) {
 	if digested {
 		body = fmt.Appendf(nil, "%x", sha256.Sum256(body))
 	}
-	t.effects = append(t.effects, effect{name: name, text: head + "\n" + string(body), digested: digested})
+	text := head + "\n" + string(body)
+	t.effects = append(t.effects, effect{name: name, text: text, body: text[len(head)+1:], digested: digested})
 	t.size += overhead + len(name) + len(head) + len(body)
 }
 
@@ -138,27 +140,10 @@ func compareEffects(twins func(seed int) (cold, warm *Trace, err error)) (differ
 		if seed == 0 {
 			firstCold, firstWarm = cold.effects, warm.effects
 		}
-		header := otherHeader([2]effect{firstCold[i], cold.effects[i]}, [2]effect{firstWarm[i], warm.effects[i]})
-		difference = "changes " + cold.effects[i].name + header + cold.effects[i].place
+		parts := otherParts([2]effect{firstCold[i], cold.effects[i]}, [2]effect{firstWarm[i], warm.effects[i]})
+		difference = "changes " + cold.effects[i].name + parts + cold.effects[i].place
 	}
 	return difference, nil
-}
-
-// otherHeader names a header in which a cold and a warm call differ, or returns "". It has each call with two seeds, and passes
-// over a header that is random in both.
-func otherHeader(cold, warm [2]effect) string {
-	for line := range strings.Lines(cold[1].header + warm[1].header) {
-		name, _, _ := strings.Cut(line, ": ")
-		value := func(d effect) string {
-			_, rest, _ := strings.Cut("\n"+d.header, "\n"+name+": ")
-			rest, _, _ = strings.Cut(rest, "\n")
-			return rest
-		}
-		if value(cold[1]) != value(warm[1]) && (value(cold[0]) == value(cold[1]) || value(warm[0]) == value(warm[1])) {
-			return " in its header " + name
-		}
-	}
-	return ""
 }
 
 // extraEffect describes the first effect that only one of the runs has, if their numbers differ.

@@ -1,0 +1,9 @@
+import os
+
+from azure.storage.blob import BlobServiceClient
+
+client = BlobServiceClient(os.environ["API"] + "/account", credential={"account_name": "account", "account_key": "bWFkZS11cA=="})
+
+
+def handle(message):
+    client.get_blob_client("created", "order").upload_blob(message.text, overwrite=True)

@@ -1,0 +1,7 @@
+from loguru import logger
+
+log = logger.bind(service="shop")
+
+
+def handle(message):
+    log.info("order {}", message.text)

@@ -1,0 +1,7 @@
+from prometheus_client import Counter
+
+orders = Counter("orders", "Orders", ["name"])
+
+
+def handle(message):
+    orders.labels(message.text).inc()
