@@ -80,7 +80,7 @@ func TestResultSeparatesTheStart(t *testing.T) {
 					r.End, r.Starting, r.Duration, r.Started, start, began)
 			}
 		}
-		want := "it has no image (" + s.Info().NoImage + `); remove that cause, or set instances = "worker" if messages may share memory`
+		want := "it has no image (" + s.Info().NoImage + `); remove that cause, or set instances = "reuse" if messages may share memory`
 		if all := s.Troubles(); len(all) != 1 || !all[0].Starting || !strings.Contains(all[0].Cause, want) {
 			t.Errorf("Troubles() = %+v, want frequent starts because %s", all, want)
 		}

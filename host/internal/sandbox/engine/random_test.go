@@ -194,3 +194,36 @@ func TestWarmImageIsReseeded(t *testing.T) {
 		}
 	}
 }
+
+func TestStartWithoutImagePreparesNothing(t *testing.T) {
+	t.Parallel()
+	python, err := pythonModule("h", []byte(`import os, sys
+if os.environ["case"] == "draw": os.urandom(8)
+def handle(message): return str("_first_use" in sys.modules).lower()`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := sdk.JavaScript("h.js", []byte(`let prepared = false;
+		guesthand[Symbol.for("guesthand.runtime")].shared.prepare(() => (prepared = true), 1);
+		if (guesthand.config("case") === "draw") crypto.randomUUID();
+		export default () => String(prepared);`))
+	e := cachingEngine(t, engine.Options{})
+	draw := map[string]string{"case": "draw"}
+	for language, wasm := range map[string][]byte{"Python": python, "JavaScript": script} {
+		for name, c := range map[string]struct {
+			cfg        engine.Config
+			want, slow string
+		}{
+			"an image": {engine.Config{Values: map[string]string{"case": ""}}, "true", ""},
+			"allowed":  {engine.Config{Values: draw, RandomAtStart: []string{"h.py:2", "h.js:3"}}, "true", ""},
+			"no image": {engine.Config{Values: draw}, "false", `; otherwise set instances = "reuse" if messages may share memory`},
+			"reused":   {engine.Config{Values: draw, Instances: engine.Reuse}, "true", ""},
+		} {
+			m := started(t, e, wasm, c.cfg)
+			slow := m.SlowStart()
+			if got := resultOf(t, m, engine.Input{}); got != c.want || !strings.HasSuffix(slow, c.slow) || (slow == "") != (c.slow == "") {
+				t.Errorf("%s, %s: prepared is %s, and SlowStart() = %q; want %s and %q", language, name, got, slow, c.want, c.slow)
+			}
+		}
+	}
+}

@@ -90,7 +90,7 @@ func TestIDsOfSDKs(t *testing.T) {
 				config += sitetest.Allowing(server)
 			}
 			s := sitetest.New(t, config)
-			cold, warm := buildWithSDK(t, s, file)
+			cold, warm := buildWarm(t, s, file, string(sitetest.Testdata(t, "random/sdks/"+file)))
 			messages := 2 // the samples
 			for _, s := range []*sitetest.Site{s, sitetest.New(t, config)} {
 				s.Put("cold.wasm", cold)
@@ -118,7 +118,7 @@ func TestIDsOfSDKs(t *testing.T) {
 	}
 }
 
-func buildWithSDK(t *testing.T, s *sitetest.Site, file string) (cold, warm []byte) {
+func buildWarm(t *testing.T, s *sitetest.Site, file, source string) (cold, warm []byte) {
 	link, packages := "packages", sitetest.Provided(t, "GUESTHAND_TEST_RANDOM_PIP")
 	if filepath.Ext(file) == ".js" {
 		link, packages = "node_modules", filepath.Join(sitetest.Provided(t, "GUESTHAND_TEST_RANDOM_NPM"), "node_modules")
@@ -126,14 +126,8 @@ func buildWithSDK(t *testing.T, s *sitetest.Site, file string) (cold, warm []byt
 	if err := os.Symlink(packages, filepath.Join(s.Dir, link)); err != nil {
 		t.Fatal(err)
 	}
-	module := func() []byte {
-		wasm, err := os.ReadFile(filepath.Join(s.Dir, "warm.wasm"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return wasm
-	}
-	s.Write(file, string(sitetest.Testdata(t, "random/sdks/"+file)))
+	module := func() []byte { return readFile(t, filepath.Join(s.Dir, "warm.wasm")) }
+	s.Write(file, source)
 	s.Must("build", file, "-o", "warm.wasm", "--no-start")
 	cold = module()
 	for _, payload := range []string{"tea", "cake"} {

@@ -66,8 +66,9 @@ func (s *anyService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// endMessage fails the test if the requests or the results of a message have an id that an earlier message had.
-func (s *anyService) endMessage(t *testing.T, results ...string) {
+// endMessage fails the test if the requests or the results of a message have an id that an earlier message had. It returns the
+// requests.
+func (s *anyService) endMessage(t *testing.T, results ...string) string {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,5 +84,7 @@ func (s *anyService) endMessage(t *testing.T, results ...string) {
 	for _, id := range ids {
 		s.seen[id] = true
 	}
+	requests := strings.Join(s.current, "\n")
 	s.current = nil
+	return requests
 }
