@@ -250,8 +250,12 @@ soak-celery: ## send 11,000 tasks with Celery through Redis, kill the host 10 ti
 	@found=$$(.make/brokers; .make/libraries celery); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestResultsUnderKill$$' -v $(E2E)/celery
 
-soak-random: ## make 100,000 ids with each known package on two hosts, call services' SDKs from warm images too, and look for a repeat
-	@found=$$(.make/libraries random); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDs' -v $(E2E)/random
+soak-random: ## make 100,000 ids with each known package on two hosts, call services' SDKs from warm images too, and look for a repeat; it includes test-cliffs
+	@found=$$(.make/libraries clients random && .make/rust); eval "$$found"; GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestIDs' -v $(E2E)/random
+
+test-cliffs: ## make about 90 packages' clients at the top level; list their costs and which lose an image, and look for a repeated id (30 minutes)
+	@found=$$(.make/libraries clients && .make/rust); eval "$$found"; GUESTHAND_SOAK=1 \
+		go test -count=1 -timeout 0 -run '^TestIDsAndCostsOfClients$$' -v $(E2E)/random
 
 soak-workers: ## run 10,000 messages, a deploy and a stop through worker instances in each language; kill jobs that enqueue others
 	@found=$$(.make/brokers && .make/libraries bullmq celery sql worker); eval "$$found"; GUESTHAND_SOAK=1 \

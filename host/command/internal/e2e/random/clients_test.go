@@ -117,7 +117,7 @@ func (c cost) String() string {
 // fresh, a warm and a reused instance.
 func TestIDsAndCostsOfClients(t *testing.T) {
 	if !sitetest.Soak() {
-		t.Skip("it takes 15 minutes: make test-cliffs")
+		t.Skip("it takes 30 minutes: make test-cliffs")
 	}
 	var mu sync.Mutex
 	var rows []string

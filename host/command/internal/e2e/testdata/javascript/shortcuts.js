@@ -22,8 +22,8 @@ function note(what, call) {
   }
 }
 
-const atoms = String.raw`a b A k ä € . \n \d \s \w [a-b] [^a] [B-Z] [ä-€]`.split(" ");
-const counts = ["", "", "", "*", "+", "?", "{2}", "{1,3}", "*?", "+?"];
+const atoms = String.raw`a b A k ä € . \n \d \s \w [a-b] [^a] [B-Z] [ä-€] \S [^] [b-\uffff]`.split(" ");
+const counts = ["", "", "", "*", "+", "?", "{2}", "{1,3}", "{2,}", "*?", "+?"];
 
 /** @param {number} depth @returns {string} */
 function term(depth) {
@@ -49,9 +49,13 @@ function useRegExp(re, s) {
 }
 
 function patterns() {
-  for (let i = 0; i < 3000; i++) useRegExp(new RegExp(pattern(2), pick(["", "g", "g", "gi", "giu", "gm", "s", "y"])), text());
+  for (let i = 0; i < 3000; i++) useRegExp(new RegExp(pattern(2), pick(["", "g", "g", "gi", "giu", "gm", "gv", "s", "y"])), text());
   const rare = [/(?:)/gu, /(?:)/g, /\ude00/g, /\ude00/gu, /k/giu, /😀+/gu, /(a)\1/g, /(?:a|b){2}/g, /(?:a?)*b/g, /^b|^a/g];
   for (const re of rare) useRegExp(re, "a😀\u212aaab😀");
+  const repeats = [/.*😀/u, /^.{2,4}/gu, /[^a]+\ude00/, /\p{L}+b/gu, /\S{2,}(?=a)/gu, /(?!a*b)\S+/gu, /(?=(a+))a*b\1?/g, /[\p{L}--[a-z]]+/gv, /(?<=a+)b/];
+  for (const re of repeats) useRegExp(re, "a😀\u212aaab😀");
+  note("a long repetition", () => /^[a-zä]*!\s*.+$/.test(`${"aä".repeat(4 << 20)}! end`));
+  note("the last group", () => [/(a)(b)?/.test("a"), RegExp.lastParen, new RegExp("(.)".repeat(12)).test("abcdefghijkl"), RegExp["$+"], RegExp.$9]);
   note("the last match", () => ["a1b2".replace(/[a-z](\d)/g, "-"), RegExp.$1, /(b)/.test("abc"), RegExp.rightContext]);
   note("an own exec", () => "aa".replace(Object.assign(/a/, { exec: () => null }), "b"));
   const { exec } = RegExp.prototype;
@@ -69,6 +73,17 @@ function texts() {
     let [up, down] = [start, start];
     note(start, () => [up++, up, down--, down]);
   }
+}
+
+function resizedBuffers() {
+  const buffer = new ArrayBuffer(4, { maxByteLength: 8 });
+  const views = [new Uint8Array(buffer, 1), new Uint8Array(buffer, 1, 3), new Uint16Array(buffer)];
+  for (const size of [7, 2, 0, 4]) {
+    buffer.resize(size);
+    new Uint8Array(buffer).fill(97);
+    note(size, () => views.map((view) => [view.length, view[2], new TextDecoder().decode(view)]));
+  }
+  note("a memory", () => new WebAssembly.Memory({ initial: 1 }).buffer.transfer());
 }
 
 function buffers() {
@@ -118,6 +133,6 @@ async function reading() {
 }
 
 export default async function () {
-  for (const part of [patterns, texts, buffers, events, reading]) await part();
+  for (const part of [patterns, texts, buffers, resizedBuffers, events, reading]) await part();
   return lines.join("\n");
 }
