@@ -43,7 +43,10 @@ def fork() -> None:
     for hook in befores:
         call(*hook)
     new = PIDS[hash(host.attribute("id")) % len(PIDS)]  # a draw would shift the random numbers of stored runs
-    pid = new + 1 if new == pid else new
+    if host.attribute("warming") == b"1":  # so that a message has the same id with a warm image as without
+        pid += 1
+    else:
+        pid = new + 1 if new == pid else new
     last = _threads.last_ident
     for hook in in_child[:]:
         call(*hook)

@@ -113,6 +113,9 @@ func (c cost) String() string {
 	return fmt.Sprintf("| %s | %s | %s | %s | %s |", c.client, ms(c.fresh), ms(c.warm), ms(c.reused), cliff)
 }
 
+// keptFromSamples says why a client must get no warm image.
+var keptFromSamples = map[string]string{"bugsnag": "in its field events.breadcrumbs"}
+
 // Each client keeps its memory image, and no id in its requests comes in two messages. The test also prints what a run costs in a
 // fresh, a warm and a reused instance.
 func TestIDsAndCostsOfClients(t *testing.T) {
@@ -135,8 +138,9 @@ func TestIDsAndCostsOfClients(t *testing.T) {
 			if got.noImage != "" {
 				t.Errorf("no image: %s", got.noImage)
 			}
-			if got.notWarm != "" {
-				t.Errorf("no warm image: %s", got.notWarm)
+			want := keptFromSamples[c.name]
+			if !strings.Contains(got.notWarm, want) || (want == "") != (got.notWarm == "") {
+				t.Errorf("no warm image because %q, want %q", got.notWarm, want)
 			}
 		})
 	}
