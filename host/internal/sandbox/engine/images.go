@@ -63,14 +63,15 @@ func (im *images) isStandby(s *snapshot) bool { return s != nil && s == im.stand
 // takeFirst takes the cold snapshot from an instance that has just started in c. If that is not possible, the module runs
 // without an image, and takeFirst tells the operator why.
 func (im *images) takeFirst(c *Call, started *instance) {
-	s, err := takeSnapshot(started, c.run.start, c.run.recording.image())
+	start := c.run.start
+	s, err := takeSnapshot(started, start, c.run.recording.image())
 	if err != nil {
-		im.reportNoImage(err, c.run.start, started.startTook)
+		im.reportNoImage(err, started.startTook, start.clock || len(start.draws.Draws) > 0)
 		return
 	}
 	if err := s.verify(c, started); err != nil {
 		s.image.Free()
-		im.reportNoImage(fmt.Errorf("try the memory image: %w", err), c.run.start, started.startTook)
+		im.reportNoImage(fmt.Errorf("try the memory image: %w", err), started.startTook, false)
 		return
 	}
 	im.useCold(s)
@@ -99,7 +100,8 @@ func (im *images) useCold(s *snapshot) {
 	im.active.Store(s)
 }
 
-func (im *images) reportNoImage(err error, start startReads, startTook time.Duration) {
+// reportNoImage tells the operator why the module has no image. avoidable is true if the start has read the clock or random numbers.
+func (im *images) reportNoImage(err error, startTook time.Duration, avoidable bool) {
 	m := im.m
 	reason := err.Error()
 	if m.kind.SharesMemory {
@@ -107,14 +109,14 @@ func (im *images) reportNoImage(err error, start startReads, startTook time.Dura
 		m.report.updateInfo(func(info *ModuleInfo) { info.InstancesWhy += "; each instance starts for itself: " + reason })
 		return
 	}
-	startTook = startTook.Round(10 * time.Microsecond)
-	why := fmt.Sprintf("every message starts an instance, which takes %s: %s", startTook, reason)
+	took := startTook.Round(10 * time.Microsecond)
+	why := fmt.Sprintf("every message starts an instance, which takes %s: %s", took, reason)
 	m.report.updateInfo(func(info *ModuleInfo) { info.NoImage, info.InstancesWhy = reason, why })
-	// Even from a base, a script's start takes much longer than a small run. What the author can mend is always worth a warning.
-	if startTook < slowStart && m.base.Load() == nil && !start.clock && len(start.draws.Draws) == 0 {
+	// Even from a base, a script's start takes much longer than a small run.
+	if startTook < slowStart && m.base.Load() == nil && !avoidable {
 		return
 	}
-	attrs := []any{logkey.Duration, startTook, logkey.Reason, reason}
+	attrs := []any{logkey.Duration, took, logkey.Reason, reason}
 	if other := m.otherInstances(); other != "" {
 		attrs = append(attrs, "otherwise", other)
 		why += "; otherwise " + other

@@ -51,14 +51,20 @@ func TestImagesDescribeTheFirstSnapshot(t *testing.T) {
 
 func TestImagesReportThatThereIsNone(t *testing.T) {
 	r := newModuleRig(t, "noop", Config{})
-	r.images.reportNoImage(errors.New("a reason"), slowStart-1)
+	r.images.reportNoImage(errors.New("a reason"), slowStart-1, false)
 	r.wantLog()
-	r.images.reportNoImage(errors.New("a reason"), slowStart)
+	r.images.reportNoImage(errors.New("a reason"), slowStart, false)
 	r.wantLog("every message must start an instance, see docs/handlers/instances.md job=rig")
 	checktest.Equal(t, "InstancesWhy", r.Info().InstancesWhy, "every message starts an instance, which takes 1ms: a reason")
 
+	r = newModuleRig(t, "noop", Config{Durable: true})
+	r.images.reportNoImage(errors.New("a draw"), 0, true)
+	r.wantLog("every message must start an instance")
+	checktest.Equal(t, "SlowStart", r.SlowStart(), "every message starts an instance, which takes 0s: a draw")
+
 	r = newModuleRig(t, "noop", Config{Instances: Reuse})
-	r.images.reportNoImage(errors.New("a reason"), slowStart)
+	checktest.Equal(t, "the advice for a module that cannot be a worker", r.otherInstances(), "")
+	r.images.reportNoImage(errors.New("a reason"), slowStart, false)
 	r.wantLog("each reused instance starts for itself, see docs/handlers/random-numbers.md job=rig reason=a reason")
 	checktest.Equal(t, "InstancesWhy", r.Info().InstancesWhy, kindNamed(Reuse).Why+"; each instance starts for itself: a reason")
 	checktest.Equal(t, "NoImage", r.Info().NoImage, "")

@@ -199,7 +199,7 @@ func TestStartWithoutImagePreparesNothing(t *testing.T) {
 	t.Parallel()
 	python, err := pythonModule("h", []byte(`import os, sys
 if os.environ["case"] == "draw": os.urandom(8)
-def handle(message): return str("_first_use" in sys.modules).lower()`))
+def handle(message): return str(sys.modules["_rehearsal"].last_block > 0).lower()`))
 	if err != nil {
 		t.Fatal(err)
 	}

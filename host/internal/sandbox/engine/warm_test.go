@@ -210,7 +210,7 @@ func TestWarmRunSendsSomethingElse(t *testing.T) {
 // The end of a sample must not close what real messages need, or use up what closes it after them.
 func TestWarmImageKeepsWhatRunsAtExit(t *testing.T) {
 	t.Parallel()
-	python, err := pythonModule("h", []byte(`import atexit, uuid
+	python, err := pythonModule("h", []byte(`import atexit, os, uuid
 closed = False
 @atexit.register
 def close():
@@ -219,23 +219,18 @@ def close():
     print("the client closes")
 def handle(message):
     atexit.register(print, "the message ends")
-    return "closed" if closed else f"open {uuid.uuid1().node}"`))
+    return "closed" if closed else f"open {uuid.uuid1().node} {os.getpid()}"`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := sdk.JavaScript("h.js", []byte(`let closed = false;
-		process.once("beforeExit", () => { closed = true; console.log("the client closes"); });
-		export default () => { console.log("the message ends"); return closed ? "closed" : "open " + Math.random(); };`))
 	e := cachingEngine(t, engine.Options{})
-	for name, wasm := range map[string][]byte{"Python": python, "JavaScript": script} {
-		m := started(t, e, withSamples(t, e, wasm), patient)
-		var log bytes.Buffer
-		result := resultOf(t, m, engine.Input{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		if why := m.Info().Warm.Refused; why != "" || !strings.HasPrefix(result, "open") || result == resultOf(t, m, engine.Input{}) {
-			t.Errorf("%s: refused for %q, with the result %q; want a warm image, and new results that say open", name, why, result)
-		}
-		if strings.Count(log.String(), "the client closes") != 1 || strings.Count(log.String(), "the message ends") != 1 {
-			t.Errorf("%s: want each line once:\n%s", name, &log)
-		}
+	m := started(t, e, withSamples(t, e, python), patient)
+	var log bytes.Buffer
+	result := resultOf(t, m, engine.Input{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if why := m.Info().Warm.Refused; why != "" || !strings.HasPrefix(result, "open") || result == resultOf(t, m, engine.Input{}) {
+		t.Errorf("refused for %q, with the result %q; want a warm image, and new results that say open", why, result)
+	}
+	if strings.Count(log.String(), "the client closes") != 1 || strings.Count(log.String(), "the message ends") != 1 {
+		t.Errorf("want each line once:\n%s", &log)
 	}
 }

@@ -79,6 +79,9 @@ func (f Functions) Describe(err error) Trap {
 // Site returns the calls outside the language's library and the SDK, from the innermost to the author's. It is nil if the
 // module has no names.
 func (t Trap) Site() (site draws.Site) {
+	if t.calls == "" {
+		return nil
+	}
 	calls := strings.Split(t.calls, "\n")
 	own := -1
 	if authorsCrate(calls) != "" || !strings.Contains(t.calls, "::") {
