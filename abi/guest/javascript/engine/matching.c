@@ -70,32 +70,51 @@ static void add_atom(uint8_t *set, const uint8_t *atom, BOOL is_unicode) {
 	add_range(set, NOT_ASCII, NOT_ASCII);
 }
 
-/* ---- A greedy repetition of an atom. The instruction has the least and the most count and the atom's set; then comes the atom. */
+/* ---- A greedy repetition of atoms. The instruction has the least and the most count, the size and the number of the atoms, and
+ * the set of the first one. The atoms follow it. */
 
-enum { REPEAT_LEAST = 0, REPEAT_MOST = 4, REPEAT_SET = 8, REPEAT_ATOM = REPEAT_SET + RE_FIRSTS_LEN };
+enum { REPEAT_LEAST = 0, REPEAT_MOST = 4, REPEAT_SIZE = 8, REPEAT_WIDTH = 12, REPEAT_SET, REPEAT_ATOMS = REPEAT_SET + RE_FIRSTS_LEN };
 
-/* Repeats the code from a position on. Returns false if that code is not one atom. */
-static BOOL emit_repeat(REParseState *s, int atom, int least, int most) {
-	size_t size = s->byte_code.size - atom;
-	if (most < 2 || dbuf_error(&s->byte_code) || !size || atom_size(s->byte_code.buf + atom) != size) return FALSE;
-	if (dbuf_insert(&s->byte_code, atom, 1 + REPEAT_ATOM)) return FALSE;
-	uint8_t *pc = s->byte_code.buf + atom;
+/* Repeats the code from a position on. Returns false unless that code has only atoms. */
+static BOOL emit_repeat(REParseState *s, int from, int least, int most) {
+	if (most < 2 || dbuf_error(&s->byte_code)) return FALSE;
+	size_t size = s->byte_code.size - from, width = 0;
+	for (size_t at = 0, step; at < size; at += step, width++)
+		if (!(step = atom_size(s->byte_code.buf + from + at))) return FALSE;
+	if (!width || width > UINT8_MAX || dbuf_insert(&s->byte_code, from, 1 + REPEAT_ATOMS)) return FALSE;
+	uint8_t *pc = s->byte_code.buf + from;
 	*pc++ = REOP_repeat;
 	put_u32(pc + REPEAT_LEAST, least);
 	put_u32(pc + REPEAT_MOST, most);
-	add_atom(memset(pc + REPEAT_SET, 0, RE_FIRSTS_LEN), pc + REPEAT_ATOM, s->is_unicode);
+	put_u32(pc + REPEAT_SIZE, size);
+	pc[REPEAT_WIDTH] = width;
+	add_atom(memset(pc + REPEAT_SET, 0, RE_FIRSTS_LEN), pc + REPEAT_ATOMS, s->is_unicode);
 	return TRUE;
 }
 
-/* Moves a position over at most so many characters, and returns how many of them are missing. */
-static uint32_t skip_repeats(const REExecContext *s, const uint8_t *pc, const uint8_t **position, uint32_t left) {
+/* Returns the end of a round whose first atom has matched, or NULL. */
+static no_inline const uint8_t *finish_round(const REExecContext *s, const uint8_t *pc, const uint8_t *at) {
+	const uint8_t *atom = pc + REPEAT_ATOMS;
+	for (int n = 1; n < pc[REPEAT_WIDTH]; n++) {
+		if (at >= s->cbuf_end) return NULL;
+		uint32_t c;
+		GET_CHAR(c, at, s->cbuf_end, s->cbuf_type);
+		atom += atom_size(atom);
+		if (!atom_matches(atom, c, s->is_unicode)) return NULL;
+	}
+	return at;
+}
+
+/* Moves a position over at most so many rounds, and returns how many of them are missing. */
+static uint32_t skip_rounds(const REExecContext *s, const uint8_t *pc, const uint8_t **position, uint32_t left) {
 	const uint8_t *at = *position, *end = s->cbuf_end, *set = pc + REPEAT_SET;
-	int type = s->cbuf_type;
+	int type = s->cbuf_type, width = pc[REPEAT_WIDTH];
 	for (; left && at < end; left--) {
 		const uint8_t *next = at;
 		uint32_t c;
 		GET_CHAR(c, next, end, type);
-		if (!in_set(set, c) || (c >= NOT_ASCII && !atom_matches(pc + REPEAT_ATOM, c, s->is_unicode))) break;
+		if (!in_set(set, c) || (c >= NOT_ASCII && !atom_matches(pc + REPEAT_ATOMS, c, s->is_unicode))) break;
+		if (width > 1 && !(next = finish_round(s, pc, next))) break;
 		at = next;
 	}
 	*position = at;
@@ -105,10 +124,10 @@ static uint32_t skip_repeats(const REExecContext *s, const uint8_t *pc, const ui
 /* Finds where the longest and the shortest repetition end. Returns the next instruction, or NULL if there is no match. */
 static const uint8_t *match_repeat(const REExecContext *s, const uint8_t *pc, const uint8_t **at, const uint8_t **shortest) {
 	uint32_t least = get_u32(pc + REPEAT_LEAST);
-	if (skip_repeats(s, pc, at, least)) return NULL;
+	if (skip_rounds(s, pc, at, least)) return NULL;
 	*shortest = *at;
-	skip_repeats(s, pc, at, get_u32(pc + REPEAT_MOST) - least);
-	return pc + REPEAT_ATOM + atom_size(pc + REPEAT_ATOM);
+	skip_rounds(s, pc, at, get_u32(pc + REPEAT_MOST) - least);
+	return pc + REPEAT_ATOMS + get_u32(pc + REPEAT_SIZE);
 }
 
 /* ---- The characters with which a match can begin. The header of a compiled pattern has their set. */
@@ -128,7 +147,7 @@ static BOOL collect_firsts(uint8_t *set, const uint8_t *pc, BOOL is_unicode, int
 		case REOP_repeat:
 			for (int i = 0; i < RE_FIRSTS_LEN; i++) set[i] |= operand[REPEAT_SET + i];
 			if (get_u32(operand + REPEAT_LEAST)) return TRUE;
-			pc += atom_size(pc);
+			pc += get_u32(operand + REPEAT_SIZE);
 			break;
 		case REOP_line_start:
 			return TRUE;

@@ -27,9 +27,12 @@ static size_t block_size(JSMallocContext *s, const void *p) {
 	return js_rc((void *)p)->u.block_idx * GRAIN - sizeof(JSMallocBlockHeader);
 }
 
+/* QuickJS adds its header to a size, and does not notice if the sum overflows. */
+static bool is_too_large(size_t size) { return size > SIZE_MAX - LARGEST && (starved = true); }
+
 /* malloc_size decides when QuickJS collects garbage. */
 static void *block_new(JSMallocContext *s, size_t size) {
-	if (!started || size - 1 >= LARGEST - sizeof(JSMallocBlockHeader)) return __js_malloc(s, size);
+	if (!started || size - 1 >= LARGEST - sizeof(JSMallocBlockHeader)) return is_too_large(size) ? NULL : __js_malloc(s, size);
 	size_t grains = (size + sizeof(JSMallocBlockHeader) + GRAIN - 1) / GRAIN;
 	void *p = nursery_freed[grains];
 	if (p) {
@@ -58,7 +61,7 @@ static void *block_resize(JSMallocContext *s, void *old, size_t size) {
 		block_free(s, old);
 		return NULL;
 	}
-	if (!old) return block_new(s, size);
+	if (!old || is_too_large(size)) return block_new(s, size);
 	if (!in_nursery(old) && js_rc(old)->u.block_idx == FREE_NIL) return __js_realloc(s, old, size); /* it is from malloc */
 	size_t had = block_size(s, old);
 	if (size <= had) return old;

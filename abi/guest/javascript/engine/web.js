@@ -268,6 +268,11 @@
     if (value instanceof Date) return keep(new Date(value));
     if (value instanceof RegExp) return keep(new RegExp(value.source, value.flags));
     if (primitives.some((type) => value instanceof type)) return keep(Object(value.valueOf()));
+    if (value instanceof ArrayBuffer && value.resizable) {
+      const copy = new ArrayBuffer(value.byteLength, { maxByteLength: value.maxByteLength });
+      new Uint8Array(copy).set(new Uint8Array(value));
+      return keep(copy);
+    }
     if (value instanceof ArrayBuffer) return keep(value.slice());
     if (ArrayBuffer.isView(value)) {
       // a Buffer, for example, becomes a Uint8Array

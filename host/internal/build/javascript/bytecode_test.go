@@ -78,3 +78,12 @@ func TestForgedBytecodeHarmsOnlyItsOwnHandler(t *testing.T) {
 	}
 	checktest.Prints(t, "the answer of another handler", string(w.MustLoad(wasm).Run(&engine.Call{Input: buildtest.Message("")}).Output), "whole")
 }
+
+// The size of this array's block overflows if the allocator adds its header.
+func TestBlockOfAlmostAllAddresses(t *testing.T) {
+	w := newWorkshop(t)
+	wasm, _ := w.MustLink(w.Write("h.js", `export default () => { try { new Array(2 ** 29 - 1).toReversed(); } catch (e) { return e.message; } };`))
+	if r := w.MustLoad(wasm).Run(&engine.Call{Input: buildtest.Message("")}); string(r.Output) != "out of memory" {
+		t.Errorf("the run ends with %+v and the result %q, want the text of a caught error", r.End, r.Output)
+	}
+}

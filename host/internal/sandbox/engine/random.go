@@ -149,7 +149,7 @@ func findRandomness(inst *instance, start startReads, memory []byte) (found rand
 // checkNothingShared is for a guest that is not Go. It returns an error if the start has read the clock, or has drawn random
 // numbers at a place that Config.RandomAtStart does not allow. Seeds of hash tables need no permission.
 func checkNothingShared(start startReads, memory []byte, cfg *Config) (hashKeys []uint32, err error) {
-	const mostLocated = 4 // each takes a start
+	const mostExamined = 4 // each takes a start, and a search through the memory
 	d := start.draws
 	// A host of an earlier release may continue a durable run, and must come to the same image with the same random numbers.
 	examines := !cfg.Durable && !slices.Contains(cfg.RandomAtStart, draws.Unnamed)
@@ -157,12 +157,16 @@ func checkNothingShared(start startReads, memory []byte, cfg *Config) (hashKeys 
 	hasAHash := false
 	for i := range d.Draws {
 		draw := &d.Draws[i]
-		if examines && hashKeys == nil {
+		if !examines || i >= mostExamined {
+			sites = append(sites, draw.Site)
+			continue
+		}
+		if hashKeys == nil {
 			if hashKeys = draws.FindHashKeys(memory, *draw); hashKeys != nil {
 				continue
 			}
 		}
-		if examines && draw.Site == nil && i < mostLocated {
+		if draw.Site == nil {
 			if draw.Site, err = d.locate(i + 1); err != nil {
 				return nil, err
 			}

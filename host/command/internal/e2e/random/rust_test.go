@@ -36,8 +36,10 @@ pub extern "C" fn _initialize() {
 
 #[no_mangle]
 pub extern "C" fn handle() -> i64 {
-    let rate = unsafe { RATES.as_ref().unwrap()["DE"] };
-    guesthand::run(|m| m.write(format!("{} {}", rate, RandomState::new().build_hasher().finish()).as_bytes()))
+    guesthand::run(|m| {
+        let rate = unsafe { RATES.as_ref().unwrap()["DE"] };
+        m.write(format!("{} {}", rate, RandomState::new().build_hasher().finish()).as_bytes())
+    })
 }
 `
 
@@ -75,7 +77,9 @@ instances = "reuse"
 	}
 	const remedy = `random_at_start = ["handler::prepare"]`
 	says([]string{"build", "job", "-c", "config.toml"}, remedy)
-	says([]string{"invoke", "job/job.wasm"}, remedy)
+	s.Write("plain/payloads/a.txt", "a")
+	s.Write("plain/job.wasm", string(readFile(t, s.Dir+"/job/job.wasm")))
+	says([]string{"test", "plain/job.wasm"}, remedy)
 	for _, job := range []string{"tables", "clock", "allowed", "unnamed", "reused"} {
 		s.Put(job+".wasm", readFile(t, s.Dir+"/job/job.wasm"))
 	}

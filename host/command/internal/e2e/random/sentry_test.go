@@ -41,7 +41,6 @@ def handle(message):
 	sentryInJavaScript = `import * as Sentry from "@sentry/node";
 const { API } = process.env;
 Sentry.init({ dsn: API.replace("//", "//key@") + "/1" });
-process.once("beforeExit", () => Sentry.close());
 export default async ({ text }) => {
   Sentry.addBreadcrumb({ message: "crumb of " + text });
   Sentry.setTag("tag of " + text, 1);

@@ -14,16 +14,21 @@ hrtime.bigint = () => BigInt(Math.round(performance.now() * 1e6));
 // Each run that succeeds ends like a process. A listener may close what the next message needs, so its instance is not
 // used again. Sentry's listeners only flush.
 const repeatable = new WeakSet();
+const ofPackages = new WeakSet();
 function listenForExit(call, once) {
   const origin = shared.origin();
+  if (origin.package) ofPackages.add(call);
   if (!once && origin.package.startsWith("@sentry/")) repeatable.add(call);
   else if (host.text(host.attribute("start.instances") ?? "") === "reuse") {
     console.warn(`instances cannot be reused, because ${origin} listens for the exit of the process`);
   }
   shared.atExit = (name) => {
-    // After a sample of a warm image, the other listeners would close what the real messages need.
-    if (host.attribute("warming")) return process.listeners(name).forEach((listener) => repeatable.has(listener) && listener(0));
-    if (!process.listeners(name).every((listener) => repeatable.has(listener))) shared.exited = true;
+    const listeners = process.listeners(name);
+    // After a sample of a warm image, a package would close what the real messages need.
+    if (host.attribute("warming") && listeners.every((listener) => ofPackages.has(listener))) {
+      return listeners.forEach((listener) => repeatable.has(listener) && listener(0));
+    }
+    if (!listeners.every((listener) => repeatable.has(listener))) shared.exited = true;
     process.emit(name, 0);
   };
 }

@@ -28,7 +28,8 @@ const counts = ["", "", "", "*", "+", "?", "{2}", "{1,3}", "{2,}", "*?", "+?"];
 /** @param {number} depth @returns {string} */
 function term(depth) {
   const kind = below(depth ? 10 : 7);
-  if (kind < 6) return pick(atoms) + pick(counts);
+  if (kind < 5) return pick(atoms) + pick(counts);
+  if (kind === 5) return `(?:${pick(atoms)}${pick(atoms)})${pick(counts)}`;
   if (kind === 6) return pick(["^", "$", "\\b"]);
   if (kind === 7) return `(${pick(["?=", "?!", "?<=", "?<!"])}${pick(atoms)})`;
   return `(${pick(["", "?:"])}${pick(atoms)}${pattern(depth - 1)})${pick(["", "", "?"])}`;
@@ -52,9 +53,9 @@ function patterns() {
   for (let i = 0; i < 3000; i++) useRegExp(new RegExp(pattern(2), pick(["", "g", "g", "gi", "giu", "gm", "gv", "s", "y"])), text());
   const rare = [/(?:)/gu, /(?:)/g, /\ude00/g, /\ude00/gu, /k/giu, /😀+/gu, /(a)\1/g, /(?:a|b){2}/g, /(?:a?)*b/g, /^b|^a/g];
   for (const re of rare) useRegExp(re, "a😀\u212aaab😀");
-  const repeats = [/.*😀/u, /^.{2,4}/gu, /[^a]+\ude00/, /\p{L}+b/gu, /\S{2,}(?=a)/gu, /(?!a*b)\S+/gu, /(?=(a+))a*b\1?/g, /[\p{L}--[a-z]]+/gv, /(?<=a+)b/];
+  const repeats = [/.*😀/u, /^.{2,4}/gu, /[^a]+\ude00/, /\p{L}+b/gu, /\S{2,}(?=a)/gu, /(?!a*b)\S+/gu, /(?=(a+))a*b\1?/g, /[\p{L}--[a-z]]+/gv, /(?<=a+)b/, /^(?:..)+[^b]/gu];
   for (const re of repeats) useRegExp(re, "a😀\u212aaab😀");
-  note("a long repetition", () => /^[a-zä]*!\s*.+$/.test(`${"aä".repeat(4 << 20)}! end`));
+  note("a long repetition", () => [/^[a-zä]*!\s*.+$/, /^(?:a[^a])*!/].map((re) => re.test(`${"aä".repeat(4 << 20)}! end`)));
   note("the last group", () => [/(a)(b)?/.test("a"), RegExp.lastParen, new RegExp("(.)".repeat(12)).test("abcdefghijkl"), RegExp["$+"], RegExp.$9]);
   note("the last match", () => ["a1b2".replace(/[a-z](\d)/g, "-"), RegExp.$1, /(b)/.test("abc"), RegExp.rightContext]);
   note("an own exec", () => "aa".replace(Object.assign(/a/, { exec: () => null }), "b"));
@@ -83,7 +84,17 @@ function resizedBuffers() {
     new Uint8Array(buffer).fill(97);
     note(size, () => views.map((view) => [view.length, view[2], new TextDecoder().decode(view)]));
   }
+  note("a clone", () => structuredClone(buffer).maxByteLength);
   note("a memory", () => new WebAssembly.Memory({ initial: 1 }).buffer.transfer());
+}
+
+async function language() {
+  const doubled = await Array.fromAsync(Readable.from([1, 2]), async (n, i) => 2 * n + i);
+  note("fromAsync", () => doubled);
+  lines.push(JSON.stringify([await Array.fromAsync({ length: 2, 0: Promise.resolve("a") }), await Array.fromAsync(null).catch((e) => e.name)]));
+  note("sets and iterators", () => new Set([1, 2]).union(new Set([3])).values().drop(1).map(String).toArray());
+  const values = [0, -0, 1, 1.5, NaN, true, false, "1", 1n, null, undefined, lines, [], Symbol.iterator];
+  note("===", () => values.map((a) => values.map((b) => +(a === b) + 2 * +(a !== b)).join("")));
 }
 
 function buffers() {
@@ -133,6 +144,6 @@ async function reading() {
 }
 
 export default async function () {
-  for (const part of [patterns, texts, buffers, resizedBuffers, events, reading]) await part();
+  for (const part of [patterns, texts, buffers, resizedBuffers, language, events, reading]) await part();
   return lines.join("\n");
 }

@@ -11,9 +11,9 @@ func TestSite(t *testing.T) {
 		"std::time::Instant::now handler::prepare _initialize":                                                                   "handler::prepare",
 		"getrandom::fill job::prepare _initialize":                                                                               "job (job::prepare) through getrandom (getrandom::fill)",
 		"__wasi_random_get prepare _initialize":                                                                                  "prepare",
-		"":                                                                                                                       "code that the host cannot name",
+		"_initialize":                                                                                                            "code that the host cannot name",
 	} {
-		if got := (Trap{calls: strings.ReplaceAll(calls, " ", "\n")}).Site().String(); got != want {
+		if got := (Trap{calls: strings.ReplaceAll("wasi_snapshot_preview1.random_get "+calls, " ", "\n")}).Site().String(); got != want {
 			t.Errorf("Site() of %q = %q, want %q", calls, got, want)
 		}
 	}

@@ -76,13 +76,10 @@ func (f Functions) Describe(err error) Trap {
 	return t
 }
 
-// Site returns the calls outside the language's library and the SDK, from the innermost to the author's. It is nil if the
+// Site is for a trap in a function of the host. It returns the calls outside the language's library and the SDK, from the innermost to the author's. It is nil if the
 // module has no names.
 func (t Trap) Site() (site draws.Site) {
-	if t.calls == "" {
-		return nil
-	}
-	calls := strings.Split(t.calls, "\n")
+	calls := strings.Split(t.calls, "\n")[1:] // the first is the host's function
 	own := -1
 	if authorsCrate(calls) != "" || !strings.Contains(t.calls, "::") {
 		own = ownCall(calls)

@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
-
-	"github.com/guesthand/guesthand/host/internal/base/lazy"
 )
 
 // This file knows the draws of Rust that only seed hash tables.
@@ -23,7 +21,7 @@ func FindHashKeys(memory []byte, d Draw) (addresses []uint32) {
 	if len(d.Bytes) != HashKeysSize || d.Site != nil || !bytes.Contains(memory, []byte("library/std/src")) {
 		return nil
 	}
-	const half, mostTables = HashKeysSize / 2, 1 << 32
+	const half, mostTables, mostCopies = HashKeysSize / 2, 1 << 32, 32
 	first := binary.LittleEndian.Uint64(d.Bytes)
 	highest := uint64(1)
 	for at := 0; at+half < len(memory); at++ {
@@ -39,7 +37,9 @@ func FindHashKeys(memory []byte, d Draw) (addresses []uint32) {
 		if count > highest {
 			highest, addresses = count, nil
 		}
-		addresses = append(addresses, uint32(at))
+		if addresses = append(addresses, uint32(at)); len(addresses) > mostCopies { // each message pays for them
+			return nil
+		}
 	}
 	return addresses
 }
@@ -53,7 +53,7 @@ func SeedsAHash(memory []byte, d Draw) bool {
 		return false
 	}
 	function := d.Site[drawer].Place
-	return strings.Contains(function, "ahash::random_state::") || (strings.Contains(function, "once_cell::race::") && fileOfAHash.Match(memory))
+	isInlined := strings.Contains(function, "once_cell::race::") && bytes.Contains(memory, []byte("ahash-")) &&
+		bytes.Contains(memory, []byte("random_state.rs"))
+	return isInlined || strings.Contains(function, "ahash::random_state::")
 }
-
-var fileOfAHash = lazy.Regexp(`ahash-[\d.]+[/\\]src[/\\]random_state\.rs`)

@@ -25,6 +25,7 @@ func TestFindHashKeys(t *testing.T) {
 		"at the end of the memory": {[][]byte{rust, keys(1)}, draw, []uint32{16}},
 		"an id that only lies":     {[][]byte{rust, keys(0), keys(0)}, draw, nil},
 		"half of it in other data": {[][]byte{rust, keys(1 << 32)}, draw, nil},
+		"very many copies":         {[][]byte{rust, slices.Repeat(keys(1), 33)}, draw, nil},
 		"another language":         {[][]byte{keys(0), keys(1)}, draw, nil},
 		"a script's draw":          {[][]byte{rust, keys(1)}, Draw{Bytes: keys(0), Site: Site{{Place: "job.py:1"}}}, nil},
 		"a longer key":             {[][]byte{rust, keys(1), keys(0)}, Draw{Bytes: slices.Concat(keys(0), keys(0))}, nil},

@@ -17,13 +17,17 @@ import (
 // over a part that is random in both. It names several, because the first is often only a signature of the others.
 func otherParts(cold, warm [2]effect) string {
 	const maxShown, maxName = 3, 80
-	c := [2]map[string]string{cold[0].parts(), cold[1].parts()}
-	w := [2]map[string]string{warm[0].parts(), warm[1].parts()}
+	c := [2]parts{cold[0].parts(), cold[1].parts()}
+	w := [2]parts{warm[0].parts(), warm[1].parts()}
 	all := maps.Clone(c[1])
 	maps.Copy(all, w[1])
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if c[1][name] != w[1][name] && (c[0][name] == c[1][name] || w[0][name] == w[1][name]) && len(names) < maxShown {
+		if strings.HasPrefix(name, "field ") && (c[1][name] == nil || w[1][name] == nil) { // it may be data, such as a token
+			continue
+		}
+		isSteady := slices.Equal(c[0][name], c[1][name]) || slices.Equal(w[0][name], w[1][name])
+		if isSteady && !slices.Equal(c[1][name], w[1][name]) && len(names) < maxShown {
 			names = append(names, "its "+drivers.Abridge(name, maxName))
 		}
 	}
@@ -33,44 +37,55 @@ func otherParts(cold, warm [2]effect) string {
 	return " in " + strings.Join(names, " and ")
 }
 
-// parts returns the values of the headers, and of the fields of a body in JSON or of a form.
-func (e effect) parts() map[string]string {
-	parts := map[string]string{}
+// parts has the values of each header and field.
+type parts map[string][]string
+
+func (p parts) add(name, value string) { p[name] = append(p[name], value) }
+
+// parts returns the headers, and the fields of a body in JSON or of a form.
+func (e effect) parts() parts {
+	p := parts{}
 	for line := range strings.Lines(e.header) {
 		name, value, _ := strings.Cut(line, ": ")
-		parts["header "+name] += value
+		p.add("header "+name, value)
 	}
 	isJSON := false
-	for lines := json.NewDecoder(strings.NewReader(e.body)); ; isJSON = true { // some services take several documents
+	documents := json.NewDecoder(strings.NewReader(e.body)) // some services take several
+	documents.UseNumber()
+	for ; ; isJSON = true {
 		var document any
-		if lines.UseNumber(); lines.Decode(&document) != nil {
+		if documents.Decode(&document) != nil {
 			break
 		}
-		addFields(parts, "", document)
+		p.addFields("", document)
 	}
-	if form, err := url.ParseQuery(e.body); !isJSON && err == nil && strings.Contains(e.body, "=") && !strings.ContainsAny(e.body, " \n") {
+	if form, err := url.ParseQuery(e.body); !isJSON && err == nil && !strings.ContainsAny(e.body, " \n") {
 		for name, values := range form {
-			parts["field "+name] = fmt.Sprint(values)
+			p["field "+name] = values
 		}
 	}
-	return parts
+	return p
 }
 
 // addFields adds the values of a JSON document under their paths. The items of an array share one path.
-func addFields(parts map[string]string, path string, value any) {
+func (p parts) addFields(path string, value any) {
 	const maxPath = 200
+	shape := ""
 	switch value := value.(type) {
 	case map[string]any:
+		shape = fmt.Sprint(slices.Sorted(maps.Keys(value)))
 		for name, field := range value {
-			addFields(parts, drivers.Abridge(strings.TrimPrefix(path+"."+name, "."), maxPath), field)
+			p.addFields(drivers.Abridge(strings.TrimPrefix(path+"."+name, "."), maxPath), field)
 		}
 	case []any:
+		shape = fmt.Sprint(len(value))
 		for _, item := range value {
-			addFields(parts, path, item)
+			p.addFields(path, item)
 		}
 	default:
-		if path != "" {
-			parts["field "+path] += fmt.Sprintln(value)
-		}
+		shape = fmt.Sprint(value)
+	}
+	if path != "" {
+		p.add("field "+path, shape)
 	}
 }

@@ -9,10 +9,12 @@ import (
 func TestDifferingFieldsAreNamed(t *testing.T) {
 	for _, c := range []struct{ cold, warm, want string }{
 		{`{"id": "ID", "user": {"name": "bob"}}`, `{"id": "ID", "user": {"name": "ada"}}`, " in its field user.name"},
-		{`{"crumbs": []}`, `{"crumbs": [{"at": 1}]}`, " in its field crumbs.at"},
+		{`{"crumbs": []}`, `{"crumbs": [{"at": 1}]}`, " in its field crumbs"},
 		{"{}\n{\"n\": 1}", "{}\n{\"n\": 2}", " in its field n"},
-		{`{"a": 1, "b": 1, "c": 1, "d": 1}`, `{}`, " in its field a and its field b and its field c"},
+		{`{"a": 1, "b": 1, "c": 1, "d": 1}`, `{"a": 2, "b": 2, "c": 2, "d": 2}`, " in its field a and its field b and its field c"},
 		{"id=ID&name=bob", "id=ID&name=ada", " in its field name"},
+		{`{"by": {"token1": 1}}`, `{"by": {"token2": 1}}`, " in its field by"},
+		{"c2VjcmV0MQ==", "c2VjcmV0Mg==", ""},
 		{"a secret = 1", "a secret = 2", ""},
 		{`"bob"`, `"ada"`, ""},
 	} {

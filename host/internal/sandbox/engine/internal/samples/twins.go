@@ -113,6 +113,7 @@ func Compare(twins func(seed int) (cold, warm *Trace, err error)) (difference st
 func compareEffects(twins func(seed int) (cold, warm *Trace, err error)) (difference string, err error) {
 	var colds, warms pattern
 	var firstCold, firstWarm []effect
+	var unlikeCold, unlikeWarm [2]effect // the effect that differs, with the first and with the latest seed
 	for seed := range maxSeeds {
 		cold, warm, err := twins(seed)
 		if err != nil {
@@ -140,10 +141,9 @@ func compareEffects(twins func(seed int) (cold, warm *Trace, err error)) (differ
 		if seed == 0 {
 			firstCold, firstWarm = cold.effects, warm.effects
 		}
-		parts := otherParts([2]effect{firstCold[i], cold.effects[i]}, [2]effect{firstWarm[i], warm.effects[i]})
-		difference = "changes " + cold.effects[i].name + parts + cold.effects[i].place
+		unlikeCold, unlikeWarm = [2]effect{firstCold[i], cold.effects[i]}, [2]effect{firstWarm[i], warm.effects[i]}
 	}
-	return difference, nil
+	return "changes " + unlikeCold[1].name + otherParts(unlikeCold, unlikeWarm) + unlikeCold[1].place, nil
 }
 
 // extraEffect describes the first effect that only one of the runs has, if their numbers differ.
