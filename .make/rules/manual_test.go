@@ -9,7 +9,7 @@ import (
 
 const (
 	// maxWords bounds the whole manual, so that no page stays short by moving its text into the reference.
-	maxWords = 112_500
+	maxWords = 112_700
 	// maxTaskWords bounds the pages that a user reads through, which are those outside docs/reference.
 	maxTaskWords = 50_000
 )

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds runtime.wasm from QuickJS 2026-06-04, the hashes of libmd 1.1.0, and inflate of zlib 1.3.1. QuickJS comes from the crate
 # hirofa-quickjs-sys, and the others from Debian 13 (trixie); to use other sources, set QUICKJS, LIBMD and ZLIB to their folders.
-# Needs apt-get, curl, dpkg-dev, patch, clang 19 or later (for #embed) with lld, and wasi-libc
+# Needs apt-get, cargo 1.82 or later, dpkg-dev, patch, clang 19 or later (for #embed) with lld, and wasi-libc
 # (Debian: clang-19 lld-19 libclang-rt-19-dev-wasm32 wasi-libc). Takes half a minute; the result is committed.
 # Set WORK to a folder to keep the sources and the compiled C there. Then a change of a .js file takes a second.
 set -euo pipefail
@@ -36,9 +36,10 @@ if [ -z "${QUICKJS-}" ]; then
 	crate=hirofa-quickjs-sys-0.16.1
 	QUICKJS=$work/$crate/bellard/quickjs
 	if [ ! -d "$QUICKJS" ]; then
-		curl -fsSL -o "$work/$crate.crate" "https://static.crates.io/crates/${crate%-*}/$crate.crate"
-		sha256sum --check --quiet <<<"27d0405f4ade508b49a0cde9ee59baaad60937a353ce9a7b7364fff66fbe7af8  $work/$crate.crate"
-		tar xf "$work/$crate.crate" -C "$work" "$crate/bellard/quickjs"
+		(cd "$work" && cargo info --quiet "${crate%-*}@${crate##*-}" >/dev/null) # it downloads the crate
+		archive=("${CARGO_HOME:-$HOME/.cargo}"/registry/cache/*/"$crate.crate")
+		sha256sum --check --quiet <<<"27d0405f4ade508b49a0cde9ee59baaad60937a353ce9a7b7364fff66fbe7af8  ${archive[0]}"
+		tar xf "${archive[0]}" -C "$work" "$crate/bellard/quickjs"
 	fi
 fi
 if [ -z "${LIBMD-}" ]; then

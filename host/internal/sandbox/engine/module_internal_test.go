@@ -63,7 +63,6 @@ func TestImagesReportThatThereIsNone(t *testing.T) {
 	checktest.Equal(t, "SlowStart", r.SlowStart(), "every message starts an instance, which takes 0s: a draw")
 
 	r = newModuleRig(t, "noop", Config{Instances: Reuse})
-	checktest.Equal(t, "the advice for a module that cannot be a worker", r.otherInstances(), "")
 	r.images.reportNoImage(errors.New("a reason"), slowStart, false)
 	r.wantLog("each reused instance starts for itself, see docs/handlers/random-numbers.md job=rig reason=a reason")
 	checktest.Equal(t, "InstancesWhy", r.Info().InstancesWhy, kindNamed(Reuse).Why+"; each instance starts for itself: a reason")
@@ -113,18 +112,26 @@ func TestReporterWarnsSparingly(t *testing.T) {
 	})
 }
 
-func TestModuleAdvisesWorkersOnlyIfTheyCanRun(t *testing.T) {
+func TestModuleAdvisesOnlyInstancesThatCanRun(t *testing.T) {
 	for _, tc := range []struct {
 		guest string
 		cfg   Config
-		want  bool
-	}{{"noop", Config{}, true}, {"noop", Config{Instances: Worker}, false}, {"noop", Config{Origin: NewOrigin()}, false}, {"command", Config{}, false}} {
+		want  Instances
+	}{
+		{"noop", Config{}, Reuse}, {"noop", Config{Instances: Reuse}, ""}, {"base", Config{Instances: Reuse}, Worker},
+		{"base", Config{Instances: Worker}, ""}, {"noop", Config{Origin: NewOrigin()}, ""}, {"command", Config{}, ""},
+	} {
 		r := newModuleRig(t, tc.guest, tc.cfg)
 		for range 200 {
 			r.report.troubles.Starts.Ran(time.Second, 0, false)
 		}
-		if all := r.Troubles(); len(all) != 1 || strings.Contains(all[0].Cause, `"worker"`) != tc.want {
-			t.Errorf("%s with %q: Troubles() = %+v, want one that advises workers: %t", tc.guest, tc.cfg.Instances, all, tc.want)
+		all := r.Troubles()
+		if len(all) != 1 {
+			t.Fatalf("%s with %q: Troubles() = %+v, want one", tc.guest, tc.cfg.Instances, all)
+		}
+		_, advised, _ := strings.Cut(all[0].Cause, `set instances = "`)
+		if advised, _, _ = strings.Cut(advised, `"`); Instances(advised) != tc.want {
+			t.Errorf("%s with %q: the cause is %q, want it to advise %q", tc.guest, tc.cfg.Instances, all[0].Cause, tc.want)
 		}
 	}
 }
@@ -279,7 +286,7 @@ func TestRandomnessOfOtherGuestsThanGo(t *testing.T) {
 		{log: seed, cfg: Config{RandomAtStart: unnamed}, cold: new(randomness), want: gorandom.ErrNotGo.Error()},
 	} {
 		tc.log.Times = make([]draws.Time, 1)
-		tc.start.draws = &drawTracker{Log: &tc.log, cold: tc.cold}
+		tc.start.draws = &drawTracker{Log: &tc.log, cold: tc.cold, controlStart: func(*draws.Log, func([]byte)) error { return nil }}
 		inst := &instance{m: &Module{cfg: tc.cfg, kind: kindNamed(tc.cfg.Instances)}}
 		found, err := findRandomness(inst, tc.start, make([]byte, pageSize))
 		if got := rigErrorText(err); !strings.HasPrefix(got, tc.want) || (got == "") != (tc.want == "") {
