@@ -121,7 +121,7 @@ static uint32_t skip_rounds(const REExecContext *s, const uint8_t *pc, const uin
 	return left;
 }
 
-/* Finds where the longest and the shortest repetition end. Returns the next instruction, or NULL if there is no match. */
+/* Finds where the longest and the shortest repetition end. Returns the next instruction, or NULL if they do not match. */
 static const uint8_t *match_repeat(const REExecContext *s, const uint8_t *pc, const uint8_t **at, const uint8_t **shortest) {
 	uint32_t least = get_u32(pc + REPEAT_LEAST);
 	if (skip_rounds(s, pc, at, least)) return NULL;

@@ -8,19 +8,26 @@
 #undef realloc
 #undef free
 
-/* ---- Allocation. The first small blocks after the start come from the nursery, all others from QuickJS's allocator, which
- * would spread them over the gaps between older blocks. */
+/* ---- Allocation. The first small blocks of a script's start and of a message come from the nursery. All others come from
+ * QuickJS's allocator, which would spread them over a page for each size, and over the gaps between older blocks. */
 
 enum { GRAIN = 8, LARGEST = 2048 }; /* the step between sizes of blocks in the nursery, and the last size */
 
 /* Each block has QuickJS's header, whose block_idx is the number of its grains. That number includes the header. */
-static _Alignas(GRAIN) uint8_t nursery[256 << 10];
-static size_t nursery_used;
+enum { FOR_START = 64 << 10, FOR_MESSAGE = 256 << 10 };
+static _Alignas(GRAIN) uint8_t nursery[FOR_START + FOR_MESSAGE];
+static size_t nursery_used, nursery_end;
 static void *nursery_freed[LARGEST / GRAIN + 1]; /* a list for each size */
 
 static bool starved; /* an allocation has failed. The script may have caught the exception. */
 
 static bool in_nursery(const void *p) { return (uintptr_t)p - (uintptr_t)nursery < sizeof nursery; }
+
+/* Lets the following blocks lie together, in so many bytes that were not used before. */
+static void open_nursery(size_t room) {
+	memset(nursery_freed, 0, sizeof nursery_freed);
+	nursery_end = nursery_used + room;
+}
 
 static size_t block_size(JSMallocContext *s, const void *p) {
 	if (!in_nursery(p)) return __js_malloc_usable_size(s, p);
@@ -32,12 +39,12 @@ static bool is_too_large(size_t size) { return size > SIZE_MAX - LARGEST && (sta
 
 /* malloc_size decides when QuickJS collects garbage. */
 static void *block_new(JSMallocContext *s, size_t size) {
-	if (!started || size - 1 >= LARGEST - sizeof(JSMallocBlockHeader)) return is_too_large(size) ? NULL : __js_malloc(s, size);
+	if (size - 1 >= LARGEST - sizeof(JSMallocBlockHeader)) return is_too_large(size) ? NULL : __js_malloc(s, size);
 	size_t grains = (size + sizeof(JSMallocBlockHeader) + GRAIN - 1) / GRAIN;
 	void *p = nursery_freed[grains];
 	if (p) {
 		nursery_freed[grains] = *(void **)p;
-	} else if (nursery_used + grains * GRAIN <= sizeof nursery) {
+	} else if (nursery_used + grains * GRAIN <= nursery_end) {
 		p = nursery + nursery_used + sizeof(JSMallocBlockHeader);
 		js_rc(p)->u.block_idx = grains;
 		nursery_used += grains * GRAIN;
@@ -186,6 +193,7 @@ static bool settle_shared_memory(void) {
 	make_room(512); /* to enlarge a table writes to all of its entries */
 	make_immortal();
 	fill_gaps();
+	open_nursery(FOR_START);
 	JS_SetGCThreshold(rt, rt->malloc_ctx.malloc_state.malloc_size + (512 << 10));
 	return true;
 }

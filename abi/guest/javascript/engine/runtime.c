@@ -529,6 +529,7 @@ __attribute__((export_name("guesthand_start"))) void start_script(void) {
 	waiting_at_start = rt->waiting;
 	context_at_start = JS_DupValue(ctx, rt->async_context);
 	set_value(ctx, &rt->matched, JS_UNDEFINED); /* or each message would write to its page */
+	open_nursery(FOR_MESSAGE);
 	started = true;
 }
 

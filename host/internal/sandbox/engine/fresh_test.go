@@ -339,7 +339,7 @@ func TestPlain(t *testing.T) {
 		"^TestTimeoutAfterUpgrade$", "^TestScriptSignalFreesResponses$",
 		"^TestGo(Native|RandomDiffers)$", "^TestForgottenGoroutines$", "^TestKeptMessage$", "^TestNothingIsRemembered$/^(go|javascript)",
 		"^TestBombs$", "^TestRefusalIsKept$", "^TestParseRetryAfter$", "^TestGo(Client|SelectDiffers|InstanceAllocatesLittle)$",
-		"^TestWarm", "DrawsAtStart$", "^TestStoredRuns", "^TestLateTwin", "^TestImageWithoutMemfd$", "RepeatNoID$", // need an image
+		"^TestWarm", "DrawsAtStart$", "^TestStoredRuns", "^TestLateTwin", "^TestImageWithoutMemfd$", "RepeatNoID$", "PreparesNothing$", // need an image
 		"^TestResume$/^python", // would start the interpreter hundreds of times
 		"^TestConformance$/^(go|javascript|python|rust-command|zig|assemblyscript)", // slow to compile
 	}, "|"), "-test.timeout", timeout.String())
