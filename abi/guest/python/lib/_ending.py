@@ -69,7 +69,7 @@ def is_warming() -> bool:
 
 
 def run_exits() -> None:
-    """After a sample of a warm image, the clients must stay open, and their functions must stay for the real messages."""
+    """After a sample of a warm image, the clients must stay open, and the functions must stay for real messages."""
     warming = bool(exits) and is_warming()
     for entry in exits[::-1]:
         if warming and (entry.lasting or entry.package == "weakref"):

@@ -20,7 +20,7 @@ def sentry(module: ModuleType, execute: Execute) -> None:
 
 def renew(module: ModuleType) -> None:
     scopes = module.get_isolation_scope(), module.get_current_scope()
-    for scope, original in zip(scopes, at_start, strict=False):  # or reports would have the breadcrumbs and tags of the samples
+    for scope, original in zip(scopes, at_start, strict=False):  # or reports would have the samples' breadcrumbs
         restored = copy(original)
         for name in type(scope).__slots__:
             if hasattr(restored, name):

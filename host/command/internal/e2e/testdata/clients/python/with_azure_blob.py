@@ -2,7 +2,8 @@ import os
 
 from azure.storage.blob import BlobServiceClient
 
-client = BlobServiceClient(os.environ["API"] + "/account", credential={"account_name": "account", "account_key": "bWFkZS11cA=="})
+credential = {"account_name": "account", "account_key": "bWFkZS11cA=="}
+client = BlobServiceClient(os.environ["API"] + "/account", credential=credential)
 
 
 def handle(message):

@@ -4,4 +4,4 @@ log = logger.bind(service="shop")
 
 
 def handle(message):
-    log.info("order {}", message.text)
+    log.info("order {name}", name=message.text)
