@@ -126,7 +126,11 @@ func (r *sampleRun) noteCall(c *Call, x *capability.Exchange, recorded bool) {
 		r.unrecorded = cmp.Or(r.unrecorded, x.Name+" "+role.Target)
 		r.unrecordedAside = r.unrecordedAside || role.Aside
 	}
-	r.Call(&x.Call, role)
+	call := x.Call
+	if c.run.output.errorText != "" { // a report of the error, such as Sentry's, has memory addresses like the error's text
+		call.Header, call.Body = nil, nil
+	}
+	r.Call(&call, role)
 	if r.Full() {
 		c.abort(abi.Limit, "its calls are too many to compare; use a smaller sample")
 	}

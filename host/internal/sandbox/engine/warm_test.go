@@ -234,3 +234,22 @@ def handle(message):
 		t.Errorf("want each line once:\n%s", &log)
 	}
 }
+
+// A variation without the coupon fails. Its report may differ, as Sentry's does by the addresses of objects.
+func TestWarmImageIgnoresReportsOfErrors(t *testing.T) {
+	t.Parallel()
+	python, err := pythonModule("h", []byte(`import sys, guesthand
+runs = 0
+sys.excepthook = lambda *_: guesthand.fetch("https://shop.test/errors", method="POST", body=str(runs))
+def handle(message):
+    global runs
+    runs += 1
+    return message.json()["coupon"]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := started(t, cachingEngine(t, engine.Options{}), python, patient)
+	if info, err := m.TrySamples(t.Context(), samplesOf(t, m), true); err != nil || info.Refused != "" {
+		t.Errorf("refused for %q, %v; want a warm image", info.Refused, err)
+	}
+}

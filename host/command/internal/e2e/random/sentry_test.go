@@ -28,13 +28,14 @@ func TestSentryDropsNoInterval(t *testing.T) {
 }
 
 const (
-	sentryInPython = `import os, urllib.request, sentry_sdk
+	sentryInPython = `import json, os, urllib.request, sentry_sdk
 API = os.environ["API"]
 sentry_sdk.init(API.replace("//", "//key@") + "/1")
 def handle(message):
     sentry_sdk.add_breadcrumb(message="crumb of " + message.text)
     sentry_sdk.set_tag("tag of " + message.text, 1)
-    urllib.request.urlopen(urllib.request.Request(API, b"", {"Sentry-Trace": sentry_sdk.get_traceparent()})).read()
+    request = urllib.request.Request(API, b"", {"Sentry-Trace": sentry_sdk.get_traceparent()})
+    json.load(urllib.request.urlopen(request))["id"]  # it fails for some variations of the samples, which Sentry reports
     if message.text == "soup":
         sentry_sdk.capture_message("it is cold")
 `
