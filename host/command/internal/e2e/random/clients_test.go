@@ -120,7 +120,7 @@ var keptFromSamples = map[string]string{"bugsnag": "in its field events.breadcru
 // fresh, a warm and a reused instance.
 func TestIDsAndCostsOfClients(t *testing.T) {
 	if !sitetest.Soak() {
-		t.Skip("it takes 30 minutes: make test-cliffs")
+		t.Skip("it is a soak: make test-cliffs runs it")
 	}
 	var mu sync.Mutex
 	var rows []string
