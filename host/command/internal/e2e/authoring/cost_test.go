@@ -116,13 +116,13 @@ export default () => key.length;`)
 		s.Must("send", "q", "slow", "--payload", "x", "--wait")
 	}
 	s.Says("status", 0, "slow: it spends most of its time starting", "random numbers",
-		`instances = "worker"`, "3 starts", "guesthand profile --start plugins/slow.wasm")
+		`instances = "reuse"`, "3 starts", "guesthand profile --start plugins/slow.wasm")
 	hosttest.Eventually(t, sitetest.Patience, "three runs are listed", func() bool { return len(s.Runs()) == 3 })
 	for _, r := range s.Runs() {
 		if took := r.Finished.Sub(r.Started); took < 10*time.Millisecond {
 			t.Errorf("a run is listed with %s, which is less than its start", took)
 		}
 	}
-	sitetest.Browse(t, "http://"+address+"/").Sees("Slow starts", "most of its time starting", `instances = "worker"`)
+	sitetest.Browse(t, "http://"+address+"/").Sees("Slow starts", "most of its time starting", `instances = "reuse"`)
 	p.Stop()
 }
