@@ -30,7 +30,7 @@ func (p *pool) roundTrip(req *http.Request, t *tries) (*http.Response, error) {
 		s.closeIdle(p.transport)
 	}
 	round, began := s.round.Load(), time.Now()
-	res, err := p.transport.RoundTrip(req)
+	res, err := p.send(req)
 	if err == nil || !t.reused.Load() || errors.Is(err, context.Canceled) && time.Since(began) < minSilence {
 		return res, err
 	}
