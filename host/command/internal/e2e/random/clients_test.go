@@ -114,7 +114,11 @@ func (c cost) String() string {
 }
 
 // keptFromSamples says why a client must get no warm image.
-var keptFromSamples = map[string]string{"bugsnag": "in its field events.breadcrumbs"}
+var keptFromSamples = map[string]string{
+	"go/stripe":          "in its header X-Stripe-Client-Telemetry", // the id and the duration of the request before
+	"javascript/bugsnag": "in its field events.breadcrumbs",
+	"python/bugsnag":     "in its field events.breadcrumbs",
+}
 
 // Each client keeps its memory image, and no id in its requests comes in two messages. The test also prints what a run costs in a
 // fresh, a warm and a reused instance.
@@ -138,7 +142,7 @@ func TestIDsAndCostsOfClients(t *testing.T) {
 			if got.noImage != "" {
 				t.Errorf("no image: %s", got.noImage)
 			}
-			want := keptFromSamples[c.name]
+			want := keptFromSamples[c.String()]
 			if !strings.Contains(got.notWarm, want) || (want == "") != (got.notWarm == "") {
 				t.Errorf("no warm image because %q, want %q", got.notWarm, want)
 			}
