@@ -154,7 +154,7 @@ func (s *sampler) printCost(ctx context.Context, out io.Writer) error {
 	switch {
 	case err != nil:
 	case w.Refused != "":
-		fmt.Fprintf(out, "cost  %sthat is fine, but --warm cannot lower it: %s\n", w.cost(), cli.Printable(w.Refused))
+		fmt.Fprintf(out, "cost  %sthat is no failure, but --warm cannot lower it: %s\n", w.cost(), cli.Printable(w.Refused))
 	default:
 		fmt.Fprintf(out, "cost  %s--warm stores the samples for a warm image\n", w.cost())
 	}
