@@ -19,13 +19,16 @@ const zone = () => word("UTC America/New_York America/Los_Angeles America/Sao_Pa
   "Asia/Kolkata Asia/Tokyo Australia/Sydney Africa/Cairo");
 const number = () => one(0, 1, 2, 5, 21, 0.5, 2.5, 1.005, 999.999, 999999, 1234, 1e6, Math.floor(random() * 1e9) / 10 ** one(0, 2, 5, 11)) * one(1, 1, -1);
 const name = () => [1, 2, 3].map(() => one(..."aAbcehiInosuyzZäÄåéÉèñöøØüßłŁçčæ 0129-_.яйЖ中😀", "", "a", "a")).join("");
+// Node 20 and handlers take a currency's usual digits in every notation, and Node 26 only in the standard one.
+const withDigits = (o) => (o.currency && o.notation && (o.notation !== "compact" || o.minimumFractionDigits || o.maximumFractionDigits)
+  ? { minimumFractionDigits: 0, maximumFractionDigits: 2, ...o } : o);
 
 const kinds = {
   date: () => [(l, o, t) => new Date(t).toLocaleString(l, o), {
     ...one({ dateStyle: style(), timeStyle: style() }, { ...day(), ...clock(), timeZoneName: rare("short", "long", "shortOffset", "longOffset") }),
     timeZone: zone(), hourCycle: rare("h12", "h23"),
   }, Math.floor((random() * 5 - 2) * 1e12)],
-  number: () => [(l, o, n) => new Intl.NumberFormat(l, o).formatToParts(n).map((p) => `${p.type}:${p.value}`).join(), {
+  number: () => [(l, o, n) => new Intl.NumberFormat(l, withDigits(o)).formatToParts(n).map((p) => `${p.type}:${p.value}`).join(), {
     ...one({}, { style: "percent" }, rare({ style: "unit", unit: word("day kilobyte celsius mile-per-hour"), unitDisplay: width() }),
       { style: "currency", currency: word("USD EUR GBP JPY CHF SEK INR BRL TRY KWD CAD PLN"), currencyDisplay: rare("code", "narrowSymbol", "name"), currencySign: rare("accounting") }),
     ...one({}, {}, { maximumFractionDigits: one(0, 1, 2) }, { minimumFractionDigits: 2 }, { maximumSignificantDigits: 3, minimumSignificantDigits: rare(2) },
