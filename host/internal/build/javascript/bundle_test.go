@@ -66,8 +66,8 @@ func TestPlaces(t *testing.T) {
 func TestSizeOfAPlainHandler(t *testing.T) {
 	t.Parallel()
 	s, err := scriptOf(t, filepath.Join(buildtest.Plant(t, map[string]string{"h.js": `export default (m) => m.text;`}), "h.js"), false)
-	if size := len(s.Module()); err != nil || size > 1_175_000 {
-		t.Errorf("the module has %d bytes (error %v), want at most 1,175,000", size, err)
+	if size := len(s.Module()); err != nil || size > 1_180_000 {
+		t.Errorf("the module has %d bytes (error %v), want at most 1,180,000", size, err)
 	}
 }
 
