@@ -48,7 +48,7 @@ func (r *running) unpinCaches(ctx context.Context) {
 	}
 }
 
-// unpinned has the index of each store's newest unpinned block, so that a large store costs no more than a small one.
+// unpinned has the index up to which each store's blocks are unpinned, so that a large store costs no more than a small one.
 type unpinned map[server.StreamStore]uint64
 
 func unpinAccount(account *server.Account, before unpinned) (unpinned, error) {
@@ -90,30 +90,38 @@ func storesOf(account reflect.Value) (stores []server.StreamStore) {
 }
 
 // unpinStore unpins the blocks after an index, and returns the index for the next call. It leaves the last block alone, because the
-// server would have to load that again for the next write.
-func unpinStore(store reflect.Value, after uint64) (newest uint64) {
+// server would have to load that again for the next write. The next call looks at a pinned block once more: the server's periodic sync
+// pins each cache that the garbage collector has not taken yet.
+func unpinStore(store reflect.Value, after uint64) (done uint64) {
 	defer lockFields(store)()
 	blocks := private(store, "blks")
 	for i := blocks.Len() - 2; i >= 0; i-- {
 		index := private(blocks.Index(i), "index").Uint()
-		newest = max(newest, index)
+		if i == blocks.Len()-2 {
+			done = index
+		}
 		if index <= after {
 			break
 		}
-		unpinBlock(blocks.Index(i))
+		if unpinBlock(blocks.Index(i)) {
+			done = index - 1
+		}
 	}
-	return newest
+	return done
 }
 
-// unpinBlock leaves a block as if the server had read it from the disk.
-func unpinBlock(block reflect.Value) {
+// unpinBlock leaves a block as if the server had read it from the disk, and reports whether it was pinned.
+func unpinBlock(block reflect.Value) (pinned bool) {
 	defer lockFields(block)()
 	cache := private(block, "cache")
 	if !cache.IsNil() && private(cache, "buf").Len() > int(private(cache, "wp").Int()) {
-		return // some bytes are not on the disk, because a write has failed
+		return true // some bytes are not on the disk, because a write has failed
 	}
+	strong := private(private(block, "ecache"), "strong")
+	pinned = !cache.IsNil() || !strong.IsNil()
 	cache.SetZero()
-	private(private(block, "ecache"), "strong").SetZero()
+	strong.SetZero()
+	return pinned
 }
 
 // private returns a field of a struct or of a pointer to a struct, so that it can be changed.

@@ -186,7 +186,7 @@ func nodeName(dir, self string) (string, error) {
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		name := self + nodeMark + strings.ToLower(rand.Text()[:8])
-		return name, writeSynced(file, name+"\n")
+		return name, writeSynced(file, []byte(name+"\n"))
 	}
 	if err != nil {
 		return "", fmt.Errorf("store: %w", err)
@@ -206,20 +206,4 @@ const nodeMark = "#"
 func peerOf(name string) string {
 	peer, _, _ := strings.Cut(name, nodeMark)
 	return peer
-}
-
-// writeSynced writes a file that is complete even after a power cut, or missing.
-func writeSynced(path, text string) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path))
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
 }

@@ -3,8 +3,8 @@
 //
 // # Mapping, Delivery, Retry and dead letters
 //
-// As in package natsdriver. Only one process at a time can use the store; a lock file guards it. By default the store
-// is synced to disk every second: the end of the process loses nothing, a power cut at most that second.
+// As in package natsdriver. Only one process at a time can use the store; a lock file guards it. A write is confirmed when
+// it is on the disk, so neither the end of the process nor a power cut loses it: see shadow.go.
 //
 // The server dies together with the host, and forgets the last deliveries. A journal of started messages survives,
 // because it is a file in the store that is mapped into memory. After an unclean end every run that had started counts
@@ -28,7 +28,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -40,7 +39,7 @@ import (
 // maxPayload is the most bytes of a message, headers included.
 const maxPayload = 9 << 20
 
-// defaultSync is how often the store is written to the disk.
+// defaultSync is how often the changes that nobody waits for are written to the disk.
 const defaultSync = time.Second
 
 const lockFile = "guesthand.lock"
@@ -49,7 +48,8 @@ const lockFile = "guesthand.lock"
 type Options struct {
 	// Dir is the store's directory, made where it is missing. Required.
 	Dir string
-	// SyncAlways writes to the disk before each confirmation. Otherwise Sync is the interval; default defaultSync.
+	// By default, a write is on the disk before it is confirmed. SyncAlways also syncs each acknowledgement, and is the default of a
+	// cluster. With Sync, writes are confirmed at once and synced at that interval.
 	SyncAlways bool
 	Sync       time.Duration
 	// Listen is a host:port for producers; empty for none. User and Password are
@@ -80,9 +80,12 @@ type Options struct {
 	AfterValues func(ctx context.Context, from, to drivers.KeyValue) error
 
 	source drivers.Source // of the producers' present password; may be nil
+	lazy   bool           // the caller has set Sync
+	damage *damage        // gets what the server finds; nil in a cluster
 }
 
 func (o Options) withDefaults() Options {
+	o.lazy = o.Sync > 0 && !o.SyncAlways
 	if o.Sync <= 0 {
 		o.Sync, o.SyncAlways = defaultSync, o.SyncAlways || o.clustered()
 	}
@@ -105,6 +108,7 @@ type Driver struct {
 	secret string   // the host's own password for the server
 	lock   *lock
 	keys   *keyLog // nil in a cluster
+	shadow *shadow // the same
 
 	mu       sync.Mutex
 	journals map[string]*journal // by file name; used by every queue that opens or closes
@@ -142,7 +146,7 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 		return nil, err
 	}
 	o.Dir = dir
-	if err := os.MkdirAll(filepath.Join(dir, journalDir), 0o700); err != nil {
+	if err := makeSynced(filepath.Join(dir, journalDir)); err != nil {
 		return nil, fmt.Errorf("store: %w", err)
 	}
 	d := &Driver{o: o, journals: map[string]*journal{}, secret: rand.Text()}
@@ -169,26 +173,43 @@ func open(ctx context.Context, o Options) (_ *Driver, err error) {
 		blocks.maximum.Store(int64(o.CacheBytes))
 	}
 	d.disk = &disk{dir: dir, space: diskSpace}
-	if !o.clustered() { // the other hosts of a cluster remember the keys
+	client := o.client(d.secret)
+	if !o.clustered() { // the other hosts of a cluster have the messages and their keys, and know which were delivered
 		d.keys = &keyLog{path: filepath.Join(dir, keysFile), log: o.Logger}
+		if d.shadow, err = openShadow(o); err != nil {
+			return nil, fmt.Errorf("store %s: %w", dir, err)
+		}
+		client.Journal, client.Keys = d.journal, d.keys
+		o.damage = d.shadow.damage
+		if d.shadow.linked {
+			client.Disk, client.LazyWrites = d.shadow, o.lazy
+		} else if !o.lazy {
+			o.SyncAlways = true
+			o.Logger.Info("the broker cannot use hard links here, so it syncs each write by itself, which is slow", slog.String("dir", dir))
+		}
 	}
 	if d.server, err = run(ctx, o, d.secret, n, d.disk, d.keys.load); err != nil {
 		return nil, err
 	}
-	if o.Listen != "" {
-		if d.relay, err = listenFor(d.server, d.admit, o); err != nil {
-			return nil, err
-		}
+	if err = d.shadow.start(ctx, d.server, o.lazy); err != nil {
+		return nil, err
 	}
-	client := o.client(d.secret)
 	client.URL, client.InProcess, client.Readers = "nats://embedded", d.server, d.readers
 	client.Admit = d.admit
 	client.Space = d.disk.room
-	if !o.clustered() { // the other hosts of a cluster know which messages were delivered
-		client.Journal, client.Keys = d.journal, d.keys
-	}
 	if err = d.connect(ctx, client); err != nil {
 		return nil, err
+	}
+	err = d.adoptBuckets(ctx)
+	if err == nil && o.Listen != "" {
+		disk := client.Disk
+		if o.lazy {
+			disk = nil
+		}
+		d.relay, err = listenFor(d.server, d.admit, disk, o)
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Driver.Close(ctx))
 	}
 	return d, nil
 }
@@ -206,7 +227,7 @@ func (o Options) client(password string) natsdriver.Options {
 
 // admit refuses a message that the store cannot take.
 func (d *Driver) admit(bytes int, continues bool) error {
-	if err := d.server.failure(); err != nil {
+	if err := errors.Join(d.server.failure(), d.shadow.failure()); err != nil {
 		return err
 	}
 	return d.disk.admit(bytes, continues)
@@ -237,13 +258,14 @@ func (d *Driver) Close(ctx context.Context) error {
 	return d.closeErr
 }
 
-// shutdown ends server, journals and lock, in this order: a journal may be marked clean only after the server has
+// shutdown ends server, shadow, journals and lock, in this order: a journal may be marked clean only after the server has
 // written its state.
 func (d *Driver) shutdown() error {
 	errs := []error{d.relay.close()}
 	if d.server != nil {
 		d.server.stop()
 	}
+	errs = append(errs, d.shadow.close())
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, j := range d.journals {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,17 +73,29 @@ func acquire(ctx context.Context, dir string, wait time.Duration, log *slog.Logg
 func inUse(dir string) *InUseError {
 	e := &InUseError{Dir: dir}
 	if b, err := os.ReadFile(filepath.Join(dir, pidFile)); err == nil {
-		e.PID, _ = strconv.Atoi(strings.TrimSpace(string(b))) // 0 if the file is only half written
+		pid, _, _ := strings.Cut(string(b), "\n")
+		e.PID, _ = strconv.Atoi(pid) // 0 if the file is only half written
 	}
 	return e
 }
 
-// pidFile is a separate file because some systems do not let others read a locked file.
+// pidFile is a separate file because some systems do not let others read a locked file. Its second line names the shadow that the process
+// keeps.
 const pidFile = "guesthand.pid"
 
+// writePID first removes the shadow if the last process has not kept it, as 0.8.0 after a rollback. It would bring back an old state.
 func writePID(dir string) error {
 	p := filepath.Join(dir, pidFile)
-	if err := os.WriteFile(p, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o600); err != nil {
+	last, err := readIfThere(p)
+	if lines := strings.Fields(string(last)); len(lines) > 0 && !slices.Contains(lines, shadowDir) {
+		if _, notPID := strconv.Atoi(lines[0]); notPID == nil {
+			err = os.RemoveAll(filepath.Join(dir, shadowDir))
+		}
+	}
+	if err == nil {
+		err = writeSynced(p, fmt.Appendf(nil, "%d\n%s\n", os.Getpid(), shadowDir))
+	}
+	if err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
 	return nil

@@ -40,6 +40,7 @@ const (
 type relay struct {
 	server   *running
 	admit    func(bytes int, continues bool) error
+	disk     natsdriver.Disk // nil if answers need not wait for it
 	password password
 	listener net.Listener
 	log      *lineLimit
@@ -61,13 +62,13 @@ type producer struct {
 	size    int // bytes in pending, and those being written
 }
 
-func listenFor(s *running, admit func(int, bool) error, o Options) (*relay, error) {
+func listenFor(s *running, admit func(int, bool) error, disk natsdriver.Disk, o Options) (*relay, error) {
 	l, err := net.Listen("tcp", o.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for producers: %w", err)
 	}
 	r := &relay{
-		server: s, admit: admit, password: password{o.Password, o.source}, listener: l, log: newLineLimit(o.Logger),
+		server: s, admit: admit, disk: disk, password: password{o.Password, o.source}, listener: l, log: newLineLimit(o.Logger),
 		closed: make(chan struct{}), producers: map[*producer]struct{}{},
 	}
 	r.working.Go(r.accept)
@@ -256,12 +257,17 @@ func (r *relay) collect(p *producer) {
 // write sends the pending bytes to a producer.
 func (r *relay) write(p *producer) {
 	defer r.drop(p)
+	var confirmed confirmations
 	for more := true; more; {
 		_, more = <-p.wake
 		r.mu.Lock()
 		some := p.pending
 		p.pending = nil
 		r.mu.Unlock()
+		if err := confirmed.sync(r.disk, some); err != nil {
+			r.log.write(slog.LevelWarn, "could not confirm a producer's messages", slog.Any("error", err))
+			return
+		}
 		for _, b := range some {
 			if err := p.outside.SetWriteDeadline(time.Now().Add(relayPatience)); err != nil {
 				return

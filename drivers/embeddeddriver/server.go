@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,7 +134,7 @@ func startServer(ctx context.Context, o Options, secret string, n *node, store *
 	}
 	own := o.Logger.With(slog.String("component", "nats-server"))
 	log := &serverLog{log: own, producers: newLineLimit(own), routes: rate.Sometimes{Interval: time.Minute},
-		writeFailed: failed}
+		writeFailed: failed, damage: o.damage, dir: o.Dir}
 	s.SetLoggerV2(log, false, false, false)
 	started := make(chan struct{})
 	go func() {
@@ -162,6 +164,9 @@ type serverLog struct {
 	fatal     atomic.Bool
 	// writeFailed has room for one line that says that the server has stopped writing.
 	writeFailed chan<- string
+	// damage gets the damaged messages that the server finds in the store at dir.
+	damage *damage
+	dir    string
 	// routes limits the lines about other hosts of a cluster. The server tries them every second.
 	routes rate.Sometimes
 
@@ -219,6 +224,9 @@ func (l *serverLog) Warnf(format string, v ...any) {
 // only place where the server reports them all.
 var stoppedWriting = []string{"Critical write error", "critical write error", "will be DISABLED"}
 
+// sequence is the part of a line that differs for each message of a damaged block.
+var sequence = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(` with sequence \d+`) })
+
 // Errorf implements server.Logger.
 func (l *serverLog) Errorf(format string, v ...any) {
 	text := fmt.Sprintf(format, v...)
@@ -230,6 +238,8 @@ func (l *serverLog) Errorf(format string, v ...any) {
 		case l.writeFailed <- text:
 		default:
 		}
+	case l.damage != nil && strings.Contains(text, "malformed or corrupt message in "):
+		l.damage.report(filepath.Join(l.dir, streamsDir) + " has a damaged block: " + sequence().ReplaceAllString(text, ""))
 	case strings.Contains(text, "route") || strings.Contains(text, " - rid:"):
 		l.routes.Do(func() {
 			l.log.Warn("the connection to another host of the cluster failed, trying again", slog.String("error", text))

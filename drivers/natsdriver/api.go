@@ -16,8 +16,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
-
-	"github.com/guesthand/guesthand/drivers/internal/connect"
 )
 
 // Error codes of the JetStream API, from the server's errors.json.
@@ -269,8 +267,12 @@ func cutData(answer []byte) (rest, data []byte) {
 	return slices.Concat(before, after), data
 }
 
-// deleteMessage removes one message of a stream. It returns nil if the message is gone already.
+// deleteMessage removes one message of a stream for good. It returns nil if the message is gone already.
 func (d *Driver) deleteMessage(ctx context.Context, stream string, seq uint64) error {
+	return d.deleteSynced(ctx, Deletion{Stream: stream, Seq: seq}, func() error { return d.deleteUnsynced(ctx, stream, seq) })
+}
+
+func (d *Driver) deleteUnsynced(ctx context.Context, stream string, seq uint64) error {
 	in := struct {
 		Seq     uint64 `json:"seq"`
 		NoErase bool   `json:"no_erase"`
@@ -286,6 +288,14 @@ func (d *Driver) deleteMessage(ctx context.Context, stream string, seq uint64) e
 // purge removes the messages of a subject up to a sequence, and reports whether there were any. The server records a
 // purge on disk, so the messages do not come back if the server is killed.
 func (d *Driver) purge(ctx context.Context, stream, subject string, upTo uint64) (removed bool, err error) {
+	err = d.deleteSynced(ctx, Deletion{stream, subject, upTo}, func() (err error) {
+		removed, err = d.purgeUnsynced(ctx, stream, subject, upTo)
+		return err
+	})
+	return removed && err == nil, err
+}
+
+func (d *Driver) purgeUnsynced(ctx context.Context, stream, subject string, upTo uint64) (removed bool, err error) {
 	in := struct {
 		Subject string `json:"filter"`
 		Before  uint64 `json:"seq"`
@@ -295,79 +305,6 @@ func (d *Driver) purge(ctx context.Context, stream, subject string, upTo uint64)
 	}
 	err = d.api(ctx, "STREAM.PURGE."+stream, in, &out)
 	return out.Purged > 0, err
-}
-
-const (
-	headerExpectSubjectSeq = "Nats-Expected-Last-Subject-Sequence"
-	headerExpectStream     = "Nats-Expected-Stream"
-	headerMsgID            = "Nats-Msg-Id"
-	headerRollup           = "Nats-Rollup"
-)
-
-// rollupSubject makes a message replace all earlier messages of its subject.
-var rollupSubject = []string{"sub"}
-
-// publish stores one message, and returns its sequence after the server has confirmed it.
-//
-// A cluster refuses a conditional write while another write to the same subject is on the way to the replicas. This
-// refusal does not mean that the condition is false, and no read shows the other write yet. So publish repeats the
-// write until the server can decide.
-func (d *Driver) publish(ctx context.Context, m *nats.Msg) (seq uint64, err error) {
-	write := func() (err error) {
-		seq, err = d.publishOnce(ctx, m)
-		return err
-	}
-	err = untilDecided(ctx, func() error { return d.useReserve(ctx, write(), write) })
-	return seq, err
-}
-
-// publishWithoutReserve is publish for a message that must not use the account's reserve.
-func (d *Driver) publishWithoutReserve(ctx context.Context, m *nats.Msg) error {
-	return untilDecided(ctx, func() error {
-		_, err := d.publishOnce(ctx, m)
-		return err
-	})
-}
-
-// untilDecided repeats a write while another write to its subject is on the way to the replicas.
-func untilDecided(ctx context.Context, write func() error) error {
-	for try, began := 0, time.Now(); ; try++ {
-		err := write()
-		if !isAPIError(err, codeWriteInProgress) || time.Since(began) > requestTimeout {
-			return err
-		}
-		if err := writeBackoff(ctx, try); err != nil {
-			return err
-		}
-	}
-}
-
-// writeBackoff waits before the next try of a write that collided with another write.
-func writeBackoff(ctx context.Context, try int) error {
-	return pause(ctx, connect.Between(time.Millisecond, 50*time.Millisecond, try))
-}
-
-func (d *Driver) publishOnce(ctx context.Context, m *nats.Msg) (uint64, error) {
-	if d.o.Domain != "" && strings.HasPrefix(m.Subject, "$KV.") {
-		// The server does not forward $KV subjects to another domain.
-		m = &nats.Msg{Subject: d.apiSubject(m.Subject), Header: m.Header, Data: m.Data}
-	}
-	ctx, done := d.boundRequest(ctx)
-	answer, err := d.nc.RequestMsgWithContext(ctx, m)
-	if err = done(err); err != nil {
-		return 0, err
-	}
-	var ack struct {
-		Stream string `json:"stream"`
-		Seq    uint64 `json:"seq"`
-	}
-	if err := decodeAnswer(answer.Data, &ack); err != nil {
-		return 0, err
-	}
-	if ack.Stream == "" {
-		return 0, fmt.Errorf("%q was answered by something that is not a stream", m.Subject)
-	}
-	return ack.Seq, nil
 }
 
 // inParallel calls f for every index below n, with a limited number of calls at a time. It waits for all calls and

@@ -149,7 +149,7 @@ func (b *bucket) setup(ctx context.Context) error {
 			have.MaxBytes = -1
 		}
 		have.AllowMsgTTL = have.AllowMsgTTL || want.AllowMsgTTL
-		if s, err = b.d.js.UpdateStream(ctx, have); err != nil {
+		if s, err = b.d.updateStream(ctx, have); err != nil {
 			return fmt.Errorf("update stream %s: %w", b.stream, err)
 		}
 		have = s.CachedInfo().Config
@@ -357,13 +357,13 @@ func (b *bucket) Clear(ctx context.Context) error {
 		if !b.own.Load() {             // the stream may have other subjects too
 			request["filter"] = all
 		}
-		return b.d.api(ctx, "STREAM.PURGE."+b.stream, request, nil)
+		return b.d.deleteSynced(ctx, Deletion{Stream: b.stream}, func() error { return b.d.api(ctx, "STREAM.PURGE."+b.stream, request, nil) })
 	})
 	if err != nil || !b.own.Load() {
 		return err
 	}
 	ctx, done := b.d.boundRequest(ctx)
-	if err := done(b.d.js.DeleteStream(ctx, b.stream)); err != nil && !streamGone(err) {
+	if err := done(b.d.deleteStream(ctx, b.stream)); err != nil && !streamGone(err) {
 		b.log.Warn("the values are deleted, but their empty stream stays", slog.Any("error", b.d.withDenial(err)))
 	}
 	return nil

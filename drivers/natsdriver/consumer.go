@@ -85,6 +85,9 @@ func (cs *consumerSetup) setupConsumer(ctx context.Context, opening bool) error 
 	if !created && (opening || !clustered(sinfo)) && isAhead(info, sinfo) {
 		return cs.replaceStuckConsumer(ctx, stream)
 	}
+	if err := cs.d.afterSettings(ctx, cs.n.stream); err != nil {
+		return err
+	}
 	if err := cs.streams.setAnchor(ctx, sinfo); err != nil {
 		cs.log.Warn("delayed messages may be lost if nodes of the cluster are killed", slog.Any("error", err))
 	}

@@ -36,7 +36,7 @@
 // driver noticed trouble at the broker at that time. Messages whose tallies cannot be read wait in the driver, which
 // renews their leases and requests no others.
 //
-// A restored stream repeats its sequences: see rewind.go.
+// A restored stream repeats its sequences: see rewind.go. With an embedded server, the driver waits for the disk: see sync.go.
 //
 // # Clusters
 //

@@ -88,6 +88,10 @@ type Options struct {
 	Admit func(bytes int, continues bool) error
 	// Space, if set, returns the capacity of the server's disk in bytes, and how many of them new messages may still take.
 	Space func() (free, capacity int64)
+	// Disk, if set, makes the driver wait until a write is on the server's disk. With LazyWrites, it waits only before it removes
+	// what the write may replace.
+	Disk       Disk
+	LazyWrites bool
 	// Keys, if set, remembers the keys of sent messages over a restart of the server.
 	Keys Keys
 	// Journal, if set, opens the journal in which a consumer's started messages are noted. An embedded server needs the
@@ -148,6 +152,8 @@ type Driver struct {
 	queues  queues.Set[*queue]
 	reserve reserve
 	copiers copiers
+	// These streams have writes that were confirmed without a sync, and ends of messages; see sync.go.
+	lazyWrites, lazyEnds unsynced
 	// account is the account as Open found it, and replicas is how many a new stream asks for.
 	account  *jetstream.AccountInfo
 	replicas int
@@ -170,7 +176,11 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 	if err := d.connect(ctx); err != nil {
 		return nil, err
 	}
-	if err := d.check(ctx); err != nil {
+	err := d.check(ctx)
+	if err == nil {
+		err = d.repeatDeletions(ctx)
+	}
+	if err != nil {
 		d.nc.Close()
 		return nil, d.withDenial(err)
 	}

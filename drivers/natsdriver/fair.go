@@ -204,7 +204,7 @@ func (d *Driver) markFair(ctx context.Context, deadStream string) error {
 	if err == nil && ours(s.CachedInfo().Config.Metadata) {
 		c := s.CachedInfo().Config
 		c.Metadata[metaFair] = "1"
-		_, err = d.js.UpdateStream(ctx, c)
+		_, err = d.updateStream(ctx, c)
 	}
 	return wrap(err, "stream "+deadStream)
 }
@@ -358,7 +358,7 @@ func (f *fairQueue) moveToSubqueues(ctx context.Context, ss []drivers.Settlement
 	defer cancel()
 	copies := make([]*outgoing, len(ss))
 	for i, s := range ss {
-		copies[i] = &outgoing{}
+		copies[i] = &outgoing{continues: true}
 		copies[i].msg, copies[i].err = f.copyOf(s)
 	}
 	f.second.Load().publishAll(ctx, copies)

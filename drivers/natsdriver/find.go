@@ -93,7 +93,10 @@ func (sr *searcher) dropWaiting(ctx context.Context, w query) ([]*drivers.Delive
 		case !f.shared:
 			err = sr.d.deleteMessage(ctx, sr.n.stream, f.t.seq)
 		case f.t.deliveries > 0:
-			_, err = sr.d.request(ctx, f.t.reply, ackBody)
+			err = sr.d.deleteSynced(ctx, Deletion{Stream: sr.n.stream}, func() error {
+				_, err := sr.d.request(ctx, f.t.reply, ackBody)
+				return err
+			})
 		default: // a message cannot be acknowledged before its first delivery
 			err = errReady
 		}
@@ -125,13 +128,16 @@ func (sr *searcher) promoteWaiting(ctx context.Context, w query) ([]*drivers.Del
 				_, err = f.tally.put(ctx, key, rec, f.rev)
 			}
 		}
-		if err != nil {
+		if err == nil {
+			err = sr.d.afterWrite(ctx, f.tally.stream, false)
+		}
+		if err != nil || f.t.deliveries == 0 { // a message that was never delivered has no delay at the server yet
 			return err
 		}
-		if f.t.deliveries == 0 { // the message was never delivered, so it has no delay at the server yet
-			return nil
+		if err := sr.d.putBack(ctx, f.t.reply, minimumDelay); err != nil {
+			return err
 		}
-		return sr.d.putBack(ctx, f.t.reply, minimumDelay)
+		return sr.d.afterPromotion(ctx, sr.n.stream)
 	})
 	if errors.Is(err, errReady) {
 		err = drivers.ErrNotFound

@@ -41,11 +41,16 @@ func (sn *sender) markKnownDuplicates(ms []*outgoing) {
 		if m.err != nil || m.key == "" {
 			continue
 		}
-		if k, found := sn.d.o.Keys.Earlier(sn.keySum(m)); found {
+		if k, found := sn.d.o.Keys.Earlier(sn.keySum(m)); found && !sn.wasLost(k) {
 			m.ack = &jetstream.PubAck{Duplicate: true, Sequence: k.Seq}
 			m.tries = 1
 		}
 	}
+}
+
+// wasLost reports whether the stream had lost a key's message when the queue was opened, as it can in a power cut with lazy writes.
+func (sn *sender) wasLost(k SentKey) bool {
+	return k.Seq > sn.streams.lastAtOpen && k.Until.Add(-sn.streams.window).Before(sn.streams.opened)
 }
 
 // remember notes the keys of the messages that were stored.

@@ -148,6 +148,7 @@ func (rc *receiver) deliver(ctx context.Context, batch []arrival) []*drivers.Del
 		}
 	}
 	var slow []int
+	last := uint64(0)
 	birth := rc.inc.Load().birth
 	now := time.Now().UnixNano()
 	for i := range items {
@@ -155,12 +156,16 @@ func (rc *receiver) deliver(ctx context.Context, batch []arrival) []*drivers.Del
 		if it.t.owner == nil {
 			continue
 		}
+		if it.notBefore <= now {
+			last = max(last, it.t.seq)
+		}
 		if it.t.deliveries > 1 || it.t.seq <= birth || it.notBefore > now {
 			slow = append(slow, i)
 		} else {
 			it.state = ready
 		}
 	}
+	rc.beforeRun(ctx, last)
 	if len(slow) > 0 {
 		rc.inspectAll(ctx, items, slow)
 	}

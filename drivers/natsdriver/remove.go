@@ -24,7 +24,7 @@ func (d *Driver) RemoveQueue(ctx context.Context, name string) error {
 	var errs []error
 	fair := fairPrefix + name
 	for _, stream := range []string{n.stream, n.deadStream, "KV_" + n.bucket, fair, "KV_" + bucketOf(name, fair)} {
-		err := d.js.DeleteStream(ctx, stream)
+		err := d.deleteStream(ctx, stream)
 		if !errors.Is(err, jetstream.ErrStreamNotFound) {
 			errs = append(errs, wrap(err, "delete stream "+stream))
 		}

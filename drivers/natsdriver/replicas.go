@@ -63,8 +63,10 @@ func (d *Driver) createStream(ctx context.Context, c jetstream.StreamConfig) (je
 			if err := pause(ctx, 250*time.Millisecond); err != nil {
 				return nil, err
 			}
+		case err != nil:
+			return nil, d.withRemedy(err, c)
 		default:
-			return s, d.withRemedy(err, c)
+			return s, d.afterSettings(ctx, c.Name)
 		}
 	}
 }
@@ -111,7 +113,7 @@ func (d *Driver) replicate(ctx context.Context, name string, dry bool) (none dri
 	}
 	if info.Config.Replicas < want {
 		info.Config.Replicas = want
-		_, err = d.js.UpdateStream(ctx, info.Config)
+		_, err = d.updateStream(ctx, info.Config)
 	}
 	if tooFewNodes(err) {
 		return none, fmt.Errorf("the cluster has fewer than %d nodes: %w", want, err)

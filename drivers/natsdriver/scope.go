@@ -41,6 +41,8 @@ type incarnation struct {
 	// birth is the birth mark: first deliveries up to this sequence may have a tally.
 	birth  uint64
 	server string // the id of the server process
+	// onDisk is a sequence up to which the messages are known to be on the disk; see beforeRun.
+	onDisk atomic.Uint64
 }
 
 // mayConfigure reports whether this queue may change the settings of streams and consumers that guesthand created

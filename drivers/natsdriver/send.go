@@ -71,24 +71,24 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 	keeps := sn.streams.checkIntake(ctx)
 	for i, m := range ms {
 		m, err := records.Outgoing(m)
-		out[i] = &outgoing{key: m.Key, err: err}
+		out[i] = &outgoing{key: m.Key, continues: records.ContinuesWork(m), err: err}
 		sent[i].ID = m.ID
 		if err == nil {
 			out[i].msg, out[i].err = sn.message(ctx, m, keeps)
 		}
 		admit := sn.d.o.Admit
 		if admit != nil && out[i].err == nil {
-			out[i].err = admit(msgSize(out[i].msg), records.ContinuesWork(m))
+			out[i].err = admit(msgSize(out[i].msg), out[i].continues)
 		}
 	}
 	sn.markKnownDuplicates(out)
 	sn.markFormerDuplicates(ctx, out)
-	sn.guardReserve(ctx, ms, out)
+	sn.guardReserve(ctx, out)
 	sn.publishAll(ctx, out)
 	forEach(len(out), func(i int) {
 		s := &sent[i]
 		o := out[i]
-		if records.ContinuesWork(ms[i]) {
+		if o.continues {
 			o.err = sn.d.useReserve(ctx, o.err, func() error {
 				o.err = nil
 				o.tries-- // the refused try stored nothing, so it does not count
@@ -120,14 +120,14 @@ func (sn *sender) sendSome(ctx context.Context, ms []drivers.Message, sent []dri
 }
 
 // guardReserve refuses the new messages that would take the room of the account's reserve.
-func (sn *sender) guardReserve(ctx context.Context, ms []drivers.Message, out []*outgoing) {
+func (sn *sender) guardReserve(ctx context.Context, out []*outgoing) {
 	if sn.d.reserve.removed.Load() == 0 {
 		return
 	}
 	room, err := sn.d.roomForNewWork(ctx)
-	for i, o := range out {
+	for _, o := range out {
 		switch {
-		case o.err != nil, o.ack != nil, records.ContinuesWork(ms[i]):
+		case o.err != nil, o.ack != nil, o.continues:
 		case err != nil:
 			o.err = err
 		case int64(msgSize(o.msg)) > room:
@@ -140,17 +140,19 @@ func (sn *sender) guardReserve(ctx context.Context, ms []drivers.Message, out []
 
 // outgoing is a message that is being sent, together with the server's answer or the error.
 type outgoing struct {
-	msg   *nats.Msg
-	key   string // the producer's key for deduplication, or ""
-	tries int
-	ack   *jetstream.PubAck
-	err   error
+	msg       *nats.Msg
+	key       string // the producer's key for deduplication, or ""
+	continues bool   // a message that is in a queue ends when this one is stored
+	tries     int
+	ack       *jetstream.PubAck
+	err       error
 }
 
 // publishAll sends messages and waits for the answers. On a cluster it sends unanswered messages again, because the
 // leader may have died. The server recognizes repeated messages by their ids, so it stores no message twice.
 func (sn *sender) publishAll(ctx context.Context, ms []*outgoing) {
 	ms = slices.DeleteFunc(slices.Clone(ms), func(m *outgoing) bool { return m.err != nil || m.ack != nil })
+	defer sn.afterSends(ctx, ms)
 	for len(ms) > 0 {
 		sn.d.awaitConnection(ctx, requestTimeout)
 		futures := make([]jetstream.PubAckFuture, len(ms))
@@ -171,6 +173,19 @@ func (sn *sender) publishAll(ctx context.Context, ms []*outgoing) {
 		ms = again
 		if len(ms) > 0 && pause(ctx, firstTryWait/4) != nil {
 			return
+		}
+	}
+}
+
+// afterSends waits until the stored messages may be confirmed. That includes duplicates, whose first copy may still be on its way.
+func (sn *sender) afterSends(ctx context.Context, ms []*outgoing) {
+	if !slices.ContainsFunc(ms, func(m *outgoing) bool { return m.ack != nil }) {
+		return
+	}
+	err := sn.d.afterWrite(ctx, sn.n.stream, !slices.ContainsFunc(ms, func(m *outgoing) bool { return m.continues }))
+	for _, m := range ms {
+		if err != nil && m.ack != nil {
+			m.ack, m.err = nil, err
 		}
 	}
 }

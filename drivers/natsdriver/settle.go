@@ -184,7 +184,7 @@ func (se *settler) ack(ctx context.Context, ts []*token) map[*token]error {
 	// again, and must still have their tallies then. So if any message has a tally, each acknowledgement is confirmed
 	// before the tallies are removed.
 	needsProof := se.d.cluster && slices.ContainsFunc(ts, func(t *token) bool { return t.rev > 0 })
-	if needsProof || se.ackGroup(ctx, ts) != nil {
+	if needsProof || se.d.endMessages(ctx, se.n.stream, func() error { return se.ackGroup(ctx, ts) }) != nil {
 		failed = se.ackEach(ctx, ts)
 	}
 	proven := ts
@@ -237,7 +237,10 @@ func halfTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 func (se *settler) sendFinalAck(ctx context.Context, t *token, body []byte) error {
 	half, cancel := halfTimeout(ctx)
 	defer cancel()
-	_, err := se.d.request(half, t.reply, body)
+	err := se.d.endMessages(half, se.n.stream, func() error {
+		_, err := se.d.request(half, t.reply, body)
+		return err
+	})
 	if err == nil || half.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
@@ -272,6 +275,11 @@ func (se *settler) requeue(ctx context.Context, t *token, s *drivers.Settlement)
 	}
 	if _, err := se.tally.write(ctx, t, rec); err != nil {
 		return err
+	}
+	if !toSubqueue(*s) { // such a message has not run, and is returned by itself
+		if err := se.d.afterWrite(ctx, se.tally.stream, false); err != nil {
+			return err
+		}
 	}
 	return se.d.putBack(ctx, t.reply, time.Until(due))
 }

@@ -29,7 +29,9 @@ type streamSetup struct {
 	keepsFinished bool          // the stream keeps messages after their acknowledgement
 	window        time.Duration // how long the stream recognizes duplicates; 0 if unknown
 	maxPayload    int
-	hasPriorities bool // messages can be sent with the priority high or low
+	opened        time.Time
+	lastAtOpen    uint64 // its last sequence
+	hasPriorities bool   // messages can be sent with the priority high or low
 	intake        intake
 
 	wasFair     atomic.Bool // some host has opened the queue with subqueues; written by setupDead
@@ -183,7 +185,7 @@ func (st *streamSetup) adjustTally(ctx context.Context, c jetstream.StreamConfig
 		return nil
 	}
 	c.MaxMsgsPerSubject = keyHistory
-	_, err := st.d.js.UpdateStream(ctx, c)
+	_, err := st.d.updateStream(ctx, c)
 	return wrap(err, "stream "+c.Name)
 }
 
@@ -235,7 +237,7 @@ func (st *streamSetup) setupDead(ctx context.Context) error {
 	if have.Duplicates > have.MaxAge && have.MaxAge > 0 {
 		have.Duplicates = have.MaxAge
 	}
-	_, err = st.d.js.UpdateStream(ctx, have)
+	_, err = st.d.updateStream(ctx, have)
 	return wrap(err, "stream "+st.n.deadStream)
 }
 
@@ -292,6 +294,8 @@ func (st *streamSetup) adaptTo(info *jetstream.StreamInfo) {
 	st.keepsFinished = c.Retention == jetstream.LimitsPolicy
 	st.window = c.Duplicates
 	st.config = c
+	st.opened = time.Now()
+	st.lastAtOpen = info.State.LastSeq
 	st.hasPriorities = st.mayHaveLevels() && ours(c.Metadata) && (st.o.Create || hasLevels(c, st.n.subject))
 	if c.MaxMsgSize > 0 {
 		st.maxPayload = min(st.maxPayload, payloadRoom(int(c.MaxMsgSize)))
@@ -370,6 +374,6 @@ func (d *Driver) addLevels(ctx context.Context, c *jetstream.StreamConfig, subje
 	for _, l := range otherLevels {
 		c.Subjects = append(c.Subjects, levelSubject(subject, l))
 	}
-	_, err := d.js.UpdateStream(ctx, *c)
+	_, err := d.updateStream(ctx, *c)
 	return wrap(err, "add subjects to stream "+c.Name)
 }

@@ -195,7 +195,7 @@ func (s *subqueues) deleteCopy(ctx context.Context, t *token) error {
 	if t.stream != s.inc.Load().stream { // the stream was created again, so the sequence now belongs to another message
 		return nil
 	}
-	err := s.d.deleteMessage(ctx, s.n.stream, t.seq)
+	err := s.d.endMessages(ctx, s.n.stream, func() error { return s.d.deleteUnsynced(ctx, s.n.stream, t.seq) })
 	var refused *apiError
 	if errors.As(err, &refused) { // servers have different errors for a message that is gone
 		if _, err := s.d.rawMessage(ctx, s.n.stream, byNumber(t.seq)); isAPIError(err, codeNoMessage) {

@@ -138,7 +138,8 @@ func (tl *tally) sequences(ctx context.Context, maximum uint64) (map[uint64]bool
 	return seqs, nil
 }
 
-// put writes a record in place of the given revision, 0 for none, and returns the new revision.
+// put writes a record in place of the given revision, 0 for none, and returns the new revision. It does not wait for the disk, because
+// many records only count a delivery.
 func (tl *tally) put(ctx context.Context, key string, r *record, revision uint64) (uint64, error) {
 	r.V = recordVersion
 	body, err := json.Marshal(r)
@@ -155,17 +156,17 @@ func (tl *tally) put(ctx context.Context, key string, r *record, revision uint64
 	if r.NotBefore > 0 {
 		m.Header[headerNotBefore] = []string{strconv.FormatInt(r.NotBefore/1e6, 10)}
 	}
-	rev, err := tl.d.publish(ctx, m)
+	p, err := tl.d.publishUnsynced(ctx, m)
 	if err != nil {
 		return 0, fmt.Errorf("tally %s: %w", key, err)
 	}
-	return rev, nil
+	return p.Seq, nil
 }
 
 // drop removes the record of a finished message. If that fails, the record does no harm, and the server removes it
 // after tallyKeep.
 func (tl *tally) drop(ctx context.Context, key string, revision uint64) {
-	if _, err := tl.d.purge(ctx, tl.stream, key, revision); err != nil {
+	if _, err := tl.d.purgeUnsynced(ctx, tl.stream, key, revision); err != nil {
 		tl.log.Debug("could not remove the tally of a finished message",
 			slog.Uint64("revision", revision), slog.Any("error", err))
 	}

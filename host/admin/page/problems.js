@@ -66,7 +66,7 @@ const problemNames = {host: 'Host away', broker: 'Broker away', database: 'Datab
   interrupted: 'Interrupted', refused: 'Refused', unscheduled: 'Not scheduled', starting: 'Slow starts',
   cluster: 'Cluster', restarts: 'Restarts', backlog: 'Backlog', webhook: 'Refused events', 'webhook-id': 'Ids of events', schedule: 'Schedules', history: 'History',
   queue: 'Faulty queue', store: 'Stores differ', lists: 'Lists unread', 'older-host': 'Older host',
-  restored: 'Broker restored', eviction: 'Broker evicts', full: 'Full store', disk: 'Disk',
+  restored: 'Broker restored', damage: 'Damaged file', eviction: 'Broker evicts', full: 'Full store', disk: 'Disk',
   package: 'Missing package', rehearsal: 'Build again',
   results: 'Results not shared', erasure: 'Not erased', dead: 'Dead letters', customers: 'Customers', paused: 'Paused'};
 const where = (x) => [clip(x.job), x.queue].filter(Boolean).join(' on ');

@@ -1,5 +1,5 @@
-// Package brokerwatch is the feature that notices when a broker loses data without an error: it goes back to a backup, may evict
-// keys, or drops the oldest dead letters. It also notices a cluster that lacks a host.
+// Package brokerwatch is the feature that notices when a broker loses data without an error: it goes back to a backup, has a damaged
+// file, may evict keys, or drops the oldest dead letters. It also notices a cluster that lacks a host.
 package brokerwatch
 
 import (
@@ -33,6 +33,7 @@ type watch struct {
 	counters  map[string]*beater   // by broker
 	evictions map[string]*eviction // by broker
 	clusters  map[string]*members  // by broker
+	damages   map[string]*damage   // by broker
 	dead      map[string]*letters  // by queue
 }
 
@@ -47,7 +48,7 @@ func open(_ context.Context, s *feature.Site) (feature.Part, error) {
 func newWatch(s *feature.Site) *watch {
 	c := s.Config()
 	w := &watch{site: s, counters: map[string]*beater{}, evictions: map[string]*eviction{}, clusters: map[string]*members{},
-		dead: map[string]*letters{}}
+		damages: map[string]*damage{}, dead: map[string]*letters{}}
 	for name, b := range c.Brokers {
 		if len(b.Settings.List("peers")) > 0 {
 			w.clusters[name] = &members{}
@@ -58,6 +59,11 @@ func newWatch(s *feature.Site) *watch {
 		store := c.BucketBroker(name)
 		w.evictions[q.Broker] = &eviction{}
 		w.evictions[store] = &eviction{}
+		for _, broker := range []string{q.Broker, store} {
+			if c.Brokers[broker].Settings.Text("dir") != "" {
+				w.damages[broker] = &damage{}
+			}
+		}
 		w.addCounter(store, false)
 		if q.Create { // otherwise the operator alone decides what is at that broker
 			w.addCounter(q.Broker, q.Broker != store)
@@ -111,6 +117,9 @@ func (w *watch) run(ctx context.Context) error {
 	for broker, m := range w.clusters {
 		repeat(lookEvery, "the members of broker "+broker, func(ctx context.Context) error { return m.look(ctx, w.site.Host, broker) })
 	}
+	for broker, m := range w.damages {
+		repeat(lookEvery, "the files of broker "+broker, func(ctx context.Context) error { return m.look(ctx, w.site.Host, broker) })
+	}
 	for queue, l := range w.dead {
 		repeat(time.Second, "the dead letters of queue "+queue, l.look)
 	}
@@ -127,6 +136,9 @@ func (w *watch) problems(away map[string]error) (all []problems.Problem) {
 		if away[broker] == nil {
 			all = append(all, m.problems(broker)...)
 		}
+	}
+	for broker, m := range w.damages {
+		all = append(all, m.problems(broker)...)
 	}
 	for broker, p := range w.counters {
 		if g := p.Gap(); g.Recent() {

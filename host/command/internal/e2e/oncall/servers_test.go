@@ -40,6 +40,16 @@ var serverRows = []row{
 			}
 			return s.acknowledge
 		}},
+	{name: "a file of the broker is damaged", kind: problems.Damaged, severity: problems.Page, alerts: "Page",
+		real: func(s *processes) func() {
+			s.start(embedded)
+			s.ExpectError("the broker has lost data")
+			s.Must("send", "q", "nobody", "--delay", "24h")
+			s.host.Stop()
+			s.Write("data/broker/jetstream/GUESTHAND/streams/guesthand_q/msgs/1.blk", string(make([]byte, 4096)))
+			s.host = s.Start()
+			return s.acknowledge
+		}},
 	{name: "a cluster loses a host", kind: problems.Cluster, severity: problems.Page, alerts: "Page",
 		real: func(s *processes) func() {
 			trio := sitetest.NewTrio(s.t)
