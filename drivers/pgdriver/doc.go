@@ -1,4 +1,4 @@
-// Package pgdriver is the driver for PostgreSQL 13 and later.
+// Package pgdriver is the driver for PostgreSQL 15 and later.
 //
 // # Mapping
 //

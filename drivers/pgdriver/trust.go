@@ -23,13 +23,16 @@ func (d *Driver) reread(c *pgx.ConnConfig) error {
 
 // refreshRoots makes connections that rely on the system's authorities trust the present ones.
 func refreshRoots(c *pgconn.Config) (err error) {
-	all := []*tls.Config{c.TLSConfig}
-	for _, f := range c.Fallbacks {
-		all = append(all, f.TLSConfig)
-	}
-	for _, t := range all {
+	first := &pgconn.FallbackConfig{Host: c.Host, TLSConfig: c.TLSConfig}
+	for _, server := range append([]*pgconn.FallbackConfig{first}, c.Fallbacks...) {
+		t := server.TLSConfig
 		if t == nil || !usesSystemRoots(t) {
 			continue
+		}
+		// Anyone can get a certificate from the system's authorities. So pgx checks the name also for sslmode=verify-ca,
+		// but only while RootCAs is nil. VerifyConnection runs after pgx has checked the chain.
+		if t.RootCAs == nil && t.InsecureSkipVerify {
+			t.VerifyConnection = func(s tls.ConnectionState) error { return s.PeerCertificates[0].VerifyHostname(server.Host) }
 		}
 		if t.RootCAs, err = connect.SystemRoots(); err != nil {
 			return err
@@ -41,7 +44,7 @@ func refreshRoots(c *pgconn.Config) (err error) {
 // usesSystemRoots reports whether the server's certificate is checked, without sslrootcert or with sslrootcert=system.
 func usesSystemRoots(t *tls.Config) bool {
 	if t.RootCAs == nil {
-		return !t.InsecureSkipVerify || t.VerifyPeerCertificate != nil || t.VerifyConnection != nil
+		return !t.InsecureSkipVerify || t.VerifyPeerCertificate != nil
 	}
 	system, err := x509.SystemCertPool()
 	return err == nil && system.Equal(t.RootCAs)

@@ -47,3 +47,40 @@ func TestNewAuthority(t *testing.T) {
 		}
 	}
 }
+
+// The server's certificate is for 127.0.0.1, and not for localhost. The system trusts its authority.
+func TestNameInTheCertificate(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only there a variable adds to the certificates that are trusted")
+	}
+	s := pgtest.Start(t)
+	cert := s.UseTLS()
+	t.Setenv("SSL_CERT_FILE", cert)
+	t.Setenv("HOME", t.TempDir()) // pgx takes a root.crt from there
+	right, wrong := s.Addr, strings.Replace(s.Addr, "127.0.0.1", "localhost", 1)
+	const closed = "127.0.0.1:1"
+	for _, tc := range []struct {
+		servers, mode string
+		refused       bool
+	}{
+		{right, "verify-ca", false},
+		{wrong, "verify-ca", true},
+		{right, "verify-ca&sslsni=0", false},
+		{wrong, "verify-ca&sslsni=0", true},
+		{closed + "," + wrong, "verify-ca", true},
+		{wrong + "," + right, "verify-ca", false},
+		{wrong, "verify-ca&sslrootcert=system", true},
+		{wrong, "verify-ca&sslrootcert=" + cert, false},
+		{wrong, "verify-full", true},
+		{wrong, "require", false},
+	} {
+		url := strings.NewReplacer(s.Addr, tc.servers, "disable", tc.mode).Replace(s.URL) + "&connect_timeout=60"
+		d, err := pgdriver.Open(t.Context(), pgdriver.Options{URL: url, AnswerTimeout: patience})
+		if err == nil {
+			closeAll(t, d)
+		}
+		if (err != nil) != tc.refused || (tc.refused && !strings.Contains(err.Error(), "wanted to match localhost")) {
+			t.Errorf("Open(%s, %s) = %v, want a refusal of the name: %t", tc.servers, tc.mode, err, tc.refused)
+		}
+	}
+}
