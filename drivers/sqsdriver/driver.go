@@ -109,7 +109,7 @@ var _ drivers.Driver = (*Driver)(nil)
 // Open returns a driver after SQS has answered a first request.
 func Open(ctx context.Context, o Options) (*Driver, error) {
 	o = o.withDefaults()
-	var load []func(*config.LoadOptions) error
+	load := []func(*config.LoadOptions) error{config.WithAssumeRoleCredentialOptions(unexpiredSource)}
 	if o.Region != "" {
 		load = append(load, config.WithRegion(o.Region))
 	}
@@ -123,6 +123,7 @@ func Open(ctx context.Context, o Options) (*Driver, error) {
 	if cfg.Region == "" {
 		cfg.Region = "us-east-1" // emulators ignore it, but signatures need a region
 	}
+	cfg.Credentials = unexpired(cfg.Credentials)
 	if hasKeysInFiles(cfg) {
 		cfg.Credentials = &fileKeys{load: load, provider: cfg.Credentials}
 	}

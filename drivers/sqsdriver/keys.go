@@ -30,7 +30,7 @@ func (k *fileKeys) current(ctx context.Context) aws.CredentialsProvider {
 	if files := sharedFiles(); files != k.files {
 		// The last keys stay while a file is being replaced. Without keys, the SDK would turn to the machine's role.
 		if cfg, err := config.LoadDefaultConfig(ctx, k.load...); err == nil && hasKeysInFiles(cfg) {
-			k.provider, k.files = cfg.Credentials, files
+			k.provider, k.files = unexpired(cfg.Credentials), files
 		}
 	}
 	return k.provider

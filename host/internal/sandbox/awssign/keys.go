@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
@@ -48,9 +47,8 @@ func (k *keys) load(ctx context.Context, g *Grant) (aws.CredentialsProvider, err
 		return k.provider, nil
 	}
 	files := sharedFiles()
-	early := func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = time.Minute } // a signed request may have to wait
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(g.Profile),
-		config.WithDefaultRegion(g.Regions[0]), config.WithCredentialsCacheOptions(early))
+		config.WithDefaultRegion(g.Regions[0]), config.WithAssumeRoleCredentialOptions(unexpiredSource))
 	switch {
 	case err == nil && hasKeysInFiles(cfg):
 		k.files = files
@@ -60,10 +58,10 @@ func (k *keys) load(ctx context.Context, g *Grant) (aws.CredentialsProvider, err
 	case err != nil:
 		return nil, err
 	}
-	k.provider = cfg.Credentials
+	k.provider = unexpired(cfg.Credentials)
 	if g.Role != "" {
 		named := func(o *stscreds.AssumeRoleOptions) { o.RoleSessionName = "guesthand" }
-		k.provider = aws.NewCredentialsCache(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), g.Role, named), early)
+		k.provider = unexpired(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), g.Role, named, unexpiredSource))
 	}
 	return k.provider, nil
 }
