@@ -138,6 +138,7 @@ func (c *Client) request(ctx context.Context, r Request) (*http.Request, error) 
 	if err != nil {
 		return nil, err
 	}
+	hideForeignKeys(ctx, header)
 	u, err := r.Style.parse(r.URL, nil)
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ func (c *Client) sendGuarded(req *http.Request) (*http.Response, error) {
 	for name, value := range injected {
 		maps.DeleteFunc(req.Header, func(guest string, _ []string) bool { return sameToServers(guest, name) })
 		if req.Response == nil { // not after a redirect
-			req.Header.Set(name, value)
+			req.Header[hiddenName(name)] = []string{value}
 		}
 	}
 	if signed {

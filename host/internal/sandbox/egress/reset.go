@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 )
 
 // net/http opens up to a hundred streams on a new HTTP/2 connection before it has read how many the server allows. A server
@@ -52,5 +53,5 @@ func repeatable(req *http.Request) bool {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
 		return true
 	}
-	return req.Header["Idempotency-Key"] != nil || req.Header["X-Idempotency-Key"] != nil
+	return slices.ContainsFunc(keyHeaders[:], func(name string) bool { return req.Header[name] != nil })
 }

@@ -51,6 +51,7 @@ func (r *resetter) serve(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 }
 
 func TestStreamThatTheServerResets(t *testing.T) {
+	const ofHost = "the host's key"
 	key := http.Header{"Idempotency-Key": {"k"}}
 	for name, c := range map[string]struct {
 		request      egress.Request
@@ -62,6 +63,7 @@ func TestStreamThatTheServerResets(t *testing.T) {
 		"another code":    {egress.Request{Method: "GET"}, http2.ErrCodeInternal, 1, 1},
 		"POST":            {egress.Request{Method: "POST", Body: []byte("tea")}, http2.ErrCodeProtocol, 1, 1},
 		"POST with a key": {egress.Request{Method: "POST", Header: key, Body: []byte("tea")}, http2.ErrCodeProtocol, 1, 2},
+		ofHost:            {egress.Request{Method: "POST", Header: key.Clone(), Body: []byte("tea")}, http2.ErrCodeProtocol, 1, 1},
 		"upload with a key": {egress.Request{Method: "POST", Header: key, Upload: io.NopCloser(strings.NewReader("tea")), Length: 3},
 			http2.ErrCodeProtocol, 1, 1},
 	} {
@@ -77,7 +79,11 @@ func TestStreamThatTheServerResets(t *testing.T) {
 			client := egress.New(o)
 			defer client.Close()
 			c.request.URL = s.URL
-			res, err := client.Do(t.Context(), c.request)
+			ctx := t.Context()
+			if name == ofHost {
+				ctx = egress.WithHostsKey(ctx)
+			}
+			res, err := client.Do(ctx, c.request)
 			if n := r.seen.Load(); n != c.sent {
 				t.Errorf("sent %d times, want %d", n, c.sent)
 			}

@@ -142,6 +142,7 @@ func (s *session) Do(ctx context.Context, x *capability.Exchange) (capability.An
 	}
 	if x.Key != "" && x.Header.Get(keyHeader) == "" {
 		x.Header.Set(keyHeader, x.Key)
+		ctx = egress.WithHostsKey(ctx)
 	}
 	r, cancel, err := s.send(ctx, x)
 	if err != nil {
