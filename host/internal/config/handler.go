@@ -147,13 +147,10 @@ func (h *Handler) grant(k *capability.Kind) Setter {
 // processorTime reads a limit of processor time. A run is checked about once a millisecond, so a lower limit would mislead.
 func processorTime(p *time.Duration) Setter { return Optional(p, DurationFrom(p, time.Millisecond)) }
 
-// drawers reads a list of packages and lines. An empty list differs from none.
+// drawers reads a list of packages and lines.
 func drawers(p *[]string) Setter {
 	valid := func(s string) bool { return s != "" && !strings.Contains(s, "*") }
-	return func(n Node) {
-		*p = []string{}
-		List(p, "job.js:3", Must(valid, "is neither a package nor FILE:LINE; guesthand inspect names them"))(n)
-	}
+	return List(p, "job.js:3", Must(valid, "is neither a package nor FILE:LINE; guesthand inspect names them"))
 }
 
 // instances reads "auto" as "", which also stands for a key that is not written.

@@ -140,7 +140,7 @@ type Handler struct {
 	PreparePackages    []string // untested packages whose late imports and properties a script's start may evaluate
 
 	SecretsAtStart bool     // the top level may read Secrets
-	RandomAtStart  []string // packages and lines whose random numbers from the start messages may share; nil if not written
+	RandomAtStart  []string // packages and lines whose random numbers from the start messages may share
 
 	StartTimeout  time.Duration // for the start of an instance
 	CompileMemory uint64

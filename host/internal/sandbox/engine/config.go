@@ -48,8 +48,7 @@ type Config struct {
 
 	// SecretsAtStart lets an instance read Secrets while it starts, so they may become part of its image.
 	SecretsAtStart bool
-	// RandomAtStart names the packages and lines whose random numbers from the start all messages may share. While it is
-	// nil, a durable run gets the same random numbers as on older hosts, which do not know this setting.
+	// RandomAtStart names the packages and lines whose random numbers from the start all messages may share.
 	RandomAtStart []string
 	// StartTimeout limits the start of an instance; default 30 s.
 	StartTimeout time.Duration

@@ -39,7 +39,6 @@ type images struct {
 	standby       atomic.Pointer[snapshot]
 	preconditions atomic.Pointer[preconditions] // nil unless the warm snapshot is only valid under conditions
 	slowStart     atomic.Pointer[string]        // see Module.SlowStart
-	reseeds       atomic.Bool                   // see Module.Reseeds
 
 	swapping sync.Mutex // held while active and standby change places, so that freeAll finds both
 }
@@ -84,10 +83,7 @@ func (im *images) useCold(s *snapshot) {
 	if m.kind.SharesMemory {
 		why = m.Info().InstancesWhy
 	}
-	reseeds, warning := s.random.plan(m)
-	if warning != "" {
-		why = warning
-	}
+	s.random.warn(m)
 	if unshared := s.image.Unshared(); unshared != nil {
 		why += "; each instance has a copy of the image (" + unshared.Error() + ")"
 		m.memory.recordUsage(baseCost + s.image.Size())
@@ -96,7 +92,6 @@ func (im *images) useCold(s *snapshot) {
 	}
 	m.report.updateInfo(func(info *ModuleInfo) { info.InstancesWhy = why })
 	im.count(s)
-	im.reseeds.Store(reseeds)
 	im.active.Store(s)
 }
 

@@ -86,8 +86,9 @@ func (m *Module) Scrubber() *secrets.Scrubber { return m.scrub }
 // Config returns the configuration in effect, with its defaults.
 func (m *Module) Config() Config { return m.cfg }
 
-// Reseeds reports whether a new durable run has RunStart.Reseeded.
-func (m *Module) Reseeds() bool { return m.images.reseeds.Load() }
+// Reseeds reports whether a new durable run has RunStart.Reseeded. That is also so if the image has nothing to reseed,
+// because a later version of the module may continue the run.
+func (m *Module) Reseeds() bool { return m.images.current() != nil }
 
 // SlowStart says what each message costs because the module has no image, why, and what helps. It returns "" unless Start has
 // warned of that.

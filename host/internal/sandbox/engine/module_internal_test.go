@@ -33,7 +33,7 @@ func TestImagesDescribeTheFirstSnapshot(t *testing.T) {
 		checktest.Equal(t, "InstancesWhy", r.Info().InstancesWhy, why)
 		checktest.Equal(t, "Image", r.Info().Image, &ImageInfo{Size: pageSize, Kept: img.Cost()})
 		checktest.Equal(t, "the memory of images", r.imageBytes(), img.Cost())
-		checktest.Equal(t, "Reseeds()", r.Reseeds(), img.Unshared() != nil)
+		checktest.Equal(t, "Reseeds()", r.Reseeds(), true)
 		r.pool.closeAllIdle()
 		start := r.Info().Start
 		checktest.Equal(t, "whether a second Start keeps the first", r.started().Info().Start == start, true)
@@ -234,31 +234,11 @@ func TestKindsThatAModuleExpects(t *testing.T) {
 	}
 }
 
-func TestRandomnessPlan(t *testing.T) {
-	const older = ", so that older hosts can go on with its durable run; when all hosts are upgraded, set random_at_start = []"
-	packages := randomness{packages: new(gorandom.Renewal)}
-	for _, tc := range []struct {
-		random  randomness
-		cfg     Config
-		reseeds bool
-		warning string
-	}{
-		{randomness{}, Config{Durable: true}, false, ""},
-		{packages, Config{}, true, ""},
-		{packages, Config{Durable: true, RandomAtStart: []string{}}, true, ""},
-		{packages, Config{Durable: true}, false, "a generator from rand.NewPCG repeats its numbers in every message" + older},
-		{randomness{startedPerMessage: true}, Config{Durable: true}, false, "every message must start an instance" + older},
-	} {
-		r := newModuleRig(t, "noop", tc.cfg)
-		reseeds, warning := tc.random.plan(r.Module)
-		checktest.Equal(t, "plan()", []any{reseeds, warning}, []any{tc.reseeds, tc.warning})
-		if tc.warning != "" {
-			r.wantLog(tc.warning)
-		}
-		r.wantLog()
-	}
+func TestRandomnessWarnsOfAnUnknownGo(t *testing.T) {
 	r := newModuleRig(t, "noop", Config{})
-	(&randomness{runtime: new(gorandom.Generators)}).plan(r.Module)
+	new(randomness).warn(r.Module)
+	r.wantLog()
+	(&randomness{runtime: new(gorandom.Generators)}).warn(r.Module)
 	r.wantLog("this version of Go is unknown to the host")
 }
 
@@ -319,8 +299,8 @@ func TestRandomnessControlStart(t *testing.T) {
 			err := d.controlStart(new(draws.Log), func(memory []byte) { seen = len(memory) == pageSize })
 			checktest.Equal(t, "controlStart()", rigErrorText(err), want)
 			checktest.Equal(t, "seen, closed", []bool{seen, started.mod == nil}, []bool{want == "", true})
-			checktest.Equal(t, "missesImage()", d.missesImage(&Config{Durable: true, RandomAtStart: []string{}}), guest == "init_sleep")
-			checktest.Equal(t, "missesImage() of other handlers", d.missesImage(&Config{Durable: true}) || d.missesImage(&Config{RandomAtStart: []string{}}), false)
+			checktest.Equal(t, "missesImage()", d.missesImage(&Config{Durable: true}), guest == "init_sleep")
+			checktest.Equal(t, "missesImage() of other handlers", d.missesImage(new(Config)), false)
 		}
 	})
 }

@@ -56,7 +56,7 @@ func (d *drawTracker) refuses(allowed []string) bool {
 // missesImage reports whether a durable handler has no image only because this host was too slow. Other hosts begin the
 // handler's runs from an image, and this host would continue those runs with other random numbers.
 func (d *drawTracker) missesImage(cfg *Config) bool {
-	return d.controlLate && cfg.Durable && cfg.RandomAtStart != nil
+	return d.controlLate && cfg.Durable
 }
 
 // controlStart starts an instance only to pass its memory to the function see. The extra start has no effect outside the
@@ -103,8 +103,8 @@ type randomness struct {
 	runtime  *gorandom.Generators // the generators of Go's runtime; nil unless the guest is Go
 	packages *gorandom.Renewal    // nil unless the guest's packages also keep random numbers
 	hashKeys []uint32             // see draws.FindHashKeys
-	// startedPerMessage is true if earlier releases of guesthand use no image for this module, and start an instance for
-	// each message. A run that such a release has stored can only be repeated in a newly started instance.
+	// startedPerMessage is true if a stored run without RunStart.Reseeded has started an instance for itself, and so can
+	// only be repeated in a newly started instance. Hosts up to 0.8.0 begin such runs.
 	startedPerMessage bool
 }
 
@@ -201,25 +201,10 @@ func (r *randomness) reseed(memory api.Memory, rec *recording) {
 	}
 }
 
-// plan decides whether the module's new runs are reseeded, which gives them other random numbers than in earlier releases.
-// If the runs need reseeding and cannot get it, plan logs and returns a warning.
-func (r *randomness) plan(m *Module) (reseeds bool, warning string) {
+// warn tells the operator of random numbers that reseed cannot replace.
+func (r *randomness) warn(m *Module) {
 	if r.runtime != nil && !r.runtime.SeedsSelect() {
 		m.report.warn("this version of Go is unknown to the host, so select makes the same choices in every message; " +
 			"upgrade guesthand, or build the module with an older Go")
 	}
-	reseeds = r.startedPerMessage || r.packages != nil
-	// A host of an earlier release cannot continue the journal of a reseeded run. Such a host also refuses the key
-	// random_at_start. So if the key is set, all hosts have been upgraded.
-	mayMeetReleasedHost := m.cfg.Durable && m.cfg.RandomAtStart == nil
-	if !reseeds || !mayMeetReleasedHost {
-		return reseeds, ""
-	}
-	effect := "a generator from rand.NewPCG repeats its numbers in every message"
-	if r.startedPerMessage {
-		effect = "every message must start an instance"
-	}
-	warning = effect + ", so that older hosts can go on with its durable run; when all hosts are upgraded, set random_at_start = []"
-	m.report.warn(warning)
-	return false, warning
 }

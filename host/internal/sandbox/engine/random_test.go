@@ -120,34 +120,64 @@ func TestPythonDrawsAtStart(t *testing.T) {
 	}
 }
 
-// Released hosts start an instance for each message of such a module, as a module does that was only loaded.
+// durableResult returns the result of a durable run whose journal begins with first.
+func durableResult(t *testing.T, m *engine.Module, first engine.RunStart) string {
+	t.Helper()
+	return resultOf(t, m, engine.Input{Journal: &memoryJournal{past: []engine.Step{{Run: &first}}}})
+}
+
+func TestDurableMessagesDrawTheirOwnNumbers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it only computes")
+	}
+	t.Parallel()
+	python, err := pythonModule("h", []byte("import random\nr = random.Random()\ndef handle(m): return r.random()"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := cachingEngine(t, engine.Options{})
+	for name, wasm := range map[string][]byte{"pcg": drawer(t), "time": drawer(t), "copies": drawer(t), "python": python,
+		"javascript": sdk.JavaScript("h.js", []byte("Math.random(); export default () => Math.random();"))} {
+		cfg := engine.Config{Values: map[string]string{"case": name}, Origin: engine.NewOrigin(), Durable: true}
+		m, elsewhere := started(t, e, wasm, cfg), started(t, e, wasm, cfg)
+		now := time.Now()
+		one := engine.RunStart{At: now.UnixNano(), Deadline: now.Add(time.Hour).UnixNano(), Seed: []byte{1}, Reseeded: m.Reseeds()}
+		other := one
+		other.Seed = []byte{2}
+		drawn := durableResult(t, m, one)
+		if durableResult(t, m, other) == drawn || !one.Reseeded {
+			t.Errorf("%s: Reseeds() = %t, and want that no other message draws %s", name, one.Reseeded, drawn)
+		}
+		if got := durableResult(t, elsewhere, one); got != drawn {
+			t.Errorf("%s: on another host the message draws %s, want %s", name, got, drawn)
+		}
+	}
+}
+
+// Hosts up to 0.8.0 begin runs without RunStart.Reseeded. Such a run has started an instance for itself, as in a module that was
+// only loaded. But if the start has only made a PCG, the run has the numbers of the image.
 func TestStoredRunsKeepTheirRandomNumbers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: it only computes")
 	}
 	t.Parallel()
 	e := cachingEngine(t, engine.Options{})
-	for _, name := range []string{"time", "copies"} {
+	for _, name := range []string{"time", "copies", "pcg"} {
 		cfg := engine.Config{Values: map[string]string{"case": name}, Origin: engine.NewOrigin(), Durable: true}
-		released, waiting := load(t, e, drawer(t), cfg), started(t, e, drawer(t), cfg)
-		cfg.RandomAtStart = []string{}
-		one, other := started(t, e, drawer(t), cfg), started(t, e, drawer(t), cfg)
-		if waiting.Reseeds() || !one.Reseeds() {
-			t.Errorf("%s: Reseeds() = %v without the key and %v with it", name, waiting.Reseeds(), one.Reseeds())
+		loaded, m := load(t, e, drawer(t), cfg), started(t, e, drawer(t), cfg)
+		var record engine.Record
+		want := resultOf(t, loaded, engine.Input{Record: &record})
+		if name == "pcg" {
+			want = durableResult(t, m, engine.RunStart{At: record.Began, Deadline: record.Deadline, Seed: []byte{1}})
 		}
-		for i, pair := range [][2]*engine.Module{{released, one}, {waiting, released}, {one, other}, {one, waiting}} {
-			var record engine.Record
-			want := resultOf(t, pair[0], engine.Input{Record: &record})
-			if got := resultOf(t, pair[1], record.Input()); got != want {
-				t.Errorf("%s, pair %d: the replay has %q, want %q", name, i, got, want)
-			}
-			if name == "time" && !pair[0].Reseeds() {
-				continue // this run seeds from its own clock, which is the real one after the journal's last step
-			}
-			first := engine.RunStart{At: record.Began, Deadline: record.Deadline, Seed: record.Seed, Reseeded: pair[0].Reseeds()}
-			if got := resultOf(t, pair[1], engine.Input{Journal: &memoryJournal{past: []engine.Step{{Run: &first}}}}); got != want {
-				t.Errorf("%s, pair %d: the durable run has %q, want %q", name, i, got, want)
-			}
+		if got := resultOf(t, m, record.Input()); got != want {
+			t.Errorf("%s: the replay has %q, want %q", name, got, want)
+		}
+		if name == "time" {
+			continue // this run seeds from its own clock, which is the real one after the journal's last step
+		}
+		if got := durableResult(t, m, engine.RunStart{At: record.Began, Deadline: record.Deadline, Seed: record.Seed}); got != want {
+			t.Errorf("%s: the durable run has %q, want %q", name, got, want)
 		}
 	}
 }
@@ -156,7 +186,7 @@ func TestStoredRunsKeepTheirRandomNumbers(t *testing.T) {
 func TestLateTwinFailsADurableStart(t *testing.T) {
 	t.Parallel()
 	values := map[string]string{"case": "late twin", "until": fmt.Sprint(time.Now().Add(time.Hour).Unix())}
-	cfg := engine.Config{Values: values, Origin: engine.NewOrigin(), Durable: true, RandomAtStart: []string{}, StartTimeout: 3 * time.Second}
+	cfg := engine.Config{Values: values, Origin: engine.NewOrigin(), Durable: true, StartTimeout: 3 * time.Second}
 	err := load(t, cachingEngine(t, engine.Options{}), drawer(t), cfg).Start(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "other random numbers takes longer than start_timeout") {
 		t.Errorf("Start() = %v, want an error about the second start", err)

@@ -110,8 +110,10 @@ func TestWhatARecordGets(t *testing.T) {
 	(*capabilityRun)(r.Call).GiveUpRecord("why")
 	checktest.Same(t, "Incomplete", record.Incomplete, "why")
 
-	r.run.m.images.reseeds.Store(true)
+	checktest.Same(t, "Reseeded without an image", record.Reseeded, false)
+	image := r.run.m.images.active.Swap(new(snapshot))
 	r.run.recording.begin()
+	r.run.m.images.active.Store(image)
 	checktest.Same(t, "Reseeded", record.Reseeded, true)
 	inst := &instance{snapshot: &snapshot{}}
 	inst.snapshot.random.startedPerMessage = true

@@ -82,8 +82,8 @@ type RunStart struct {
 	Seed       []byte    `json:",omitempty"` // the seed of the random numbers
 	State      []byte    `json:",omitempty"`
 	EnqueuedAt time.Time `json:",omitzero"`
-	// Reseeded is true if the run began with a memory image although packages had taken random numbers during the
-	// module's start. If Reseeded is false, a run of such a module starts an instance of its own.
+	// Reseeded is true if the run began with a memory image, and got its own random numbers in place of those that packages
+	// had taken during the module's start. If Reseeded is false, the run keeps the image's, or starts an instance of its own.
 	Reseeded bool   `json:",omitempty"`
 	Mark     string `json:",omitempty"` // see Record
 }

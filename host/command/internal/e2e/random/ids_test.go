@@ -77,7 +77,6 @@ func TestIDsNeverRepeat(t *testing.T) {
 key = "file:store.key"
 [handlers.ids]
 durable = true
-random_at_start = []
 memory = "256MiB"
 concurrency = 4
 config = { COLLECTOR = %q, EACH = "%d" }

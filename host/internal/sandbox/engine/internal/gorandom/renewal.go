@@ -24,7 +24,7 @@ type Start struct {
 
 // Renewal says how to give a message its own random values in place of those that packages have taken during the start.
 type Renewal struct {
-	// Needed is false if the image is also used without the Renewal, as released hosts do.
+	// Needed is false if stored runs may have used the image without the Renewal, as hosts up to 0.8.0 do.
 	Needed bool
 
 	generators []generator
