@@ -56,7 +56,7 @@ var routeCases = []routeCase{
 	{"POST /v1/queues/work/pause?job=probe&for=10m", "", 200}, {"POST /v1/queues/work/resume", "", 200},
 	{"PUT /v1/handlers/ping", "", 403}, {"POST /v1/reload", "", 200},
 
-	{"GET /v1/token", "", 200}, {"GET /v1/openapi.json", "", 200},
+	{"GET /v1/token", "", 200}, {"GET /v1/openapi.json", "", 200}, {"POST /v1/problems/0123456789/acknowledge", "", 404},
 	{"POST /v1/cohorts", `{"queue":"held","name":"import","then":{"job":"probe"}}`, 200},
 	{"POST /v1/cohorts/COHORT/messages", `{"messages":[{"job":"probe"}]}`, 200}, {"POST /v1/cohorts/COHORT/seal", "", 200},
 	{"GET /v1/cohorts", "", 200}, {"GET /v1/cohorts/COHORT", "", 200}, {"GET /v1/cohorts/COHORT/members", "", 200},
@@ -71,6 +71,7 @@ var shippingCases = []routeCase{
 	{"POST /v1/handlers/job/versions?canary=10", "C", 200}, {"POST /v1/handlers/job/canary/accept", "", 200},
 	{"POST /v1/handlers/job/rollback", "", 200}, {"GET /v1/handlers/job/versions", "", 200},
 	{"POST /v1/handlers/job/secrets", `{"delete":["KEY"]}`, 422}, {"DELETE /v1/handlers/job", "", 200},
+	{"GET /v1/handlers/probe/settings", "", 200}, {"GET /v1/handlers/probe/records?run=call", "", 200},
 	{"GET /v1/handlers/probe/values", "", 200}, {"GET /v1/handlers/probe/value?key=expiring", "", 200},
 	{"DELETE /v1/handlers/probe/value?key=once", "", 200}, {"GET /v1/handlers/probe/value?key=once", "", 404},
 }
