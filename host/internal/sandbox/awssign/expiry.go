@@ -42,9 +42,14 @@ func endsSoon(key aws.Credentials) bool {
 	return key.Source == processcreds.ProviderName && key.CanExpire && time.Until(key.Expires) < time.Minute
 }
 
-// unexpiredSource guards the credentials that sign the request for a role.
+// unexpiredSource guards the credentials that sign the request for a role. A source that the SDK does not cache, such as a
+// process, is still asked for each request.
 func unexpiredSource(role *stscreds.AssumeRoleOptions) {
-	if client, ok := role.Client.(*sts.Client); ok {
-		role.Client = sts.New(client.Options(), func(o *sts.Options) { o.Credentials = unexpired(o.Credentials) })
+	client, ok := role.Client.(*sts.Client)
+	if !ok {
+		return
 	}
+	source := client.Options().Credentials
+	retrieve := func(ctx context.Context) (aws.Credentials, error) { return unexpired(source).Retrieve(ctx) }
+	role.Client = sts.New(client.Options(), func(o *sts.Options) { o.Credentials = aws.CredentialsProviderFunc(retrieve) })
 }

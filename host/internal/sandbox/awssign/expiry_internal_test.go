@@ -128,3 +128,24 @@ func TestProcessRunsAgainAMinuteEarly(t *testing.T) {
 		}
 	}
 }
+
+// Keys without an expiry can still be rotated.
+func TestProcessRunsForEachRenewalOfARole(t *testing.T) {
+	runs := filepath.Join(t.TempDir(), "runs")
+	script := filepath.Join(t.TempDir(), "script")
+	text := fmt.Appendf(nil, `echo >> %q; echo '{"Version": 1, "AccessKeyId": "KEY", "SecretAccessKey": "s"}'`, runs)
+	if err := os.WriteFile(script, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	i := newIssuer(t, "source_profile = source\nrole_arn = "+role+"\n[profile source]\ncredential_process = sh "+script)
+	i.issue(2 * time.Minute) // the SDK renews them at each use
+	var k keys
+	for range 2 {
+		if _, err := k.get(t.Context(), &Grant{Regions: []string{"eu-west-1"}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if lines, err := os.ReadFile(runs); err != nil || len(lines) != 2 {
+		t.Errorf("the process has run %d times (%v), want 2", len(lines), err)
+	}
+}
