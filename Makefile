@@ -204,7 +204,7 @@ soak-failover: ## kill the leaders of PostgreSQL, Redis, RabbitMQ and NATS under
 		go test -count=1 -timeout 0 -p 1 -run '^Test(Failover|LeaderDeath)Soak' -v $(E2E)/brokers ./drivers/natsdriver
 
 soak-power: ## cut the power of the embedded broker's disk 50 times under load; fails if anything confirmed is lost (needs root and Linux)
-	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestPowerCuts$$' -v $(E2E)/brokers
+	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -exec 'unshare --mount' -run '^TestPowerCuts$$' -v $(E2E)/brokers
 
 soak-durable: ## kill hosts and brokers 1,000 times under durable handlers, replay and compare thousands of runs (15 minutes)
 	@GUESTHAND_REPLAYS=1000 go test -count=1 -timeout 0 -run '^Test(Replay|Resume)$$' ./host/internal/sandbox/engine

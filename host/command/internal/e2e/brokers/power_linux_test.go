@@ -75,12 +75,18 @@ func (d *loopDisk) run(program string, args ...string) {
 	}
 }
 
-// cut drops all that has not reached the disk, and kills the host. The journal, which has the names of files, is written first or not.
+// cut drops the data that has not reached the disk, and kills the host. The journal is written first, so files lose their content
+// but keep their new names.
 func (d *loopDisk) cut(host *sitetest.Process) {
-	const shutDown, withJournal = 0x8004587d, 1 // EXT4_IOC_SHUTDOWN; the next flag leaves the journal out
+	const shutDown, withJournal = 0x8004587d, 1 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_LOGFLUSH
 	f := checktest.Must(os.Open(d.dir))(d.t)
+	const loopMajor = 7
+	var disk unix.Stat_t
+	if err := unix.Fstat(int(f.Fd()), &disk); err != nil || unix.Major(disk.Dev) != loopMajor {
+		d.t.Fatalf("%s is not on a loop device, so the cut would hit this machine's own disk: %v", d.dir, err)
+	}
 	host.Signal(syscall.SIGSTOP)
-	checktest.OK(d.t, "shutting the disk down", errors.Join(unix.IoctlSetPointerInt(int(f.Fd()), shutDown, withJournal+rand.N(2)), f.Close()))
+	checktest.OK(d.t, "shutting the disk down", errors.Join(unix.IoctlSetPointerInt(int(f.Fd()), shutDown, withJournal), f.Close()))
 	host.Kill()
 	// A process that compiles a module may outlive its host for a moment.
 	hosttest.Eventually(d.t, sitetest.Patience, "the disk to be free", func() bool { return unix.Unmount(d.dir, 0) == nil })
