@@ -161,12 +161,6 @@ var traits = func() (t [256]trait) {
 			t[op] = trait{straight: true, pops: pops, gives: gives}
 		}
 	}
-	span := func(first, last byte) (ops []byte) {
-		for op := first; op <= last; op++ {
-			ops = append(ops, op)
-		}
-		return ops
-	}
 	set(0, 0, opNop, opCheck)
 	set(0, 1, opLocalGet, opGlobalGet, opI32Const, opI64Const, opF32Const, opF64Const, opVecZero, opFrame, opBase)
 	set(1, 0, opLocalSet, opGlobalSet, opDrop, opGuard)

@@ -1,6 +1,9 @@
 package rewrite
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // emitter writes one function. It adds locals after the function's own.
 type emitter struct {
@@ -11,8 +14,12 @@ type emitter struct {
 	// Indices of the added locals: ticks holds the yield counter in loops without calls, depth the function's
 	// depth, and operand the length of a bulk instruction or the entry of an indirect call.
 	ticks, depth, operand uint32
-	dividend              uint32 // the first of remainderLocals
+	spare                 uint32 // the first of spareLocals
+	selects               []byte // the types of the selects that are still to come, if they are repaired
 }
+
+// spareLocals declares two i32 and two i64, for the operands of an instruction that is replaced.
+var spareLocals = []byte{2, typeI32, 2, typeI64}
 
 // op writes an opcode with an index.
 func (e *emitter) op(op byte, index uint32) { e.d = appendU32(append(e.d, op), index) }
@@ -23,6 +30,9 @@ func (e *emitter) i32(v int32) { e.d = appendS32(append(e.d, opI32Const), v) }
 func (p *plan) function(d []byte, i int) []byte {
 	f := &p.m.funcs[i]
 	e := &emitter{p: p, shape: &p.shapes[i], counted: p.counted[i], d: d}
+	if e.shape.selects && p.repairsSelects {
+		e.selects = p.m.selectTypes(f)
+	}
 	e.declare(f)
 	if p.prepaid[i] < 0 {
 		e.charge(e.shape.regions[0].cost, false)
@@ -56,9 +66,9 @@ func (e *emitter) declare(f *function) {
 	if extra > 0 {
 		added = append(added, byte(extra), typeI32)
 	}
-	if e.shape.remainders && e.p.avoidsRemainders {
-		e.dividend = uint32(f.locals + extra)
-		added = append(added, remainderLocals...)
+	if (e.shape.remainders && e.p.avoidsRemainders) || slices.ContainsFunc(e.selects, isFloat) {
+		e.spare = uint32(f.locals + extra)
+		added = append(added, spareLocals...)
 	}
 	r := f.code.reader()
 	r.u32()
@@ -113,6 +123,14 @@ func (e *emitter) instructions(f *function) {
 			e.d = append(e.d, r.b[copied:start]...)
 			copied = r.pos
 			e.remainder(in.op)
+		case e.p.repairsSelects && isSelect(in.op):
+			e.d = append(e.d, r.b[copied:start]...)
+			copied = r.pos
+			e.repairSelect(r.b[start:r.pos])
+		case isFragile(r.b[start:r.pos]):
+			e.d = append(e.d, r.b[copied:start]...)
+			copied = r.pos
+			e.isolate(r.b[start:r.pos])
 		case in.op == opLoop, in.op == opCall, in.op == opCallIndirect, in.op == opRefFunc:
 			e.d = append(e.d, r.b[copied:start]...)
 			copied = r.pos

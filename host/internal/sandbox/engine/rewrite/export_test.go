@@ -5,6 +5,9 @@ import "crypto"
 // AvoidRemainders makes Meter write what it writes on arm64.
 func (m *Module) AvoidRemainders() { m.avoidsRemainders = true }
 
+// RepairSelects says whether Meter writes selects as it does on amd64.
+func (m *Module) RepairSelects(repairs bool) { m.repairsSelects = repairs }
+
 // GoFunction is what the optimizer finds out about a function of a Go module.
 type GoFunction struct {
 	Index       uint32

@@ -44,6 +44,7 @@ type shape struct {
 	switches   bool
 	pathCosts  []pathCost
 	remainders bool // has rem_s or rem_u
+	selects    bool // has a select of any type
 }
 
 // Module is a decoded module. Facts and Meter work on it. Several goroutines may use it. It shares memory with
@@ -60,8 +61,8 @@ type Module struct {
 	refAt map[uint32]int
 	// moves is true if the module has memory.copy or memory.fill.
 	moves bool
-	// avoidsRemainders is the constant of that name. Tests set it on other processors too.
-	avoidsRemainders bool
+	// These are the constants of the same names. Tests set them on other processors too.
+	avoidsRemainders, repairsSelects bool
 }
 
 // plan is what Meter adds to a module.
@@ -86,7 +87,8 @@ func Read(core []byte) (*Module, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Module{m: m, shapes: make([]shape, len(m.funcs)), refAt: map[uint32]int{}, avoidsRemainders: avoidsRemainders}
+	p := &Module{m: m, shapes: make([]shape, len(m.funcs)), refAt: map[uint32]int{},
+		avoidsRemainders: avoidsRemainders, repairsSelects: repairsSelects}
 	for i := range m.funcs {
 		if err := p.scan(i); err != nil {
 			return nil, err
@@ -181,6 +183,8 @@ func (m *Module) scan(i int) error {
 			s.switches = s.switches || r.pos-start > largeSwitch
 		case opI32RemS, opI32RemU, opI64RemS, opI64RemU:
 			s.remainders = true
+		case opSelect, opSelectTyped:
+			s.selects = true
 		case opCallIndirect:
 			at.calls = true
 			s.indirect = true

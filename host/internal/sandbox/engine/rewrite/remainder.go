@@ -17,14 +17,11 @@ func isRemainder(op byte) bool {
 	return op == opI32RemS || op == opI32RemU || op == opI64RemS || op == opI64RemU
 }
 
-// remainderLocals declares the dividend and the divisor, as i32 and then as i64.
-var remainderLocals = []byte{2, typeI32, 2, typeI64}
-
 // remainder writes a - a/b*b in place of a remainder. The division traps for zero, as the remainder does.
 func (e *emitter) remainder(op byte) {
-	a, constant, differs := e.dividend, byte(opI32Const), byte(opI32Ne)
+	a, constant, differs := e.spare, byte(opI32Const), byte(opI32Ne)
 	if op >= opI64RemS {
-		a, constant, differs = e.dividend+2, opI64Const, traits[opI64Eq].opposite
+		a, constant, differs = e.spare+2, opI64Const, traits[opI64Eq].opposite
 	}
 	b := a + 1
 	// Both types have the opcodes sub, mul, div_s, div_u, rem_s, rem_u in a row.

@@ -7,7 +7,7 @@
 //   - Counters are added, so that a host can stop a guest that never returns. Compiled guest code cannot be
 //     preempted, so it has to call the host regularly.
 //   - The state of instances becomes accessible to the host, so that one start serves many messages.
-//   - On arm64, Meter replaces each remainder, which wazero miscompiles there.
+//   - Meter avoids faults of wazero's compiler: see remainder.go, select.go and isolate.go.
 //
 // # Yields
 //

@@ -50,8 +50,9 @@ type Facts struct {
 	Alters  bool     // the module can change tables or drop segments, and exports whether it did
 }
 
-// Identity differs between the results of compiling different cores, or one core in different ways.
-func (c *Code) Identity() string { return fmt.Sprint(c.key, c.Globals) }
+// Identity differs between the results of compiling different cores, or one core in different ways. It covers the
+// rewriter, because what an earlier one's code has computed may be wrong.
+func (c *Code) Identity() string { return fmt.Sprint(c.key, c.Globals, c.key.level.Revision()) }
 
 func (c *Code) isUsable() bool {
 	select {

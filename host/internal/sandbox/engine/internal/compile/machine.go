@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/experimental"
@@ -31,8 +30,8 @@ type Machine struct {
 func newMachine(host Host, cache wazero.CompilationCache, closesOnDone bool) (*Machine, error) {
 	ctx := experimental.WithFunctionListenerFactory(context.Background(), host.Listener)
 	config := wazero.NewRuntimeConfig()
-	if closesOnDone && runtime.GOARCH == "arm64" {
-		// The rewriter could not read these modules, so they still have the remainders that wazero miscompiles here.
+	if closesOnDone {
+		// The rewriter could not read these modules, so they still have the instructions that wazero miscompiles.
 		config = wazero.NewRuntimeConfigInterpreter()
 	}
 	config = config.
