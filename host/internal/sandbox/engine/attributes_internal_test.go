@@ -128,7 +128,7 @@ func TestEachDefaultOfConfig(t *testing.T) {
 		CompileTime: 2 * time.Minute}
 	checktest.Same(t, "the defaults", fmt.Sprintf("%+v", Config{}.withDefaults()), fmt.Sprintf("%+v", defaults))
 	checktest.Same(t, "Memory between two pages", Config{Memory: pageSize + 1}.withDefaults().Memory, pageSize)
-	checktest.Same(t, "Memory beyond 4 GiB", Config{Memory: 1 << 40}.withDefaults().Memory, 1<<32)
+	checktest.Same(t, "Memory beyond 4 GiB", Config{Memory: 1 << 40}.withDefaults().Memory, 1<<32-pageSize)
 }
 
 func TestLevelsOfLogWrite(t *testing.T) {

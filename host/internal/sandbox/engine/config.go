@@ -97,7 +97,8 @@ func (c Config) withDefaults() Config {
 	if c.Memory == 0 {
 		c.Memory = 64 << 20
 	}
-	c.Memory = min(c.Memory, 1<<32) / pageSize * pageSize
+	// wazero v1.12.0 takes a memory of exactly 4 GiB for an empty one.
+	c.Memory = min(c.Memory, 1<<32-pageSize) / pageSize * pageSize
 	c.CompileMemory = max(cmp.Or(c.CompileMemory, 2<<30), compile.MinMemory)
 	setDefault(&c.Timeout, 30*time.Second)
 	setDefault(&c.StartTimeout, 30*time.Second)
