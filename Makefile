@@ -272,6 +272,10 @@ soak-memory: ## drain backlogs of 1 KB to 7 MB, and read their dead letters, on 
 	@found=$$(.make/brokers postgres rabbitmq redis); eval "$$found"; GUESTHAND_SOAK=1 \
 		go test -count=1 -timeout 0 -run '^TestBacklogWithinMemory$$' -v $(E2E)/brokers
 
+soak-programs: ## compare generated programs with wazero's interpreter for T=30m, then as long on arm64 under qemu; GUESTHAND_TEST_SEED is the first seed
+	@found=$$(.make/brokers qemu); eval "$$found"; GUESTHAND_PROGRAMS_FOR=$(or $(T),30m) \
+		go test -count=1 -timeout 0 -run '^TestNewPrograms' -v ./host/internal/sandbox/engine/internal/processortest
+
 soak-tcp: ## run handlers against 10,000 peers that hang, reset or flood
 	GUESTHAND_SOAK=1 go test -count=1 -timeout 0 -run '^TestTCPHostilePeers$$' -v $(E2E)/capabilities
 

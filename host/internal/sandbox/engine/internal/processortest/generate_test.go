@@ -100,6 +100,11 @@ func memory(random *rand.Rand) string {
 	return string(b)
 }
 
+// load reads one of the inputs.
+func load(random *rand.Rand, typ byte) string {
+	return "\x41\x00" + loads[typ] + "\x00" + unsigned(16*(inputs*strings.IndexByte(allTypes, typ)+random.IntN(inputs)))
+}
+
 // function returns locals and code that leave a digest of an instruction's result, and of more other values than the processor has
 // registers. Those are in use before and after the instruction.
 func function(random *rand.Rand, in instruction) string {
@@ -107,18 +112,15 @@ func function(random *rand.Rand, in instruction) string {
 	if strings.ContainsAny(in.shape, "fFv") {
 		live = append(live, strings.Repeat("fFv", 9+random.IntN(3))...)
 	}
-	load := func(typ byte) string {
-		return "\x41\x00" + loads[typ] + "\x00" + unsigned(16*(inputs*strings.IndexByte("iIfFv", typ)+random.IntN(inputs)))
-	}
 	locals, code := "\x01\x7b", ""
 	for n, typ := range live {
-		code += load(typ) + "\x21" + unsigned(n+1)
+		code += load(random, typ) + "\x21" + unsigned(n+1)
 	}
 	for _, typ := range []byte(in.shape[:len(in.shape)-1]) {
 		if n := random.IntN(len(live)); live[n] == typ {
 			code += "\x20" + unsigned(n+1)
 		} else {
-			code += load(typ)
+			code += load(random, typ)
 		}
 	}
 	live = append(live, in.shape[len(in.shape)-1])
@@ -128,6 +130,48 @@ func function(random *rand.Rand, in instruction) string {
 		code += "\x42\x07\x89\x20" + unsigned(n+1) + digests[typ] + "\x7c" // rotate, and add
 	}
 	return unsigned(len(live)+1) + locals + code
+}
+
+// afterLoop is like function, but the other values are last used in a loop before the instruction. wazero then leaves them in
+// their registers, and takes those of values that it still needs.
+func afterLoop(random *rand.Rand, in instruction) string {
+	const digest, repeats, firstOperand = "\x01", "\x02", 3 // locals, after the vector
+	operands, result := in.shape[:len(in.shape)-1], in.shape[len(in.shape)-1]
+	all := "vIi" + operands + strings.Repeat("IF", 32)
+	var locals, code, gets, uses string
+	for n, typ := range []byte(all) {
+		locals += string([]byte{1, types[typ]})
+		if n >= firstOperand {
+			code += load(random, typ) + "\x21" + unsigned(n)
+		}
+		if n >= firstOperand+len(operands) {
+			uses += "\x20" + unsigned(n) + digests[typ] + "\x7c"
+		} else if n >= firstOperand {
+			gets += "\x20" + unsigned(n)
+		}
+	}
+	code += "\x03\x40\x20" + digest + uses + "\x21" + digest + "\x20" + repeats + "\x45\x22" + repeats + "\x0d\x00\x0b" // two rounds
+	return unsigned(len(all)) + locals + code + gets + in.code + digests[result] + "\x20" + digest + "\x7c"
+}
+
+// withImmediates has the selects, and the vector instructions that need a lane or an address.
+func withImmediates() []instruction {
+	all := []instruction{{"\xfd\x0d\x00\x11\x02\x13\x04\x15\x06\x17\x18\x09\x1a\x0b\x1c\x0d\x1e\x0f", "vvv"}} // shuffle
+	for _, typ := range strings.Split(allTypes, "") {
+		for _, negated := range []string{"", "\x45"} { // the condition is the first input
+			all = append(all, instruction{"\x41\x00\x28\x00\x00" + negated + "\x1b", typ + typ + typ})
+		}
+	}
+	for _, lane := range laneKinds {
+		for _, index := range []string{"\x00", "\x01"} {
+			all = append(all, instruction{"\xfd" + unsigned(lane.extract) + index, "v" + string(lane.typ)},
+				instruction{"\xfd" + unsigned(lane.replace) + index, "v" + string(lane.typ) + "v"})
+		}
+	}
+	for op := range 10 { // the loads that extend or splat
+		all = append(all, instruction{"\x41\x00\xfd" + unsigned(1+op) + "\x00\x00", "v"})
+	}
+	return all
 }
 
 // module has a function for each body. Its exports handle and run call them all, and then return 0.
@@ -166,15 +210,17 @@ func generate(t *testing.T) []byte {
 	defer r.Close(t.Context())
 	random := rand.New(rand.NewPCG(1, 2))
 	var names, bodies []string
-	for _, in := range instructions(t, r) {
+	for _, in := range append(instructions(t, r), withImmediates()...) {
 		variants := 2
 		if !strings.ContainsAny(in.shape, "fFv") {
 			variants = 6 // they are short
 		}
-		for n := range variants {
-			names = append(names, fmt.Sprintf("opcode_%x_%d", in.code, n))
+		for range variants {
+			names = append(names, fmt.Sprintf("opcode_%x_%d", in.code, len(names)))
 			bodies = append(bodies, function(random, in))
 		}
+		names = append(names, fmt.Sprintf("opcode_%x_after_loop_%d", in.code, len(names)))
+		bodies = append(bodies, afterLoop(random, in))
 	}
 	data := memory(random)
 	reference, err := r.Instantiate(t.Context(), module(data, names, bodies, returnsDigest))

@@ -2,6 +2,7 @@ package processortest
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -50,10 +51,21 @@ func TestGeneratedFunctions(t *testing.T) {
 func succeeds(t *testing.T, wasm []byte, noOptimize bool) {
 	e := must(engine.New(engine.Options{}))
 	defer e.Close(t.Context())
-	m := must(e.Load(t.Context(), wasm, engine.Config{NoOptimize: noOptimize, Timeout: 5 * time.Minute}))
-	if r := m.Run(&engine.Call{}); r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
-		t.Errorf("on %s, a result differs from the interpreter's: %+v", runtime.GOARCH, r.End)
+	if err := runInEngine(t, e, wasm, noOptimize); err != nil {
+		t.Errorf("on %s, a result differs from the interpreter's: %v", runtime.GOARCH, err)
 	}
+}
+
+func runInEngine(t *testing.T, e *engine.Engine, wasm []byte, noOptimize bool) error {
+	m, err := e.Load(t.Context(), wasm, engine.Config{NoOptimize: noOptimize, Timeout: 5 * time.Minute})
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	if r := m.Run(&engine.Call{}); r.End.Cause != abi.Returned || r.End.Outcome.Kind != abi.Success {
+		return fmt.Errorf("%+v", r.End)
+	}
+	return nil
 }
 
 // succeedsUnread takes the way of a module that wazero accepts, but the rewriter cannot read.
@@ -91,7 +103,7 @@ func onArm64(t *testing.T, build ...string) []string {
 }
 
 func TestGeneratedFunctionsOnArm64(t *testing.T) {
-	line := append(onArm64(t, "test", "-c", "-vet=off", "."), "-test.v", "-test.run=^TestGeneratedFunctions$")
+	line := append(onArm64(t, "test", "-c", "-vet=off", "."), "-test.v", "-test.short", "-test.run=^TestGenerated(Functions|Programs)$")
 	file := filepath.Join(t.TempDir(), "generated.wasm")
 	if err := os.WriteFile(file, generate(t), 0o644); err != nil {
 		t.Fatal(err)
