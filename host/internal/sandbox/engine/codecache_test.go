@@ -21,6 +21,7 @@ func cached(t *testing.T, dir string) string {
 	}
 	if plain {
 		engine.NotUnderstood(e)
+		engine.CompileUnread(e)
 	}
 	load(t, e, wat(t, "echo"), engine.Config{})
 	entries := engine.CacheEntries(e)

@@ -61,6 +61,7 @@ func newEngine(t testing.TB, o engine.Options) *engine.Engine {
 	}
 	if plain {
 		engine.NotUnderstood(e)
+		engine.CompileUnread(e)
 	}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 
 	"github.com/guesthand/guesthand/host/internal/base/sysmem"
@@ -27,6 +28,9 @@ func NotUnderstood(e *Engine) {
 	e.codes.Read = func([]byte) (*rewrite.Module, error) { return nil, rewrite.ErrUnknown }
 	e.codes.Revision = "not understood"
 }
+
+// CompileUnread makes e compile the modules that it does not understand, because large guests take too long in the interpreter.
+func CompileUnread(e *Engine) { e.codes.Unread = wazero.NewRuntimeConfig() }
 
 // Running returns the number of m's runs in flight.
 func Running(m *Module) int {

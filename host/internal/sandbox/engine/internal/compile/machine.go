@@ -27,13 +27,8 @@ type Machine struct {
 	Imports      check.Imports
 }
 
-func newMachine(host Host, cache wazero.CompilationCache, closesOnDone bool) (*Machine, error) {
+func newMachine(host Host, config wazero.RuntimeConfig, cache wazero.CompilationCache, closesOnDone bool) (*Machine, error) {
 	ctx := experimental.WithFunctionListenerFactory(context.Background(), host.Listener)
-	config := wazero.NewRuntimeConfig()
-	if closesOnDone {
-		// The rewriter could not read these modules, so they still have the instructions that wazero miscompiles.
-		config = wazero.NewRuntimeConfigInterpreter()
-	}
 	config = config.
 		WithCompilationCache(cache).
 		WithCloseOnContextDone(closesOnDone).

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/tetratelabs/wazero"
+
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/check"
 	"github.com/guesthand/guesthand/host/internal/sandbox/engine/internal/codecache"
@@ -29,6 +31,9 @@ type Store struct {
 	Read     func(core []byte) (*rewrite.Module, error)
 	Every    int32
 	Revision string
+	// Unread is for modules that the rewriter cannot read. They keep the instructions that wazero miscompiles, so it chooses
+	// the interpreter. Tests with large guests change it.
+	Unread wazero.RuntimeConfig
 	// Metered runs modules with injected counters.
 	Metered *Machine
 	Cache   *codecache.Cache
@@ -49,13 +54,13 @@ type Store struct {
 
 // NewStore makes a store, which owns the cache from then on.
 func NewStore(host Host, cache *codecache.Cache, logger *slog.Logger) (*Store, error) {
-	machine, err := newMachine(host, cache.Wazero(), false)
+	machine, err := newMachine(host, wazero.NewRuntimeConfig(), cache.Wazero(), false)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start wazero: %w", err), cache.Close())
 	}
 	return &Store{
 		Read: rewrite.Read, Every: yieldEvery, Revision: revision(), Metered: machine, Cache: cache,
-		host: host, logger: logger, codes: map[codeKey]*Code{},
+		Unread: wazero.NewRuntimeConfigInterpreter(), host: host, logger: logger, codes: map[codeKey]*Code{},
 	}, nil
 }
 
@@ -160,7 +165,7 @@ func (s *Store) fallback() (*Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.checked == nil {
-		m, err := newMachine(s.host, s.Cache.Wazero(), true)
+		m, err := newMachine(s.host, s.Unread, s.Cache.Wazero(), true)
 		if err != nil {
 			return nil, fmt.Errorf("start wazero: %w", err)
 		}

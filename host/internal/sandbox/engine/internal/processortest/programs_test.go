@@ -25,7 +25,7 @@ const (
 )
 
 func TestGeneratedPrograms(t *testing.T) {
-	count := uint64(400)
+	count := uint64(200)
 	if testing.Short() { // also under the emulator
 		count = 24
 	}

@@ -47,15 +47,39 @@ func writeRoutine(p *program, r routine) (body string, cost int) {
 		}
 	}
 	w.statements(pick(p, 0, 3, 8, 20), pick(p, 1, 2, 3, 4))
-	// These locals are in use to the end, so that there are more values than registers.
-	for n, share := 0, pick(p, 0, 30, 100); n < w.free; n++ {
-		if p.IntN(100) < share {
+	w.hashLocals(pick(p, 0, 30, 100))
+	if p.IntN(3) == 0 {
+		w.leaveDeadValues()
+	}
+	w.values(r.results, 3)
+	return w.body(), w.cost
+}
+
+// hashLocals keeps a percentage of the locals in use until here, so that there are more values than registers.
+func (w *writer) hashLocals(share int) {
+	for n := range w.free {
+		if w.IntN(100) < share {
 			w.put("\x20", unsigned(n))
 			w.hash(w.locals[n])
 		}
 	}
-	w.values(r.results, 3)
-	return w.body(), w.cost
+}
+
+// leaveDeadValues computes values after a loop that has filled all registers, as afterLoop does for one instruction.
+func (w *writer) leaveDeadValues() {
+	repeats, dead, sum := w.local('i'), pick[byte](w.program, 'F', 'F', 'I'), ""
+	for range 32 {
+		local := w.local(dead)
+		w.put(i32(0), loads[dead], "\x00", unsigned(w.IntN(maxOffset)), "\x21", local)
+		sum += "\x20" + local + digests[dead] + "\x7c"
+	}
+	w.put("\x03\x40\x23", hashGlobal, sum, "\x24", hashGlobal)
+	w.put("\x20", repeats, "\x45\x22", repeats, "\x0d\x00\x0b") // two rounds
+	for range 4 {
+		typ := w.typ()
+		w.value(typ, 2)
+		w.hash(typ)
+	}
 }
 
 func (w *writer) put(parts ...string) {
