@@ -543,7 +543,9 @@ func (d *Delivery) NumberedAt() time.Time {
 }
 
 // Order is a message's place among the others of its queue. Within a Series, later messages have higher numbers, from 1
-// on. Nothing is known about two messages of different series. In the series "", EnqueuedAt is the order.
+// on. Nothing is known about two messages of different series. In the series "", EnqueuedAt is the order. There, a
+// Number other than 0 is the broker's sequence, which decides instead if the clock was set back. A queue can have two sequences,
+// which differ in the highest bit.
 type Order struct {
 	Series string
 	Number uint64

@@ -69,6 +69,7 @@ func (dc *decoder) fill(it *item, a *arrival) error {
 	d.Headers = drivers.Header(m.Header)
 	d.Payload = m.Data
 	d.EnqueuedAt = time.Unix(0, meta.stamp)
+	d.Order = dc.n.orderAt(meta.seq)
 	d.Received = a.at
 	d.Redelivered = meta.delivered > 1
 	if m.Header == nil && brokenHeader(m) {
@@ -98,6 +99,15 @@ func (dc *decoder) fill(it *item, a *arrival) error {
 	t.messageID = d.ID
 	t.job = d.Job
 	return nil
+}
+
+// orderAt returns the order of the message with a sequence of the stream. It names no series, because hosts make the names of
+// stored values from that, and must agree on them with older hosts.
+func (n names) orderAt(seq uint64) drivers.Order {
+	if n.subqueues() {
+		seq |= 1 << 63
+	}
+	return drivers.Order{Number: seq}
 }
 
 const brokenHeaderText = "the header block cannot be decoded"

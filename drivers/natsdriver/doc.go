@@ -8,6 +8,7 @@
 //   - The job is Guesthand-Job, else ce-type, else the rest of the subject after the queue's prefix. A job that is
 //     not a valid subject is percent-encoded there.
 //   - The id is Guesthand-Id, else ce-id, else stream:sequence.
+//   - The order is the time of storing, and the stream's sequence. A copy in a subqueue keeps both.
 //   - Header names are case-sensitive on NATS. A name may have several values.
 //   - A message whose header block cannot be decoded is handed out as Broken.
 //

@@ -407,9 +407,9 @@ func (f *fairQueue) copyOf(s drivers.Settlement) (*nats.Msg, error) {
 	case t.lost.Load():
 		return nil, drivers.ErrLeaseLost
 	}
-	var carried records.Carried
-	carried.SetCarry(s.Carry)
-	text, err := json.Marshal(carried)
+	c := carried{Sequence: d.Order.Number}
+	c.SetCarry(s.Carry)
+	text, err := json.Marshal(c)
 	if err != nil {
 		return nil, err
 	}

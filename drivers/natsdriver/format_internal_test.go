@@ -17,7 +17,7 @@ func TestStoredRecords(t *testing.T) {
 	for stored, want := range map[string]any{
 		`{"v":1,` + queuetest.StoredJSON + `,"n":8,"c":9,"e":10,"w":"w","nb":11,"k":12,"now":true}`: &record{
 			V: recordVersion, Carried: c, N: 8, C: 9, E: 10, W: "w", NotBefore: 11, Unreported: 12, Now: true},
-		`{` + queuetest.StoredJSON + `,"enqueued":"1970-01-01T00:00:01Z"}`: &carried{c, time.Unix(1, 0).UTC()},
+		`{` + queuetest.StoredJSON + `,"enqueued":"1970-01-01T00:00:01Z"}`: &carried{Carried: c, Enqueued: time.Unix(1, 0).UTC()},
 		`{"seq":1,"consumer":2,"stream":3,"server":"s"}`:                   &birth{1, 2, 3, "s"},
 	} {
 		if b, err := json.Marshal(want); err != nil || string(b) != stored {

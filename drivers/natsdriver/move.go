@@ -30,6 +30,9 @@ type carried struct {
 	records.Carried
 	// Enqueued is when the first server accepted the message. The host needs it to find the journal of a durable run.
 	Enqueued time.Time `json:"enqueued,omitzero"`
+	// Sequence is the Order.Number of a message before it was copied into a subqueue. Older hosts leave it out, and so does Move,
+	// because the sequences of two servers cannot be compared.
+	Sequence uint64 `json:"sequence,omitempty"`
 }
 
 // Moved says how much of one stream Move has transferred.
@@ -280,8 +283,14 @@ func (m *mover) work(ctx context.Context, s *storedMessage) (*nats.Msg, error) {
 		// It needs its time all the same, or it would look younger than the cancellation or the erasure that means it.
 		rec = &record{Carried: records.Carried{Prior: h.Count(abi.HeaderPrior)}}
 	}
+	var c carried
 	if rec != nil {
-		text, err := json.Marshal(carried{rec.Carried, s.Time})
+		c = carried{Carried: rec.Carried, Enqueued: s.Time}
+	}
+	// A header that is not JSON stays as it is, so that the next host reports it.
+	if rec != nil || json.Unmarshal([]byte(h[HeaderCarried][0]), &c) == nil {
+		c.Sequence = 0
+		text, err := json.Marshal(c)
 		if err != nil {
 			return nil, err
 		}

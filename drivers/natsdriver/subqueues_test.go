@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/natsdriver"
 	"github.com/guesthand/guesthand/drivers/natsdriver/natstest"
@@ -102,5 +103,25 @@ func TestSubqueueOnCluster(t *testing.T) {
 		d := fromSubqueue(t, q)
 		seen[d.ID] = true
 		eventually(t, "the acknowledgement", func() bool { return q.Settle(t.Context(), []drivers.Settlement{ack(d)})[0] == nil })
+	}
+}
+
+// The sequence orders messages whatever the clock does, so a copy must keep it. The stream of the subqueues has another one.
+func TestOrderIsTheSequence(t *testing.T) {
+	t.Parallel()
+	q := opened(t, natstest.Start(t), natsdriver.Options{}, drivers.QueueOptions{Fair: true})
+	for i, priority := range []string{"normal", "high", "low"} {
+		send(t, q, drivers.Message{ID: priority, Job: "job", Headers: drivers.Header{abi.HeaderPriority: {priority}}})
+		d, want := receive(t, q, 1)[0], drivers.Order{Number: uint64(i + 1)}
+		settle(t, q, drivers.Settlement{Delivery: d, Verdict: drivers.Requeue, Subqueue: "x"})
+		copied := fromSubqueue(t, q)
+		if d.Order != want || copied.Order != want {
+			t.Errorf("the priority %s has the order %v, and %v in a subqueue; want %v", priority, d.Order, copied.Order, want)
+		}
+		settle(t, q, drivers.Settlement{Delivery: copied, Verdict: drivers.Ack})
+	}
+	send(t, q, drivers.Message{ID: "direct", Job: "job", Subqueue: "x"})
+	if got, want := fromSubqueue(t, q).Order, (drivers.Order{Number: 1<<63 | 4}); got != want {
+		t.Errorf("a message that was sent to a subqueue has the order %v, want %v", got, want)
 	}
 }

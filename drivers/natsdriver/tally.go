@@ -228,8 +228,7 @@ func (tl *tally) dropTallies(ctx context.Context, ts []*token) {
 }
 
 // carriedRecord returns the counts that a message brought along in a header, from another server or into a subqueue. It
-// returns nil if the message brought none. It also sets the delivery's EnqueuedAt to the time at which the other server
-// accepted the message.
+// returns nil if the message brought none. It also gives the delivery the time and the order that the message had before.
 func (tl *tally) carriedRecord(d *drivers.Delivery) *record {
 	values := d.Headers[HeaderCarried]
 	if len(values) == 0 || !tl.d.o.Moved && !tl.n.subqueues() {
@@ -241,6 +240,7 @@ func (tl *tally) carriedRecord(d *drivers.Delivery) *record {
 		return nil
 	}
 	d.EnqueuedAt = c.Enqueued
+	d.Order.Number = c.Sequence
 	return &record{Carried: c.Carried}
 }
 
