@@ -30,18 +30,15 @@ const (
 // debounced is a debounced message, with the data that orders it among the other messages of its key.
 type debounced struct {
 	Message
-	number    uint64
+	place
 	identity  uint64 // the same for all copies of the message; 0 if copies cannot be recognized
 	committed time.Time
 	resent    bool
-	isCopy    bool // true if an earlier copy was seen; number and resent are then those of the earlier copy
+	isCopy    bool // true if an earlier copy was seen; place and resent are then those of the earlier copy
 }
 
 func debouncedOf(m Message) debounced {
-	c := debounced{Message: m, number: m.Order.Number}
-	if m.Order.Series == "" {
-		c.number = uint64(max(1, m.EnqueuedAt.UnixNano()))
-	}
+	c := debounced{Message: m, place: placeOf(m.Delivery)}
 	_, c.resent = m.Headers.Get(HeaderResent)
 	if text, ok := m.Headers.Get(HeaderCommitted); ok {
 		if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
@@ -69,9 +66,9 @@ func (c debounced) outlived(now time.Time) bool {
 // earliestCopy describes the earliest copy of a message that any host has seen.
 type earliestCopy struct {
 	Identity uint64 `json:"i"`
-	Number   uint64 `json:"n"`
-	Resent   bool   `json:"r,omitempty"`
-	Started  bool   `json:"s,omitempty"` // true if any copy of the message has started a run
+	place
+	Resent  bool `json:"r,omitempty"`
+	Started bool `json:"s,omitempty"` // true if any copy of the message has started a run
 }
 
 func (e *debounceEntry) find(c debounced) int {
@@ -84,21 +81,21 @@ func (e *debounceEntry) see(c *debounced) (changed bool) {
 	if c.identity == 0 {
 		return false
 	}
-	if c.identity == e.Identity && c.number < e.Number {
-		e.Number = c.number
+	if c.identity == e.Identity && c.compare(e.place) < 0 {
+		e.place = c.place
 		e.Sent = c.EnqueuedAt.UTC()
 		e.Resent = c.resent
 		changed = true
 	}
 	switch at := e.find(*c); {
 	case at < 0:
-		e.Seen = append(e.Seen, earliestCopy{Identity: c.identity, Number: c.number, Resent: c.resent})
-	case c.number < e.Seen[at].Number:
-		e.Seen[at].Number = c.number
+		e.Seen = append(e.Seen, earliestCopy{Identity: c.identity, place: c.place, Resent: c.resent})
+	case c.compare(e.Seen[at].place) < 0:
+		e.Seen[at].place = c.place
 		e.Seen[at].Resent = c.resent
 	default:
-		c.isCopy = c.number > e.Seen[at].Number
-		c.number = e.Seen[at].Number
+		c.isCopy = c.compare(e.Seen[at].place) > 0
+		c.place = e.Seen[at].place
 		c.resent = e.Seen[at].Resent
 		return changed
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // After a restore, a broker reuses its message numbers. So a message with a lower number still counts as newer if it was sent this
@@ -20,14 +21,18 @@ const (
 // debounceEntry is the bucket entry of a debounced key. It describes the key's newest message that any host has seen.
 type debounceEntry struct {
 	owned
+	place
 	ID     string    `json:"id"`
 	Ticket string    `json:"ticket,omitempty"`
 	Tree   string    `json:"tree,omitempty"`
-	Number uint64    `json:"n"`
 	Sent   time.Time `json:"sent"`
 	Due    time.Time `json:"due"`
 	Since  time.Time `json:"since,omitzero"` // when the first message arrived after the last start of a run
 	Noted  time.Time `json:"noted,omitzero"` // when a host first saw the message; older hosts drop it
+
+	// The following fields are for a clock that was set back. Older hosts drop them.
+	Ahead   time.Time `json:"ahead,omitzero"`    // the latest time of an earlier message, if that is after Sent
+	Doubted bool      `json:"doubted,omitempty"` // true if the message's time has been seen to lie in the future
 
 	// The following fields are for messages that may have duplicates; see copies.go.
 	Identity  uint64         `json:"identity,omitempty"`
@@ -48,13 +53,51 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 	}
 	name := []string{"debounce", m.Queue, m.Handler, m.Value, m.Order.Series}
 	answer, err := updateJob(ctx, s, m, name, func(e *debounceEntry) (Answer, time.Duration) {
-		return e.decide(c, time.Now().UTC(), wait, longest)
+		now := time.Now().UTC()
+		mended := e.mend(now, wait)
+		answer, keep := e.decide(c, now, wait, longest)
+		if mended && keep == 0 {
+			keep = wait + keepWaiting
+		}
+		if keep > 0 && e.Ahead.After(now) { // a broker may hold the earlier messages until its clock has reached their times
+			keep += min(e.Ahead.Sub(now), keepWaiting)
+		}
+		return answer, keep
 	})
 	if errors.Is(err, drivers.ErrQuota) {
 		// Let the message run without an entry, because a full broker can only drain if messages run.
 		return Answer{Full: true}, nil
 	}
 	return answer, err
+}
+
+// mend takes from the entry what a clock has put into the future. It reports whether the entry has changed.
+func (e *debounceEntry) mend(now time.Time, wait time.Duration) (changed bool) {
+	if clock.InFuture(e.Since, now) {
+		e.Since = now
+		changed = true
+	}
+	if due := now.Add(wait); clock.InFuture(e.Due, due) {
+		e.Due = due
+		changed = true
+	}
+	if !e.Doubted && e.fromFastClock(now) {
+		e.Doubted = true
+		changed = true
+	}
+	return changed
+}
+
+// fromFastClock reports whether the time of the entry's message cannot be trusted. On a broker without a sequence, the times order all
+// messages. So there, a clock that is only a little ahead of this host's does not count.
+func (e *debounceEntry) fromFastClock(now time.Time) bool {
+	sent := clock.Later(e.Sent, e.Committed)
+	return clock.InFuture(sent, now) && (e.Sequence != 0 || clock.InFuture(e.Noted, now) || sent.Sub(now) > time.Minute)
+}
+
+// byClocks reports whether only their times order c and the entry's message. The numbers of the series "id" begin with a time.
+func (e *debounceEntry) byClocks(c debounced) bool {
+	return c.resent || e.Resent || c.Order.Series == "id" || (c.Order.Series == "" && !c.inSequence(e.place))
 }
 
 func (e *debounceEntry) decide(c debounced, now time.Time, wait, longest time.Duration) (Answer, time.Duration) {
@@ -66,7 +109,7 @@ func (e *debounceEntry) decide(c debounced, now time.Time, wait, longest time.Du
 	if changed {
 		keep = wait + keepWaiting
 	}
-	switch e.rank(c) {
+	switch e.rank(c, now, wait) {
 	case older:
 		if changed && now.Before(e.Due) {
 			// Do not merge yet: the newest message may still turn out to be a copy of an even older message.
@@ -87,12 +130,16 @@ func (e *debounceEntry) decide(c debounced, now time.Time, wait, longest time.Du
 		e.ID = c.ID
 		e.Ticket = c.Ticket
 		e.Tree = c.Tree
-		e.Number = c.number
+		e.place = c.place
+		if e.Ahead = clock.Later(e.Ahead, e.Sent); !e.Ahead.After(c.EnqueuedAt) {
+			e.Ahead = time.Time{}
+		}
 		e.Sent = c.EnqueuedAt.UTC()
 		e.Noted = now
 		e.Identity = c.identity
 		e.Committed = c.committed
 		e.Resent = c.resent
+		e.Doubted = e.fromFastClock(now)
 		e.postpone(now, wait, longest)
 		keep = wait + keepWaiting
 	}
@@ -114,31 +161,47 @@ const (
 	unordered
 )
 
-func (e *debounceEntry) rank(c debounced) rank {
+func (e *debounceEntry) rank(c debounced, now time.Time, wait time.Duration) rank {
+	notNewer := older
+	if e.Doubted && e.byClocks(c) && !clock.InFuture(c.EnqueuedAt, now) {
+		notNewer = unordered
+	}
 	switch {
 	case e.Number == 0:
 		return newer
 	case c.Once == nil && c.isCopy && c.identity == e.Identity && c.EnqueuedAt.After(e.Sent):
 		return older // the handler has no inbox that would stop the second run, so the later copy is merged
-	case c.number == e.Number:
+	case c.Number == e.Number:
 		return same
 	case c.resent || e.Resent: // The number of a resent message says only when it was sent again, so compare the commit times.
 		if cmp.Or(c.committed, c.EnqueuedAt).After(cmp.Or(e.Committed, e.Sent)) {
 			return newer
 		}
-		return older
-	case c.number > e.Number:
+		return notNewer
+	case c.compare(e.place) > 0:
 		return newer
-	case c.isCopy || !e.precedes(c):
-		return older
+	case c.isCopy || !e.precedes(c) || e.followsStep(c, now, wait):
+		return notNewer
 	}
 	return unordered
 }
 
-// precedes reports whether the entry's message was sent before c, whatever their numbers say.
+// precedes reports whether the times say that the entry's message was sent before c, whatever their numbers say.
 func (e *debounceEntry) precedes(c debounced) bool {
 	later := c.EnqueuedAt.Sub(e.Sent)
+	if c.inSequence(e.place) { // such a broker takes the time when it stores the message
+		return later > 0
+	}
 	return later >= renumbered || (later >= renumberedSeen && !e.Noted.IsZero() && c.EnqueuedAt.After(e.Noted))
+}
+
+// followsStep reports whether c has the later time only because the clock was set back before the entry's message. The other
+// explanation is a restore, after which c would be the newer message, and would have the present time.
+func (e *debounceEntry) followsStep(c debounced, now time.Time, wait time.Duration) bool {
+	if clock.InFuture(c.EnqueuedAt, now) {
+		return !clock.InFuture(e.Sent, now) && !clock.InFuture(e.Sent, e.Noted) // otherwise the broker's clock may just be ahead
+	}
+	return !c.EnqueuedAt.After(e.Ahead) && !clock.InFuture(e.Ahead, now.Add(wait))
 }
 
 func (e *debounceEntry) postpone(now time.Time, wait, longest time.Duration) {

@@ -3,6 +3,9 @@ package merge
 import (
 	"sync"
 	"time"
+
+	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // maxDrift is how fast two clocks are assumed to drift apart at most: by one part in maxDrift.
@@ -18,18 +21,27 @@ type clockLags struct {
 type arrival struct {
 	at  time.Time
 	age time.Duration
+	// newest is the last message by the broker's sequence, and afterStep the first one since the broker's clock was set back.
+	newest, afterStep place
 }
 
-// note records the arrival of a message that was enqueued at the given time by the broker's clock. It returns how far
-// the broker's clock can be behind this host's clock.
-func (l *clockLags) note(queue string, enqueued time.Time) time.Duration {
+// note records the arrival of a message. It returns how far the broker's clock can be behind this host's clock.
+func (l *clockLags) note(queue string, d *drivers.Delivery) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := time.Now()
-	age := now.Sub(enqueued)
-	if known, ok := l.youngest[queue]; ok {
-		age = min(age, known.age+now.Sub(known.at)/maxDrift)
+	now, p := time.Now(), placeOf(d)
+	next := arrival{at: now, age: now.Sub(d.EnqueuedAt), newest: p, afterStep: p}
+	if known, ok := l.youngest[queue]; ok && !p.setBackSince(known.newest) {
+		ownStep := clock.Rebased(known.at).Sub(known.at.Round(0))
+		bound := known.age + ownStep + now.Sub(known.at)/maxDrift
+		if next.age > bound || known.afterStep.setBackSince(p) {
+			next.age = bound
+		}
+		next.afterStep = known.afterStep
+		if p.compare(known.newest) < 0 {
+			next.newest = known.newest
+		}
 	}
-	l.youngest[queue] = arrival{now, age}
-	return age
+	l.youngest[queue] = next
+	return next.age
 }

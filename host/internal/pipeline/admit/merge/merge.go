@@ -76,9 +76,10 @@ type Answer struct {
 
 // Store reads and changes the entries of all merge keys. Its methods may be called concurrently.
 type Store struct {
-	bucket limit.Bucket
-	shards [256]shard
-	lags   clockLags
+	bucket  limit.Bucket
+	shards  [256]shard
+	lags    clockLags
+	created time.Time
 }
 
 // shard is the lock and the cache for the keys whose digest has the same first byte.
@@ -91,7 +92,7 @@ type shard struct {
 
 // New returns a store. It does not use the bucket before the first message.
 func New(b limit.Bucket) *Store {
-	return &Store{bucket: b, lags: clockLags{youngest: map[string]arrival{}}}
+	return &Store{bucket: b, lags: clockLags{youngest: map[string]arrival{}}, created: time.Now()}
 }
 
 // digest returns a hash of the given texts. Bucket keys are hashes because the value of a merge key may be long or

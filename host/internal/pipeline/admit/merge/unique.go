@@ -9,6 +9,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // A host cannot look into a queue to find the duplicates of a unique message. So the first message of a key is put back
@@ -21,7 +22,7 @@ const (
 	// window is for how long after a message began to wait other messages are merged into it at once. Later messages
 	// wait themselves, because the waiting message may have been lost. window is also how far the clocks of hosts may
 	// differ.
-	window = 5 * time.Second
+	window = clock.Tolerance
 	// maxListed bounds the lists of messages in an entry. A message that is dropped from a list is treated as a new
 	// message.
 	maxListed = 256
@@ -45,6 +46,8 @@ type uniqueEntry struct {
 
 	// Started is when the last run began. If the broker's clock may be far behind, the time is set earlier by that lag.
 	Started      time.Time `json:"started,omitzero"`
+	Setting      time.Time `json:"setting,omitzero"` // of the clock at that start, with SameClock; older hosts drop it
+	RunnerPlace  place     `json:"place,omitzero"`   // older hosts drop it
 	Runner       uint64    `json:"runner,omitempty"`
 	RunnerID     string    `json:"id,omitempty"`
 	RunnerTicket string    `json:"ticket,omitempty"`
@@ -72,6 +75,9 @@ type UniqueMessage struct {
 	LastErasure time.Time
 
 	lag time.Duration // how far the broker's clock can be behind this host's clock
+	// setting is the wall time of the store's creation by the present clock, so it changes with each step of the clock, and with a
+	// restart. It is zero without SameClock.
+	setting time.Time
 }
 
 // ready returns when the message was sent, or when its producer's delay ended.
@@ -89,12 +95,17 @@ func (m UniqueMessage) ready() time.Time {
 // after m was ready.
 func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	if m.Overtakes && !m.SameClock {
-		m.lag = s.lags.note(m.Queue, m.EnqueuedAt)
+		m.lag = s.lags.note(m.Queue, m.Delivery)
+	}
+	if m.SameClock {
+		m.setting = clock.Rebased(s.created).UTC()
 	}
 	self := fingerprint(m.ID, strconv.FormatInt(m.EnqueuedAt.UnixMilli(), 10))
 	var closed time.Time // the time after which no host merges other messages into m; zero unless m is listed as waiting
 	var cancellation, freed uint64
 	decide := func(e *uniqueEntry) (Answer, time.Duration) {
+		now := time.Now().UTC()
+		e.mend(m, now)
 		if slices.Contains(e.Waiting, self) {
 			closed = e.Open.Add(window)
 		}
@@ -102,7 +113,7 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 			*e = uniqueEntry{Begun: e.Begun, Freed: cancellation}
 		}
 		freed = e.Freed
-		return e.decide(m, self, time.Now().UTC())
+		return e.decide(m, self, now)
 	}
 	for {
 		answer, err := updateJob(ctx, s, m.Message, []string{"unique", m.Queue, m.Handler, m.Value}, decide)
@@ -121,11 +132,24 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	}
 }
 
+// mend forgets the times of a clock that was set back since. A message that was sent after the last start would seem older than that
+// start, or would be merged into a message that waits for the old clock.
+func (e *uniqueEntry) mend(m UniqueMessage, now time.Time) {
+	if clock.InFuture(e.Started, now) || placeOf(m.Delivery).setBackSince(e.RunnerPlace) || m.setting.Sub(e.Setting).Abs() > time.Second {
+		e.Started = time.Time{}
+	}
+	if clock.InFuture(clock.Later(e.Open, e.Due), now.Add(window)) {
+		e.Open = time.Time{}
+		e.Due = now
+	}
+}
+
 // start records that the run of m begins. This run also covers all other waiting messages of the key.
 func (e *uniqueEntry) start(m UniqueMessage, self uint64, now time.Time) {
 	covered := without(append(e.Waiting, e.Covered...), self)
 	*e = uniqueEntry{Started: now.Add(-max(0, m.lag-window)), Runner: self, RunnerID: m.ID, RunnerTicket: m.Ticket,
-		RunnerTree: m.Tree, Covered: covered[:min(len(covered), maxListed)], Begun: e.Begun, Freed: e.Freed}
+		RunnerTree: m.Tree, Covered: covered[:min(len(covered), maxListed)], Begun: e.Begun, Freed: e.Freed,
+		Setting: m.setting, RunnerPlace: placeOf(m.Delivery)}
 	e.noteBegun(m)
 }
 
