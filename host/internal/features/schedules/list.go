@@ -41,6 +41,8 @@ func (s *Schedules) storedStatus(e *entry) Status {
 	status.Last, status.Message, status.Skipped = e.State.Sent.UTC(), e.State.Message, e.State.Skipped
 	if !e.Paused.IsZero() {
 		status.Next = time.Time{}
+	} else if last := e.reached().Last; last.After(time.Now()) { // a clock was set back
+		status.Next = e.parsed.Times.Next(last).UTC()
 	}
 	return status
 }
@@ -143,6 +145,9 @@ func (s *Schedules) addState(ctx context.Context, status *Status) error {
 	if !status.Stored {
 		state, err := schedule.Read(ctx, s.bucket(s.site.Config().BucketBroker(status.Queue)), status.Schedule)
 		status.Last, status.Message, status.Skipped = state.Sent.UTC(), state.Message, state.Skipped
+		if c, ok := s.site.Config().Schedules[status.Schedule]; ok && state.Last.After(time.Now()) { // a clock was set back
+			status.Next = c.Times.Next(state.Last).UTC()
+		}
 		return err
 	}
 	e, err := readEntry(ctx, s.store.existing, status.Schedule)

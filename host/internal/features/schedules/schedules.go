@@ -37,10 +37,12 @@ type Schedules struct {
 	broker    string
 	warnings  rate.Sometimes
 	searching atomic.Int32 // see isGone
+	clocks    clocks
 }
 
 func open(_ context.Context, site *feature.Site) (feature.Part, error) {
 	s := &Schedules{site: site, ends: make(chan ending, maxEnds), warnings: rate.Sometimes{Interval: time.Minute}}
+	s.clocks.others = s.leadOfOthers
 	s.watchOpened()
 	ends := stage.Stage{Headers: []string{schedule.HeaderOverlap}, Settled: s.settled}
 	part := feature.Part{Value: s, Stages: []stage.Stage{ends}, Run: s.noteEnds, Serve: s.serve, Entry: announced{laterFormat}}
@@ -76,8 +78,8 @@ func (s *Schedules) serve(ctx context.Context) {
 }
 
 func (s *Schedules) serveBroker(ctx context.Context, broker string) {
-	scheduler := schedule.New(schedule.Options{Bucket: s.bucket(cmp.Or(s.site.Config().Store.Broker, broker)), Send: s.send,
-		Gone: s.newSearch().isGone, CohortsEnded: s.cohortsEnded, Logger: s.site.Log})
+	scheduler := schedule.NewAmong(schedule.Options{Bucket: s.bucket(cmp.Or(s.site.Config().Store.Broker, broker)), Send: s.send,
+		Gone: s.newSearch().isGone, CohortsEnded: s.cohortsEnded, Logger: s.site.Log}, s.clocks.read)
 	for ctx.Err() == nil {
 		c := s.site.Config()
 		all := slices.DeleteFunc(slices.Collect(maps.Values(c.Schedules)),

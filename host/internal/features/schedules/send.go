@@ -52,15 +52,15 @@ func (s *Schedules) serveStored(ctx context.Context) {
 func (s *store) takeDue(now time.Time) (due []*slot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now.Before(s.restsUntil) {
+	if now.Before(s.restsUntil) && s.restsUntil.Sub(now) <= longestRest { // or the clock was set back
 		return nil
 	}
 	s.restsUntil = now.Add(longestRest).Round(0) // by the wall clock, like the times of schedules
 	for _, sl := range s.slots {
 		switch {
-		case sl.running || sl.next.IsZero():
-		case !sl.next.After(now):
-			sl.running = true
+		case sl.running || (sl.next.IsZero() && !clock.InFuture(sl.looked, now)):
+		case !sl.next.After(now) || clock.InFuture(sl.looked, now):
+			sl.running, sl.looked = true, now
 			due = append(due, sl)
 		case sl.next.Before(s.restsUntil):
 			s.restsUntil = sl.next.Round(0)
@@ -76,6 +76,8 @@ func (e *entry) nextLook(now time.Time) time.Time {
 		return now
 	case !e.Paused.IsZero():
 		return time.Time{}
+	case e.stranded(now):
+		return now
 	}
 	return e.parsed.Times.Next(e.done())
 }
@@ -121,6 +123,9 @@ func (s *Schedules) step(ctx context.Context, v *view, sl *slot) (next time.Time
 	switch {
 	case !e.Paused.IsZero() && len(owed) == 0:
 		return time.Time{}, false, nil
+	case e.stranded(now):
+		next, err = s.followClock(ctx, v, now)
+		return next, false, err
 	case s.whyHeld(e) != "":
 		next, err = s.hold(e, now)
 		return next, false, err

@@ -81,6 +81,7 @@ type slot struct {
 	*entry // which does not change
 	// store.mu guards the rest.
 	next     time.Time // when to look at the schedule; zero for never
+	looked   time.Time // when this host began to find that out
 	last     time.Time // the latest State.Last that this host has seen
 	running  bool
 	failures int // in a row
@@ -142,7 +143,7 @@ func (s *store) take(name string, e *entry) {
 	if e == nil {
 		return
 	}
-	s.slots[name] = &slot{entry: e, next: e.nextLook(time.Now()), last: e.State.Last}
+	s.slots[name] = &slot{entry: e, next: e.nextLook(time.Now()), looked: time.Now(), last: e.State.Last}
 	s.restsUntil = time.Time{}
 	if e.OfPlan {
 		if s.byCustomer[e.Customer] == nil {

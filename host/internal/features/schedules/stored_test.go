@@ -115,7 +115,9 @@ func (w *world) idle() *Schedules {
 		Bucket: func(string, drivers.BucketOptions) feature.Bucket { return w.bucket },
 		Queue:  func(context.Context, string) (drivers.Queue, error) { return w.queue, nil },
 		Owners: func(job string) (o ownership.Owner) { w.locked(func() { o = w.owners[job] }); return o }}
-	return &Schedules{site: site, store: newStore(site.Log, fillable{w.bucket, w}, w.bucket)}
+	s := &Schedules{site: site, store: newStore(site.Log, fillable{w.bucket, w}, w.bucket)}
+	s.clocks.others = s.leadOfOthers
+	return s
 }
 
 func (w *world) start() (s *Schedules, stop func()) {

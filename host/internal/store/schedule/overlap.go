@@ -81,7 +81,7 @@ func (s *Scheduler) sendOrSkip(ctx context.Context, now time.Time, c *Schedule, 
 	}
 	asking, cancel := context.WithTimeout(ctx, sendBudget)
 	defer cancel()
-	ended, err := s.lastEnded(asking, c, state)
+	ended, err := s.lastEnded(asking, now, c, state)
 	if err != nil {
 		return err
 	}
@@ -110,13 +110,15 @@ func (s *Scheduler) sendOrSkip(ctx context.Context, now time.Time, c *Schedule, 
 }
 
 // lastEnded reports whether the schedule's last message has ended, and also the cohorts that it has opened.
-func (s *Scheduler) lastEnded(ctx context.Context, c *Schedule, state *State) (bool, error) {
+func (s *Scheduler) lastEnded(ctx context.Context, now time.Time, c *Schedule, state *State) (bool, error) {
 	var last end
 	if err := s.readNote(ctx, endKey(c.Name), &last); err != nil {
 		return false, fmt.Errorf("read the end of its last message: %w", err)
 	}
-	// A note is later than the state if a host died before it could write that it had sent a message.
-	if last.Due.Unix() < state.Sent.Unix() && (s.o.Gone == nil || !s.o.Gone(ctx, c.Queue, state.Message)) {
+	// A note is later than the state if a host died before it could write that it had sent a message. One in the future is from
+	// before a rewinding.
+	noted := last.Due.Unix() >= state.Sent.Unix() && !last.Due.After(now)
+	if !noted && (s.o.Gone == nil || !s.o.Gone(ctx, c.Queue, state.Message)) {
 		return false, nil
 	}
 	var work opened

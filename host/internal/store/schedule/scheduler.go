@@ -12,10 +12,10 @@ import (
 	"log/slog"
 	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/stored"
 	"github.com/guesthand/guesthand/host/internal/store/cas"
@@ -133,10 +133,11 @@ type Options struct {
 
 // Scheduler sends the messages of schedules. Use it from one goroutine.
 type Scheduler struct {
-	o     Options
-	id    string    // in claims
-	began time.Time // the current Step, which can take long if many times were missed
-	known map[string]*known
+	o      Options
+	clocks Clocks
+	id     string    // in claims
+	began  time.Time // the current Step, which can take long if many times were missed
+	known  map[string]*known
 }
 
 // known is what this host remembers, so that it only asks the broker when a time has come.
@@ -147,11 +148,16 @@ type known struct {
 	again  time.Time // the next try, after a failure or while another host is sending
 	ill    bool      // a failure was logged, and no success since
 	look   time.Time // when to read the state although no time has come; zero for never
+	read   time.Time // the wall time of the last reading
+	ahead  time.Time // see AheadNote
 }
 
 // New returns a scheduler.
-func New(o Options) *Scheduler {
-	return &Scheduler{o: o, id: rand.Text(), known: map[string]*known{}}
+func New(o Options) *Scheduler { return NewAmong(o, ownClock) }
+
+// NewAmong returns the scheduler of a host that can ask for the clocks of the others.
+func NewAmong(o Options, clocks Clocks) *Scheduler {
+	return &Scheduler{o: o, clocks: clocks, id: rand.Text(), known: map[string]*known{}}
 }
 
 // Step sends all messages that are due, and returns when to call it again.
@@ -172,6 +178,9 @@ func (s *Scheduler) step(ctx context.Context, now time.Time, c *Schedule) (next 
 	if k == nil || k.digest != digest {
 		k = &known{digest: digest}
 		s.known[c.Name] = k
+	}
+	if clock.InFuture(k.read, now) { // what this host remembers is from before its clock was set back
+		k.again, k.look = time.Time{}, now
 	}
 	if now.Before(k.again) {
 		return k.again
@@ -207,6 +216,7 @@ func later(next, now time.Time) time.Time {
 
 // catchUp sends a message for each time since the last one that any host has done.
 func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *known) error {
+	k.read = now
 	state, err := Read(ctx, s.o.Bucket, c.Name)
 	if err != nil && !errors.Is(err, drivers.ErrNotFound) {
 		return err
@@ -215,6 +225,12 @@ func (s *Scheduler) catchUp(ctx context.Context, now time.Time, c *Schedule, k *
 		return err
 	}
 	k.last = state.Last
+	if waits, err := s.followClock(ctx, now, c, k, &state); waits || err != nil {
+		return err
+	}
+	if err := s.readAhead(ctx, now, c, k, &state); err != nil {
+		return err
+	}
 	if claim := state.Claim; claim != nil {
 		if claim.By != s.id && now.Before(claim.Until) {
 			return errBusy
@@ -310,7 +326,7 @@ func (s *Scheduler) send(ctx context.Context, now time.Time, c *Schedule, state 
 	if c.Skip {
 		m.Headers[HeaderOverlap] = []string{"skip"}
 	}
-	id, err := s.o.Send(ctx, c.Queue, m, "schedule/"+c.Name+"@"+strconv.FormatInt(due.Unix(), 10))
+	id, err := s.o.Send(ctx, c.Queue, m, s.known[c.Name].keyOf(c.Name, due))
 	if err != nil {
 		return errors.Join(err, s.giveUp(ctx, c, state))
 	}
