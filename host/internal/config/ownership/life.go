@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // Life is the time in which a name stands for one customer. The first deploy after an erasure begins the next one. It is zero for the
@@ -12,6 +14,8 @@ type Life struct {
 	// After is the time of that erasure. It identifies the life, because hosts that deploy at the same time agree on it.
 	After time.Time `json:"after"`
 	Began time.Time `json:"began"`
+
+	learnt time.Time // see Learn
 }
 
 // Lives returns the present life of a customer's name. If it is nil, every name has its first customer.
@@ -26,7 +30,7 @@ func (lives Lives) Of(customer string) Life {
 }
 
 // CameAfter reports whether the name has stood for an earlier customer at a time, which is zero if it is not known.
-func (l Life) CameAfter(t time.Time) bool { return !t.IsZero() && t.Before(l.Began) }
+func (l Life) CameAfter(t time.Time) bool { return !t.IsZero() && clock.Precedes(t, l.Began, l.learnt) }
 
 // ID is "" for the first life. The IDs of later lives sort after those of earlier ones.
 func (l Life) ID() string {

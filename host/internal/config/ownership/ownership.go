@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/store/causes"
 )
@@ -58,6 +59,21 @@ type Owner struct {
 	OwnRemoval bool `json:"own_removal,omitempty"`
 	// Secrets has encrypted values by name. Copies of a record share the map, so replace it instead of changing it.
 	Secrets map[string][]byte `json:"secrets,omitempty"`
+
+	learnt time.Time // see Learn
+}
+
+// Learn notes when this process has first read the times of an owner. If they are from a fast clock, the messages from then on are the
+// owner's all the same. before and life are what the process has known of the job and of the customer.
+func Learn(o, before Owner, life Life) Owner {
+	o.learnt, o.Life.learnt = time.Now(), time.Now()
+	if o.Since.Equal(before.Since) {
+		o.learnt = before.learnt
+	}
+	if o.Life.After.Equal(life.After) {
+		o.Life.learnt = life.learnt
+	}
+	return o
 }
 
 // Move is the last change of a handler's plan.
@@ -97,7 +113,9 @@ func (o Owner) Is(named string) bool {
 func (o Owner) Exists() bool { return o.ID != "" }
 
 // CameAfter reports whether the job's name has belonged to another customer at a time, which is zero if it is not known.
-func (o Owner) CameAfter(t time.Time) bool { return !t.IsZero() && t.Before(o.Since) }
+func (o Owner) CameAfter(t time.Time) bool {
+	return !t.IsZero() && clock.Precedes(t, o.Since, o.learnt)
+}
 
 // Bucket returns the name of the bucket with the handler's stored values.
 func (o Owner) Bucket() string { return "plan-" + o.ID }

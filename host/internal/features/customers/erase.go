@@ -30,6 +30,8 @@ const (
 	removalsAtOnce = 8
 	// markLead is how far a mark lies ahead. So it also covers the messages that runs send until their hosts have read it.
 	markLead = 250 * time.Millisecond
+	// maxLead is how long an erasure waits for the clock of another host, whose mark it must follow.
+	maxLead = 2 * time.Minute
 	// sweepDelay is the least time between a mark and the deletion of what the hosts share.
 	sweepDelay = time.Second
 )
@@ -167,7 +169,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	if len(h.Handlers) > 0 {
 		removalErr = c.removeHandlers(ctx, customer, by)
 	}
-	if len(h.Handlers) > 0 || time.Now().After(m.time()) { // handlers, or runs on a slow host, may have left something after the mark
+	if len(h.Handlers) > 0 || time.Now().After(m.latest()) { // handlers, or runs on a slow host, may have left something after the mark
 		if m, err = c.markErased(ctx, customer, by); err != nil {
 			return h.Erased, err
 		}
@@ -176,7 +178,11 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 	silent, hostsErr := c.awaitHosts(ctx, e)
 	// Messages that were on their way back to a broker arrive there meanwhile. And a message that is sent after the answer must be
 	// younger than the mark, although some brokers have only whole seconds.
-	clock.Sleep(ctx, time.Until(e.At.Add(sweepDelay)))
+	marked := e.At
+	if time.Until(marked) > maxLead {
+		marked = m.latest()
+	}
+	clock.Sleep(ctx, time.Until(marked.Add(sweepDelay)))
 	sharedErr := c.eraseShared(ctx, e)
 	c.forget(customer)
 	_, forgetErr := ask.Gather[any](ctx, c.site.Peers, question{&inquiry{Forget: customer}})
@@ -195,6 +201,7 @@ func (c *Customers) erase(ctx context.Context, customer string, by api.Caller) (
 func (c *Customers) markErased(ctx context.Context, customer string, by api.Caller) (e mark, err error) {
 	err = c.list.change(ctx, limitOf(by), func(l *list) {
 		e = markOf(customer, by)
+		e.learnt = time.Now()
 		e.At += 1 + markLead.Milliseconds()
 		if n := len(l.Erased); n > 0 {
 			e.At = max(e.At, l.Erased[n-1].At+1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/record"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -63,9 +64,26 @@ type mark struct {
 	Handlers []string `json:"handlers,omitempty"`
 	// Imported is true for an erasure that a single host has carried out. The cluster's hosts have run none of its messages.
 	Imported bool `json:"imported,omitempty"`
+
+	// learnt is when this process has first read an erasure. atStart is true if that was in its first reading of the store.
+	learnt  time.Time
+	atStart bool
 }
 
 func (m mark) time() time.Time { return time.UnixMilli(m.At).UTC() }
+
+// latest returns the time of an erasure, or an earlier one if that is from a fast clock. Later erasures inherit such a time.
+func (m mark) latest() time.Time { return clock.Latest(m.time(), m.learnt) }
+
+// reaches reports whether an erasure means what has happened at a time. If this process has found an erasure from a fast clock at its
+// start, it cannot tell when that was. The erasure has deleted the messages that it could list, so the others run.
+func (m mark) reaches(t time.Time) bool {
+	if t.After(m.time()) {
+		return false
+	}
+	latest := m.latest()
+	return latest.Equal(m.time()) || clock.InFuture(t, time.Now()) || (!m.atStart && !t.After(latest))
+}
 
 // maxFollowed bounds mark.Handlers, because a customer must not be able to outgrow the list.
 const maxFollowed = 100
@@ -123,6 +141,24 @@ func (l *list) fit(by limit) error {
 type known struct {
 	list
 	paused, erased map[string][]mark // by customer
+	fromStore      bool              // false until the store has answered
+}
+
+// next returns what a host knows after it has read a list.
+func (k *known) next(read list, fromDisk bool) *known {
+	before := map[int64]mark{}
+	for _, m := range k.Erased {
+		before[m.At] = m
+	}
+	read.Erased = slices.Clone(read.Erased)
+	for i, m := range read.Erased {
+		old, ok := before[m.At]
+		if !ok {
+			old = mark{learnt: time.Now(), atStart: !k.fromStore}
+		}
+		read.Erased[i].learnt, read.Erased[i].atStart = old.learnt, old.atStart
+	}
+	return &known{read, byCustomer(read.Paused), byCustomer(read.Erased), !fromDisk}
 }
 
 func byCustomer(marks []mark) map[string][]mark {
@@ -149,7 +185,7 @@ func newSharedList(s *feature.Site, changed func(now *known, fromDisk bool)) *sh
 		return l
 	}
 	l.stored = sharedlist.Open(s.Lists, sharedlist.Options[list]{Kind: listKind, Broker: l.broker, Changed: func(read list, fromDisk bool) {
-		l.now.Store(&known{read, byCustomer(read.Paused), byCustomer(read.Erased)})
+		l.now.Store(l.now.Load().next(read, fromDisk))
 		changed(l.now.Load(), fromDisk)
 	}})
 	l.stored.Gauge = s.Stores.Add(fill.Store{Name: "customers", Place: l.broker, Measure: l.stored.Size})

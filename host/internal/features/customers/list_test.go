@@ -63,3 +63,17 @@ func TestFullListForgetsOnlyOldErasures(t *testing.T) {
 			len(text), hasFirst, hasLast, err)
 	}
 }
+
+func TestErasureByAFastClock(t *testing.T) {
+	now := time.Now()
+	read := list{Erased: []mark{{Customer: "acme", At: now.Add(time.Hour).UnixMilli()}}}
+	atStart := new(known).next(read, false).next(read, false).Erased[0]
+	whileRunning := new(known).next(list{}, false).next(read, false).Erased[0]
+	for _, c := range []struct {
+		sent                  time.Duration
+		atStart, whileRunning bool
+	}{{-time.Minute, false, true}, {30 * time.Minute, true, true}, {2 * time.Hour, false, false}} {
+		checktest.Equal(t, fmt.Sprint("whether it reaches a message of ", c.sent),
+			[]bool{atStart.reaches(now.Add(c.sent)), whileRunning.reaches(now.Add(c.sent))}, []bool{c.atStart, c.whileRunning})
+	}
+}

@@ -33,7 +33,7 @@ func (c *Customers) reachOf(m mark) api.Caller {
 
 // means reports whether a message of the mark's customer is within its limit, and was sent before it.
 func (c *Customers) means(m mark, q *stage.Queue, d *drivers.Delivery) bool {
-	return !tree.FirstSent(d).After(m.time()) && c.reachOf(m).Covers(q.Name, q.Config().Route(d.Job))
+	return m.reaches(tree.FirstSent(d)) && c.reachOf(m).Covers(q.Name, q.Config().Route(d.Job))
 }
 
 // Erased implements stage.Past.Erased. For a message that is younger than all erasures, it only compares two times.
@@ -53,7 +53,7 @@ func (c *Customers) ErasedAfter(job, customer string, t time.Time, inAllQueues b
 	return slices.ContainsFunc(c.list.now.Load().erased[customer], func(m mark) bool {
 		places := api.Caller{Places: m.Places}
 		left := func(queue string) bool { return !places.Covers(queue, job) }
-		return m.time().After(t) && places.Names(job) && (len(m.Plans) == 0 || m.follows(job)) &&
+		return m.time().After(t) && m.reaches(t) && places.Names(job) && (len(m.Plans) == 0 || m.follows(job)) &&
 			!(inAllQueues && slices.ContainsFunc(c.queuesOf(job), left))
 	})
 }
@@ -61,7 +61,7 @@ func (c *Customers) ErasedAfter(job, customer string, t time.Time, inAllQueues b
 // LastErasure implements stage.Past.LastErasure.
 func (c *Customers) LastErasure() time.Time {
 	if erased := c.list.now.Load().Erased; len(erased) > 0 {
-		return erased[len(erased)-1].time()
+		return erased[len(erased)-1].latest()
 	}
 	return time.Time{}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
@@ -113,7 +114,8 @@ func (c *Customers) allowMove(plan string, by api.Caller) error {
 
 // move gives all handlers of a customer a plan. It finds its work from scratch, so a second call finishes the work of a first one.
 func (c *Customers) move(ctx context.Context, customer, plan string, by api.Caller) (Moved, error) {
-	at := time.Now()
+	// The latest move decides, so this one must follow one from a fast clock.
+	at := clock.Later(time.Now(), c.shipper().LastMove(customer).Add(time.Microsecond))
 	done, moving, err := c.planMove(ctx, customer, plan, by, at)
 	if err != nil {
 		return done, err

@@ -107,7 +107,7 @@ func eraseAgain(ctx context.Context, s *feature.Site, lost restores.Gap) error {
 			continue
 		}
 		e := c.erasureOf(m)
-		e.Again = true
+		e.Again, e.At = true, m.latest()
 		if err := errors.Join(c.eraseFirst(ctx, e), c.eraseShared(ctx, e)); err != nil {
 			errs = append(errs, fmt.Errorf("erase %s again: %w", m.Customer, err))
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
 	"github.com/guesthand/guesthand/host/internal/ledger"
@@ -69,16 +70,23 @@ func (e *Erasure) Until() time.Time {
 	return time.UnixMilli(max(e.At.UnixMilli(), e.Learnt.UnixMilli()+1))
 }
 
+// reaches reports whether the erasure means something that has the time t. What lies in the future of an erasure that is under way is
+// from before the clock was set back.
+func (e *Erasure) reaches(t, until time.Time) bool {
+	underWay := !e.Again && e.Learnt.Sub(e.At).Abs() <= clock.Tolerance
+	return !t.After(until) || (underWay && clock.InFuture(t, time.Now()))
+}
+
 // HasRun reports whether the erasure means a run. own is true if the run is on this host's disk.
 func (e *Erasure) HasRun(r *ledger.Row, own bool) bool {
 	until := e.At
 	if own || e.Workers[r.Worker] {
 		until = e.Until()
 	}
-	return e.Has(r.Customer) && !r.Finished.After(until) && e.Limit.Covers(r.Queue, r.Job)
+	return e.Has(r.Customer) && e.reaches(r.Finished, until) && e.Limit.Covers(r.Queue, r.Job)
 }
 
 // HasMessage reports whether the erasure means a message.
 func (e *Erasure) HasMessage(q *stage.Queue, d *drivers.Delivery) bool {
-	return !tree.FirstSent(d).After(e.At) && e.Limit.Covers(q.Name, q.Config().Route(d.Job)) && e.Has(q.Customer(d))
+	return e.reaches(tree.FirstSent(d), e.At) && e.Limit.Covers(q.Name, q.Config().Route(d.Job)) && e.Has(q.Customer(d))
 }

@@ -105,6 +105,11 @@ func (s *Shipper) Moved(customer string) bool {
 	return s.planKeeper.wholeMove(customer, s.NextLife(customer)).Plan != ""
 }
 
+// LastMove returns the time of the last move of a whole customer, or zero.
+func (s *Shipper) LastMove(customer string) time.Time {
+	return s.planKeeper.wholeMove(customer, s.NextLife(customer)).At
+}
+
 // join gives a new handler what the store now says about its customer. It refuses a limited token another plan than that of a move.
 func (pk *planKeeper) join(ctx context.Context, o ownership.Owner, r record.Record, scope ownership.Scope) (ownership.Owner, error) {
 	if err := errors.Join(pk.store.catalog.Poll(ctx, false), pk.customers.Refresh(ctx)); err != nil {
@@ -121,7 +126,7 @@ func (pk *planKeeper) join(ctx context.Context, o ownership.Owner, r record.Reco
 			"name plan %[2]s, or first move the customer with: guesthand customers plan %[1]s %[4]s", o.Customer, plan, scope.Token, o.Plan)
 	}
 	if !o.Life.After.IsZero() && o.Life.Began.IsZero() {
-		o.Life.Began = clock.Later(now, o.Life.After)
+		o.Life.Began = clock.Later(now, clock.Latest(o.Life.After, time.Now()))
 	}
 	if o.Life.Began.After(o.Since) { // so the handler gets no earlier message, not even on an older host
 		o.Since, o.Earlier = o.Life.Began, cmp.Or(o.Earlier, o.Customer)

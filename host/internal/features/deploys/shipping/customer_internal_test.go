@@ -2,6 +2,7 @@ package shipping
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
@@ -62,4 +63,20 @@ func TestHostsAgreeOnALife(t *testing.T) {
 	for _, order := range [][]record.Record{{earlier, first, second}, {second, first, earlier}} {
 		checktest.Equal(t, "the life", keeperOf(order...).owners.LifeOf("acme"), first.Owner.Life)
 	}
+}
+
+func TestOwnerByAFastClockGetsItsMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		ahead := began.Add(time.Hour)
+		r := record.Record{Job: "a", Serving: 1,
+			Owner: ownership.Owner{ID: "id", Customer: "acme", Since: ahead, Life: ownership.Life{After: ahead, Began: ahead}}}
+		owners := keeperOf(r).owners
+		time.Sleep(time.Minute)
+		owners.note(r)
+		for sent, want := range map[time.Duration]bool{-time.Second: true, time.Second: false, 30 * time.Minute: true} {
+			checktest.Equal(t, "whether the owner and its life came after a message of "+sent.String(),
+				[]bool{owners.Of("a").CameAfter(began.Add(sent)), owners.LifeOf("acme").CameAfter(began.Add(sent))}, []bool{want, want})
+		}
+	})
 }

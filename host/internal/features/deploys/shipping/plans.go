@@ -44,6 +44,7 @@ func (o *Owners) note(r record.Record) {
 		o.byJob.Delete(r.Job)
 		return
 	}
+	r.Owner = ownership.Learn(r.Owner, o.Of(r.Job), o.LifeOf(r.Owner.Customer))
 	j := owned{r.Owner, r.Serving == 0, r.Owner.Naming == ""}
 	if j.older {
 		j.Naming = namingOf(o.config(), r)
