@@ -106,7 +106,7 @@ func (r *roster) run(ctx context.Context, l *ledger.Ledger) {
 	var last entry
 	for again := true; again; again = clock.Sleep(ctx, lookEvery) {
 		e, err := r.own(ctx, l)
-		if err == nil && time.Since(last.Noted) < noteEvery && e.losses() == last.losses() {
+		if err == nil && time.Since(last.Noted).Abs() < noteEvery && e.losses() == last.losses() {
 			continue
 		}
 		if err == nil {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 	"github.com/guesthand/guesthand/host/internal/fleet/feature"
@@ -48,7 +49,7 @@ type start struct {
 	AfterCrash bool      `json:"after_crash,omitempty"`
 }
 
-func (s start) old() bool { return time.Since(s.At) > window }
+func (s start) old() bool { return time.Since(s.At) > window || clock.InFuture(s.At, time.Now()) }
 
 type watch struct {
 	site   *feature.Site

@@ -60,3 +60,14 @@ func TestTenthCleanStartIsATicket(t *testing.T) {
 		checktest.Equal(t, "at last", reported(s.Start("a")), []string{"ticket 10"})
 	})
 }
+
+func TestCrashesByAFastClockDoNotCount(t *testing.T) {
+	featuretest.Run(t, "", func(t *testing.T, s *featuretest.Site) {
+		h := s.Start("a")
+		h.Stop()
+		one := fmt.Sprintf(`{"at":%q,"after_crash":true}`, time.Now().Add(8*time.Hour).Format(time.RFC3339))
+		text := fmt.Appendf(nil, `{"starts":[%s,%[1]s,%[1]s],"running":true}`, one)
+		checktest.OK(t, "writing the starts", os.WriteFile(filepath.Join(h.Config().Data, "starts.json"), text, 0o600))
+		checktest.Equal(t, "the problems", reported(s.Start("a")), nil)
+	})
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config/ownership"
 	"github.com/guesthand/guesthand/host/internal/features/deploys/shipping"
 	"github.com/guesthand/guesthand/host/internal/fleet/api"
@@ -135,9 +136,10 @@ const (
 
 func (c *cancelled) verdict(queue string, d *drivers.Delivery) verdict {
 	for _, one := range c.of(tree.Root(queue, d)) {
+		mayBeLater := !d.EnqueuedAt.Before(one.time().Truncate(time.Second)) || clock.InFuture(one.time(), time.Now()) // AMQP has only seconds
 		switch {
 		case !c.covers(one.limit, queue, d):
-		case len(d.Headers[abi.HeaderReplays]) > 0 && !d.EnqueuedAt.Before(one.time().Truncate(time.Second)): // AMQP has only seconds
+		case len(d.Headers[abi.HeaderReplays]) > 0 && mayBeLater:
 			return keepDead
 		default:
 			return stop

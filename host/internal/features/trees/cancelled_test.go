@@ -134,6 +134,13 @@ func TestOnlyALaterReplayStaysDead(t *testing.T) {
 	}
 }
 
+func TestCancellationByAFastClockDeletesNoLetter(t *testing.T) {
+	mark, c := tree.Name("tree"), newList(t)
+	c.byMark.Store(&map[string][]cancellation{mark: {{Tree: mark, At: time.Now().Add(time.Hour).UnixMilli()}}})
+	h := drivers.Header{abi.HeaderParent: {"p"}, tree.RootHeader: {mark}, abi.HeaderReplays: {"1"}}
+	checktest.Equal(t, "verdict()", c.verdict("q", &drivers.Delivery{Headers: h, EnqueuedAt: time.Now()}), keepDead)
+}
+
 func TestLimitsAreEqualOnlyInAllParts(t *testing.T) {
 	all := []limit{{}, {Places: []string{"q"}}, {Plans: []string{"basic"}}, {Customer: "acme"}}
 	for i, a := range all {

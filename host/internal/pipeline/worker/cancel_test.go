@@ -117,6 +117,7 @@ func TestWhichMessageAMarkIsFor(t *testing.T) {
 		"an earlier message":            {delivery: drivers.Delivery{EnqueuedAt: before}, claimed: true, want: true},
 		"a later message":               {delivery: drivers.Delivery{EnqueuedAt: after}},
 		"a broker's clock that is fast": {delivery: drivers.Delivery{EnqueuedAt: after, Received: before}, claimed: true, want: true},
+		"a time in the future":          {delivery: drivers.Delivery{EnqueuedAt: at.Add(time.Hour)}, want: true},
 		"the same second":               {delivery: drivers.Delivery{EnqueuedAt: sameSecond}, want: true},
 		"the same second, not first":    {delivery: drivers.Delivery{EnqueuedAt: sameSecond}, claimed: true},
 		"a provisional time":            {delivery: drivers.Delivery{Provisional: true}, want: true},
@@ -134,6 +135,11 @@ func TestWhichMessageAMarkIsFor(t *testing.T) {
 		r.handle(tc.delivery)
 		checktest.Equal(t, name+" is cancelled", strings.Contains(take(t, "OnEnd", r.ended), "cancelled"), tc.want)
 		checktest.Equal(t, name+" uses the mark", m.used, tc.want)
+	}
+	for _, strict := range []bool{false, true} {
+		*m = oneMark{mark: worker.Mark{Target: worker.Target{ID: "m"}, At: at.Add(time.Hour)}, strict: strict}
+		r.handle(drivers.Delivery{EnqueuedAt: after})
+		checktest.Equal(t, "a mark in the future cancels", strings.Contains(take(t, "OnEnd", r.ended), "cancelled"), !strict)
 	}
 	m.mark = worker.Mark{Target: worker.Target{ID: "m", Jobs: []string{"named"}}, At: at}
 	for listed, want := range map[worker.Waiting]bool{{Job: "job", Since: before}: true, {Job: "named", Since: at}: true, {Job: "job", Since: after}: false, {Job: "other"}: false} {

@@ -91,7 +91,9 @@ func (p *Pauses) Resume(queue, job string, before time.Time) error {
 
 // ResumeAs is Resume for a resume that may be a customer's.
 func (p *Pauses) ResumeAs(resume Pause, before time.Time) error {
-	ends := func(o Pause) bool { return resume.ends(o) && o.Since.Before(before) }
+	ends := func(o Pause) bool {
+		return resume.ends(o) && (o.Since.Before(before) || o.Since.After(time.Now())) // or the clock was set back since
+	}
 	if !slices.ContainsFunc(*p.all.Load(), ends) {
 		return nil
 	}

@@ -65,3 +65,16 @@ func TestPausesAreReadWhileTheFileIsWritten(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestResumeEndsThePauseOfAFastClock(t *testing.T) {
+	p, err := OpenPauses(filepath.Join(t.TempDir(), "pauses.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(p.Set(Pause{Queue: "q", Since: time.Now().Add(time.Hour)}), p.Resume("q", "", time.Now())); err != nil {
+		t.Fatal(err)
+	}
+	if left := p.Of("q"); len(left) > 0 {
+		t.Errorf("after a resume, the pauses are %v", left)
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/guesthand/guesthand/abi"
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/config"
 	"github.com/guesthand/guesthand/host/internal/store/tree"
 )
@@ -80,16 +81,20 @@ func (q *queue) cancels(m Mark, d *drivers.Delivery) bool {
 		return false
 	}
 	sameSend := m.Ticket != "" && d.Carry.Prior == 0 // the ticket identifies the send, and the message was not replayed
-	earlier := !d.EnqueuedAt.After(m.At)
+	// If only one of the two times lies in the future, a clock was set back, and they do not tell.
+	now := time.Now()
+	fastMark := clock.InFuture(m.At, now)
+	unknown := fastMark != clock.InFuture(d.EnqueuedAt, now)
+	earlier := !unknown && !d.EnqueuedAt.After(m.At)
 	sameSecond := d.EnqueuedAt.Equal(m.At.Truncate(time.Second)) // AMQP's timestamp has only seconds
 	// The time of receipt is from this host's clock, so it also helps if the broker's clock is ahead.
-	sure := sameSend || (earlier && !sameSecond) || !d.Received.After(m.At)
+	sure := sameSend || (earlier && !sameSecond) || (!fastMark && !clock.Rebased(d.Received).After(m.At))
 	marks, ok := q.marks.(claimer)
 	if !ok {
-		return sure || earlier || d.Provisional
+		return sure || earlier || unknown || d.Provisional
 	}
 	// A provisional time says only that the message was not sent later than that.
-	if !sure && !earlier && (!d.Provisional || marks.IsStrict(q.Name, m)) {
+	if !sure && !earlier && (!(unknown || d.Provisional) || marks.IsStrict(q.Name, m)) {
 		return false
 	}
 	first := marks.Claim(q.Name, m, d)

@@ -90,6 +90,9 @@ func (h *head) endIfDue(now time.Time) {
 	h.End = end
 }
 
+// claimEnded reports whether another host may send what was claimed at a time. A claim from a fast clock must not last for hours.
+func claimEnded(claimed, now time.Time) bool { return now.Sub(claimed).Abs() > claimTime }
+
 // change edits a head, as cells.update does. If the cohort has then ended, it sends the closing message.
 func (s *Store) change(ctx context.Context, known *head, edit func(*head) error) (*head, error) {
 	var claimed, wasFinished bool
@@ -103,7 +106,7 @@ func (s *Store) change(ctx context.Context, known *head, edit func(*head) error)
 		}
 		now := time.Now().UTC()
 		h.endIfDue(now)
-		claimed = h.End != nil && !h.End.Sent && now.Sub(h.End.Claimed) > claimTime
+		claimed = h.End != nil && !h.End.Sent && claimEnded(h.End.Claimed, now)
 		if claimed {
 			h.End.Claimed = now
 		}

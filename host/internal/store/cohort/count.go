@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/guesthand/guesthand/drivers"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 )
 
 // End is a member's new state.
@@ -309,6 +310,6 @@ func (s *Store) Arrive(ctx context.Context, r Ref, queue string, d *drivers.Deli
 
 // stoppedBy reports whether a member must not run, if its cohort was cancelled at this time. A later replay runs.
 func (r Ref) stoppedBy(cancelled time.Time, d *drivers.Delivery) bool {
-	replayedSince := r.Replays > 0 && d.EnqueuedAt.After(cancelled)
+	replayedSince := r.Replays > 0 && (d.EnqueuedAt.After(cancelled) || clock.InFuture(cancelled, time.Now()))
 	return !cancelled.IsZero() && !replayedSince
 }

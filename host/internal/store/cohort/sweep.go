@@ -141,7 +141,7 @@ func (w *sweeper) goOn(ctx context.Context, h *head) error {
 	claim := func(h *head) error {
 		left = nil
 		for i, u := range h.Unsent {
-			if time.Since(u.Claimed) > claimTime {
+			if claimEnded(u.Claimed, time.Now()) {
 				h.Unsent[i].Claimed = time.Now().UTC()
 				left = append(left, u)
 			}

@@ -30,6 +30,7 @@ type kept struct {
 type keptRates struct {
 	Format int        `json:"format"`
 	Rates  []keptRate `json:"rates"`
+	Saved  time.Time  `json:"saved,omitzero"` // older hosts leave it out
 }
 
 type keptRate struct {
@@ -74,8 +75,11 @@ func (k *kept) load() error {
 	if err := json.Unmarshal(text, &all); err != nil {
 		return err
 	}
+	now := time.Now()
+	setBack := all.Saved.Sub(clock.Latest(all.Saved, now)) // a group must not wait that much longer
 	for _, r := range all.Rates {
-		k.values[string(r.Group)] = remembered{strconv.AppendInt(nil, r.Due, 10), time.Unix(0, r.Due).Add(time.Second)}
+		due := time.Unix(0, r.Due).Add(-setBack)
+		k.values[string(r.Group)] = remembered{strconv.AppendInt(nil, due.UnixNano(), 10), now.Add(due.Sub(now) + time.Second)}
 	}
 	return nil
 }
@@ -139,10 +143,11 @@ func (k *kept) run(ctx context.Context) {
 }
 
 func (k *kept) save() error {
-	all, now := keptRates{Format: keptFormat}, time.Now().UnixNano()
+	all := keptRates{Format: keptFormat, Saved: time.Now().UTC()}
 	k.mu.Lock()
 	for group, r := range k.values {
-		if due := dueOf(r.value); due > now {
+		// The entry expires by the monotonic clock. So it is the earlier time if the wall clock was set back.
+		if due := min(dueOf(r.value), clock.Rebased(r.expires).UnixNano()); due > all.Saved.UnixNano() {
 			all.Rates = append(all.Rates, keptRate{[]byte(group), due})
 		}
 	}

@@ -53,6 +53,23 @@ func TestRatesOutliveTheHost(t *testing.T) {
 	})
 }
 
+func TestRateByAFastClockLastsNoLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "rates.json")
+		const halfAnHourAfterEight = `{"format":1,"saved":"2000-01-01T08:00:00Z",` +
+			`"rates":[{"group":"am9iIHJhdGUgMWgwbTBzIGhlYWRlcjpUZW5hbnQ9YQ==","due":946715400000000000}]}`
+		if err := os.WriteFile(file, []byte(halfAnHourAfterEight), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		enters, _ := alone(t, file, hourly)
+		early := enters("a")
+		time.Sleep(30 * time.Minute)
+		if due := enters("a"); early || !due {
+			t.Errorf("entered at once: %t, and after half an hour: %t; want only the second", early, due)
+		}
+	})
+}
+
 func TestFastRatesAndSlotsNeedNoFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "rates.json")

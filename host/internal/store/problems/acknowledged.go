@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/synced"
 )
 
@@ -62,7 +63,11 @@ func (a *Acknowledged) All() []Acknowledgement {
 func (a *Acknowledged) Add(more ...Acknowledgement) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	all := slices.SortedFunc(slices.Values(slices.Concat(a.all, more)), func(x, y Acknowledgement) int {
+	outdated := func(old Acknowledgement) bool { // one from a fast clock would always count as the latest
+		return clock.InFuture(old.Last, time.Now()) &&
+			slices.ContainsFunc(more, func(one Acknowledgement) bool { return one.ID == old.ID && one.Worker == old.Worker })
+	}
+	all := slices.SortedFunc(slices.Values(slices.Concat(slices.DeleteFunc(slices.Clone(a.all), outdated), more)), func(x, y Acknowledgement) int {
 		return cmp.Or(y.Last.Compare(x.Last), cmp.Compare(x.ID, y.ID), cmp.Compare(x.Worker, y.Worker))
 	})
 	seen := map[[2]string]bool{}
@@ -88,6 +93,7 @@ func (a *Acknowledged) Add(more ...Acknowledgement) error {
 // time of another host counts only if it is the same, as for a restore that a later host also reports.
 func (a *Acknowledged) Covers(p Problem) bool {
 	return p.Past && slices.ContainsFunc(a.All(), func(one Acknowledgement) bool {
-		return one.ID == p.ID && (p.Last.Equal(one.Last) || p.Last.Before(one.Last) && slices.Contains(p.Workers, one.Worker))
+		earlier := p.Last.Before(one.Last) && !clock.InFuture(one.Last, time.Now())
+		return one.ID == p.ID && (p.Last.Equal(one.Last) || earlier && slices.Contains(p.Workers, one.Worker))
 	})
 }

@@ -51,3 +51,13 @@ func TestAcknowledgementsAreBounded(t *testing.T) {
 	checktest.OK(t, "Add()", a.Add(many...))
 	checktest.Equal(t, "the oldest entry", a.All()[len(a.All())-1].ID, "999")
 }
+
+func TestAcknowledgementByAFastClockHidesNothing(t *testing.T) {
+	a := checktest.Must(problems.ReadAcknowledged(filepath.Join(t.TempDir(), "file")))(t)
+	p := problems.Problem{Past: true, Workers: []string{"a"}}
+	p.ID, p.Last = "id", time.Now()
+	checktest.OK(t, "Add()", a.Add(problems.Acknowledgement{ID: "id", Worker: "a", Last: p.Last.Add(time.Hour)}))
+	checktest.Equal(t, "whether it covers a new problem", a.Covers(p), false)
+	checktest.OK(t, "Add()", a.Add(problems.Acknowledgement{ID: "id", Worker: "a", Last: p.Last}))
+	checktest.Equal(t, "whether a new one does", a.Covers(p), true)
+}

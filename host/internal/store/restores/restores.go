@@ -104,7 +104,7 @@ func (g Gap) String() string {
 }
 
 // Recent reports whether the gap is still a problem.
-func (g Gap) Recent() bool { return time.Since(g.Noticed) < GapLasts }
+func (g Gap) Recent() bool { return time.Since(g.Noticed).Abs() < GapLasts }
 
 // Equal reports whether two gaps are the same.
 func (g Gap) Equal(other Gap) bool { return g.Noticed.Equal(other.Noticed) }

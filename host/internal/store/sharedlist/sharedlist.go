@@ -17,6 +17,7 @@ import (
 
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/host/internal/base/chans"
+	"github.com/guesthand/guesthand/host/internal/base/clock"
 	"github.com/guesthand/guesthand/host/internal/base/logkey"
 	"github.com/guesthand/guesthand/host/internal/store/fill"
 	"github.com/guesthand/guesthand/host/internal/store/restores"
@@ -173,7 +174,14 @@ func (l *List[T]) writeBack(ctx context.Context, own *value[T]) (merged *value[T
 		if merged, err = l.o.decode(text); err != nil || merged.follows(own.revisions) { // another host was faster
 			return text, err
 		}
-		l.o.Merge(&merged.list, own.list, own.revisions.last())
+		until := own.revisions.last()
+		if clock.InFuture(until, time.Now()) { // after a fast clock, the entries that were made since the restore would seem older
+			until = l.lastGap().From
+		}
+		if clock.InFuture(until, time.Now()) {
+			until = time.Time{}
+		}
+		l.o.Merge(&merged.list, own.list, until)
 		merged.revisions = merged.revisions.with(own.revisions)
 		err = merged.encode()
 		return merged.text, err

@@ -134,6 +134,15 @@ func TestWhatHostsWriteBack(t *testing.T) {
 			s.a.read()
 			checktest.Equal(t, "the new host's copy", c.read(), "kept later last latest new")
 		}, "kept later last latest new"},
+		"a fast clock has made a revision": {func(t *testing.T, s site) {
+			ahead := fmt.Sprintf(`"revisions":[%d]}`, time.Now().Add(time.Hour).UnixMilli())
+			writeAsOlder(t, s.bucket, `{"all":[{"name":"fast","at":"2000-01-01T00:00:00Z"}],`+ahead)
+			s.a.read()
+			s.a.do("+later", "+last", "+latest")
+			s.restore()
+			start(t, s.bucket).do("+new")
+			s.a.read()
+		}, "fast later last latest new"},
 		"an older host's resume is not a loss": {func(t *testing.T, s site) { writeAsOlder(t, s.bucket, "{}") }, ""},
 		"nor is it after a restore": {func(t *testing.T, s site) {
 			checktest.OK(t, "Beat()", s.a.restoreCounter.Beat(t.Context()))
