@@ -10,6 +10,8 @@ import (
 	"github.com/guesthand/guesthand/drivers"
 	"github.com/guesthand/guesthand/drivers/memdriver"
 	"github.com/guesthand/guesthand/host/internal/base/checktest"
+	"github.com/guesthand/guesthand/host/internal/features/schedules"
+	"github.com/guesthand/guesthand/host/internal/pipeline/admit/merge"
 	"github.com/guesthand/guesthand/host/internal/store/membership"
 )
 
@@ -29,7 +31,13 @@ func memoryBroker(t *testing.T) broker {
 		b := checktest.Must(shared.OpenBucket(t.Context(), drivers.BucketOptions{Name: membership.Bucket, Existing: true}))(t)
 		return b.(interface{ BackupBroker() func() }).BackupBroker()
 	}
-	return broker{connect: connect, backUp: backUp, simulated: true}
+	setBack := func(step time.Duration) {
+		for _, name := range []string{merge.Bucket.Name, schedules.Bucket} {
+			b := checktest.Must(shared.OpenBucket(t.Context(), drivers.BucketOptions{Name: name, Existing: true}))(t)
+			moveTimes(t, b.(memoryBucket), step)
+		}
+	}
+	return broker{connect: connect, backUp: backUp, setBack: setBack, simulated: true}
 }
 
 // through makes a call of the broker, unless the link fails. The call may take effect although its caller gets an error.

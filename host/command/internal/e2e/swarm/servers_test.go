@@ -33,6 +33,8 @@ type broker struct {
 	connect func(*link) (*drivers.Kind, string)
 	// backUp is nil if the broker cannot be restored under running hosts.
 	backUp func() (restore func())
+	// setBack leaves the merges and the schedules as a clock would that was so much ahead until now. It is nil outside a bubble.
+	setBack func(time.Duration)
 	// outage is true if a restore breaks the connections.
 	outage bool
 	// simulated is true in a bubble, whose clock stands still while a host computes.

@@ -34,7 +34,7 @@ var allFeatures = []func(*world) feature{
 	withHosts, withKills, withLostAnswers, withRestores,
 	withPauses, withCancels, withCustomers, withQuota, withDeadQuota, withDeploys, withDrafts, withHistory, withKeys, withPending,
 	withResults, withSchedules, withTrees, withUsage, withWebhooks, withCohorts, withBudgets, withOnDead, withReaders,
-	withRecorded, withRestarts, withOutages, withStatus,
+	withRecorded, withRestarts, withOutages, withClockSteps, withStatus,
 }
 
 // fixedSeeds is how many seeds TestFixedSeeds runs, from 1.

@@ -18,7 +18,6 @@ type schedule struct {
 // withSchedules sets, pauses and removes stored schedules.
 func withSchedules(w *world) feature {
 	const every = 5 * time.Second
-	var all []*schedule
 	set := func() {
 		s := &schedule{message: w.newMessage(nil, plain, func(m *message) { m.repeats = true }), set: span{from: time.Now()}}
 		body := object{"every": every.String(), "missed": "all", "queue": s.queue, "job": s.job, "customer": s.customer, "payload": s.payload()}
@@ -28,7 +27,7 @@ func withSchedules(w *world) feature {
 		}
 		w.call("PUT /v1/schedules/"+s.name, body).must()
 		s.set.until = time.Now()
-		all = append(all, s)
+		w.schedules = append(w.schedules, s)
 	}
 	end := func(s *schedule) {
 		if s != nil && s.ended.from.IsZero() {
@@ -47,7 +46,7 @@ func withSchedules(w *world) feature {
 		return s.ended
 	}
 	sendTheirTimes := func() {
-		for _, s := range all {
+		for _, s := range w.schedules {
 			var times []time.Time
 			for _, e := range w.eventsOf(s.message, "began") {
 				due := checktest.Must(time.Parse(time.RFC3339, e.due))(w.t)
@@ -64,7 +63,8 @@ func withSchedules(w *world) feature {
 			last := s.ended.from.Add(-soon)
 			for due := s.set.until.Add(soon + every).Truncate(every); due.Before(last); due = due.Add(every) {
 				later := slices.ContainsFunc(times, due.Before) && !due.Before(s.runs.from)
-				if later && len(w.restores) == 0 && !slices.ContainsFunc(times, due.Equal) && endOf(s) == s.ended && !w.mayBeErased(s.message) {
+				excused := len(w.restores) > 0 || slices.ContainsFunc(w.clockSteps, func(step span) bool { return step.has(due) })
+				if later && !excused && !slices.ContainsFunc(times, due.Equal) && endOf(s) == s.ended && !w.mayBeErased(s.message) {
 					w.broken("the schedule %s has left out the time %s", s, w.clock(due))
 				}
 			}
@@ -78,9 +78,9 @@ func withSchedules(w *world) feature {
 			}
 		}
 	}
-	return feature{name: "schedules", acts: []act{{1, set}, {3, func() { end(pick(w, all...)) }}},
+	return feature{name: "schedules", acts: []act{{1, set}, {3, func() { end(pick(w, w.schedules...)) }}},
 		windDown: func() {
-			for _, s := range all {
+			for _, s := range w.schedules {
 				end(s)
 			}
 		},

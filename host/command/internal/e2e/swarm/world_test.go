@@ -61,6 +61,8 @@ type world struct {
 	messages   []*message
 	bans       []*ban
 	restores   []span // each from its backup
+	clockSteps []span // each from a step of the clock until the schedules must go on
+	schedules  []*schedule
 	rejections []rejection
 	erasures   []erasure
 	cohorts    []*cohort
