@@ -209,6 +209,7 @@ func TestPowerCuts(t *testing.T) {
 	s := sitetest.New(t, config)
 	disk := newLoopDisk(t, filepath.Join(s.Dir, "disk"))
 	s.Restless("the schedule goes on")
+	s.ExpectError("input/output error") // between the cut and the end of the host
 	s.Write("handler.js", strings.Replace(string(sitetest.Testdata(t, "powercut.js")), "http://server.invalid", server.URL, 1))
 	s.BuildFor("handler.js", append(jobs, "child")...)
 	hosttest.ShareCache(t, filepath.Join(disk.dir, "data"))
