@@ -15,7 +15,9 @@ type selfStored interface {
 }
 
 // damage knows what the files of a broker have lost.
-type damage struct{ found atomic.Pointer[[]drivers.Fault] }
+type damage struct {
+	found atomic.Pointer[[]drivers.Fault]
+}
 
 func (m *damage) look(ctx context.Context, h *feature.Host, broker string) error {
 	d, err := h.Broker(ctx, broker)

@@ -89,6 +89,7 @@ func (e *emitter) instructions(f *function) {
 	r.pos = f.instrs
 	loop, copied := 0, r.pos
 	pathCosts := e.shape.pathCosts
+	var ands andWatch
 	for r.more() {
 		start := r.pos
 		if len(pathCosts) > 0 && pathCosts[0].at == start {
@@ -97,6 +98,11 @@ func (e *emitter) instructions(f *function) {
 			copied, pathCosts = start, pathCosts[1:]
 		}
 		in := e.p.m.instr(r, f.locals)
+		if ands.next(r.b[start:r.pos]) {
+			e.d = append(e.d, r.b[copied:start]...)
+			copied = start
+			e.beginBlock()
+		}
 		switch {
 		case in.bulk, in.alters && e.p.watches():
 			e.d = append(e.d, r.b[copied:start]...)

@@ -50,9 +50,12 @@ func isFragile(instruction []byte) bool {
 	return fragile[instruction[0]] || (instruction[0] == opPrefixVec && fragileVectors[instruction[1]])
 }
 
-// isolate writes an instruction between two empty blocks. wazero begins a basic block after each.
+// beginBlock writes an empty block, after which wazero begins a basic block.
+func (e *emitter) beginBlock() { e.d = append(e.d, opBlock, typeEmpty, opEnd) }
+
+// isolate gives an instruction a basic block of its own.
 func (e *emitter) isolate(instruction []byte) {
-	e.d = append(e.d, opBlock, typeEmpty, opEnd)
+	e.beginBlock()
 	e.d = append(e.d, instruction...)
-	e.d = append(e.d, opBlock, typeEmpty, opEnd)
+	e.beginBlock()
 }

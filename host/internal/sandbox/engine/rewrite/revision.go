@@ -12,7 +12,7 @@ import (
 // sources has this package's code. The program's version does not show a change to that code, because builds from a
 // clone may all have the same version.
 //
-//go:embed body.go component.go component_refusals.go consts.go cost.go custom.go cutoff.go emit.go encode.go excerpt.go
+//go:embed body.go compare.go component.go component_refusals.go consts.go cost.go custom.go cutoff.go emit.go encode.go excerpt.go
 //go:embed facts.go features.go flatten.go flatten_adapter.go flatten_exit.go fold.go goemit.go gofold.go gohash.go goloops.go
 //go:embed goparse.go inner.go instr.go isolate.go lazy.go link.go link_encode.go link_relocate.go lower.go lowercalls.go lowercode.go
 //go:embed lowertable.go module.go operands.go optimize.go outline.go plan.go portions.go reach.go reader.go remainder.go

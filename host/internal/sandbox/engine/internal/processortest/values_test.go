@@ -140,12 +140,25 @@ func (w *writer) condition(depth int) {
 	case kind < 3 || typ == 'v':
 		w.masked(1<<w.IntN(4), depth)
 	default:
-		w.value(typ, depth)
-		w.value(typ, depth)
+		w.compared(typ, depth)
+		w.compared(typ, depth)
 		w.put(unsigned(first + w.IntN(count)))
 	}
 	if w.IntN(6) == 0 {
 		w.put("\x45") // eqz
+	}
+}
+
+// compared writes an operand of a comparison. wazero has shortcuts for zero and for the result of an "and".
+func (w *writer) compared(typ byte, depth int) {
+	switch kind := w.IntN(8); {
+	case kind == 0 && (typ == 'i' || typ == 'I'):
+		w.put(map[byte]string{'i': "\x41\x00", 'I': "\x42\x00"}[typ])
+	case kind == 1 && (typ == 'i' || typ == 'I'):
+		w.values(string([]byte{typ, typ}), depth-1)
+		w.put(map[byte]string{'i': "\x71", 'I': "\x83"}[typ])
+	default:
+		w.value(typ, depth)
 	}
 }
 
