@@ -63,7 +63,7 @@ Each row compares a durable run with an ordinary run, one message at a time and 
 at once, without a network. A durable run keeps its journal on an embedded broker, and the time includes releasing it.`)
 	p.table("run", "time", "against", "time", "ratio", "target")
 	p.row(g, idle, plainIdle, "us", false, "at most 1.1")
-	p.row(g, one, plainOne, "us", false, "at most 300 us more")
+	p.row(g, one, plainOne, "us", false, "at most three syncs of the disk more")
 	p.row(g, many, plainMany, "us", false, "under 500 us")
 	p.line("\nFor the last row, reading the journal from the broker took another %s ms.", number(reading.Seconds()*1000))
 }
