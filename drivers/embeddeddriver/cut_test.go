@@ -148,7 +148,7 @@ func (k *ImitatedDisk) Cut(t *testing.T, written ...string) (dir string) {
 	return dir
 }
 
-// EndPeriodicSync leaves only the syncs that somebody waits for.
+// EndPeriodicSync leaves only the syncs that a caller waits for.
 func (d *Driver) EndPeriodicSync() { d.shadow.end() }
 
 // SyncAll is one turn of the periodic sync.

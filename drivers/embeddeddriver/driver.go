@@ -39,7 +39,7 @@ import (
 // maxPayload is the most bytes of a message, headers included.
 const maxPayload = 9 << 20
 
-// defaultSync is how often the changes that nobody waits for are written to the disk.
+// defaultSync is how often the changes that no caller waits for are written to the disk.
 const defaultSync = time.Second
 
 const lockFile = "guesthand.lock"

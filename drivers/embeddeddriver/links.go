@@ -155,8 +155,8 @@ func (s *shadowStream) syncBlocks(whole bool) (changed bool, err error) {
 }
 
 // findBlocks returns a link for each block; a new one is not installed yet. The server goes on meanwhile. So findBlocks looks at later
-// blocks first, which have the deletions that an earlier block needs until it is compacted. And it lists the blocks until there is no new
-// one, which could have the successor of a value that was just deleted.
+// blocks first, which have the deletions that an earlier block needs until it is compacted. And it lists the blocks until it has seen
+// the newest, which could have the successor of a value that was just deleted.
 func (s *shadowStream) findBlocks(whole bool) (map[int]*link, error) {
 	found := map[int]*link{}
 	for last := 0; ; {

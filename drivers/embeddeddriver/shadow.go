@@ -29,7 +29,7 @@ import (
 //   - a description with the settings of the stream, and the settings and positions of its consumers (description.go);
 //   - the latest deletions (deletions.go).
 //
-// Before the server starts, the driver mends each stream from its shadow (mend.go).
+// Before the server starts, the driver repairs each stream from its shadow (repair.go).
 
 // shadowDir ends with the version of its format.
 const shadowDir = "shadow.1"
@@ -132,7 +132,7 @@ func (sh *shadow) join(stream string, ask func(*shadowStream, *round)) (*round, 
 	return s.next, nil
 }
 
-// runRounds syncs a stream until nobody waits for it.
+// runRounds syncs a stream until no caller waits for it.
 func (sh *shadow) runRounds(name string, s *shadowStream) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -172,7 +172,7 @@ func (sh *shadow) failure() error {
 	return sh.broken
 }
 
-// start syncs what the server has recovered, and from then on what nobody waits for, such as acknowledgements. With lazy, sends are
+// start syncs what the server has recovered, and from then on what no caller waits for, such as acknowledgements. With lazy, sends are
 // among that, so no stream rests. sh may be nil.
 func (sh *shadow) start(ctx context.Context, server *running, lazy bool) error {
 	if sh == nil {
@@ -198,12 +198,12 @@ func (sh *shadow) start(ctx context.Context, server *running, lazy bool) error {
 	return nil
 }
 
-// syncAll runs a whole round for each stream, or only for those that do not rest.
-func (sh *shadow) syncAll(ctx context.Context, resting bool) error {
+// syncAll runs a whole round for each stream. It skips the resting streams unless idleToo is true.
+func (sh *shadow) syncAll(ctx context.Context, idleToo bool) error {
 	var due []string
 	sh.mu.Lock()
 	for name, s := range sh.streams {
-		if s.skip--; resting || s.skip < 0 {
+		if s.skip--; idleToo || s.skip < 0 {
 			due = append(due, name)
 		}
 	}

@@ -65,7 +65,7 @@ func openAll(t *testing.T, o embeddeddriver.Options) *broker {
 	return b
 }
 
-// onImitatedDisk opens a store that syncs only what somebody waits for.
+// onImitatedDisk opens a store that syncs only what a caller waits for.
 func onImitatedDisk(t *testing.T, o embeddeddriver.Options) (*broker, *embeddeddriver.ImitatedDisk) {
 	t.Helper()
 	disk := embeddeddriver.NewImitatedDisk(t)

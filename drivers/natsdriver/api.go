@@ -267,7 +267,7 @@ func cutData(answer []byte) (rest, data []byte) {
 	return slices.Concat(before, after), data
 }
 
-// deleteMessage removes one message of a stream for good. It returns nil if the message is gone already.
+// deleteMessage removes one message of a stream permanently. It returns nil if the message is gone already.
 func (d *Driver) deleteMessage(ctx context.Context, stream string, seq uint64) error {
 	return d.deleteSynced(ctx, Deletion{Stream: stream, Seq: seq}, func() error { return d.deleteUnsynced(ctx, stream, seq) })
 }

@@ -13,7 +13,7 @@ import (
 
 // Disk is the disk of an embedded server. Each sync returns when the changes so far are on it, and may be called concurrently.
 type Disk interface {
-	// SyncMessages covers the messages that were stored in a stream, and those that were removed.
+	// SyncMessages covers the messages that were stored in a stream or removed from it.
 	SyncMessages(ctx context.Context, stream string) error
 	// SyncDeletion is SyncMessages after a deletion, of which the server's files may have no trace yet.
 	SyncDeletion(ctx context.Context, d Deletion) error

@@ -221,7 +221,7 @@ func TestPowerCuts(t *testing.T) {
 	for range 50 {
 		host := s.Start()
 		stop := l.run(t, dial(), jobs)
-		time.Sleep(rand.N(4 * time.Second)) // at any moment; there is no condition to wait for
+		time.Sleep(rand.N(4 * time.Second)) // the cut comes at any moment
 		disk.cut(host)
 		stop()
 	}

@@ -54,9 +54,9 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 	name := []string{"debounce", m.Queue, m.Handler, m.Value, m.Order.Series}
 	answer, err := updateJob(ctx, s, m, name, func(e *debounceEntry) (Answer, time.Duration) {
 		now := time.Now().UTC()
-		mended := e.mend(now, wait)
+		repaired := e.repair(now, wait)
 		answer, keep := e.decide(c, now, wait, longest)
-		if mended && keep == 0 {
+		if repaired && keep == 0 {
 			keep = wait + keepWaiting
 		}
 		if keep > 0 && e.Ahead.After(now) { // a broker may hold the earlier messages until its clock has reached their times
@@ -71,8 +71,8 @@ func (s *Store) Debounce(ctx context.Context, m Message, wait, longest time.Dura
 	return answer, err
 }
 
-// mend takes from the entry what a clock has put into the future. It reports whether the entry has changed.
-func (e *debounceEntry) mend(now time.Time, wait time.Duration) (changed bool) {
+// repair takes from the entry what a clock has put into the future. It reports whether the entry has changed.
+func (e *debounceEntry) repair(now time.Time, wait time.Duration) (changed bool) {
 	if clock.InFuture(e.Since, now) {
 		e.Since = now
 		changed = true

@@ -105,7 +105,7 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	var cancellation, freed uint64
 	decide := func(e *uniqueEntry) (Answer, time.Duration) {
 		now := time.Now().UTC()
-		e.mend(m, now)
+		e.repair(m, now)
 		if slices.Contains(e.Waiting, self) {
 			closed = e.Open.Add(window)
 		}
@@ -132,9 +132,9 @@ func (s *Store) Unique(ctx context.Context, m UniqueMessage) (Answer, error) {
 	}
 }
 
-// mend forgets the times of a clock that was set back since. A message that was sent after the last start would seem older than that
+// repair forgets the times of a clock that was set back since. A message that was sent after the last start would seem older than that
 // start, or would be merged into a message that waits for the old clock.
-func (e *uniqueEntry) mend(m UniqueMessage, now time.Time) {
+func (e *uniqueEntry) repair(m UniqueMessage, now time.Time) {
 	if clock.InFuture(e.Started, now) || placeOf(m.Delivery).setBackSince(e.RunnerPlace) || m.setting.Sub(e.Setting).Abs() > time.Second {
 		e.Started = time.Time{}
 	}

@@ -23,7 +23,7 @@ import (
 // indexFiles are what the server derives from the blocks of a stream. Without the first, it reads and checks all blocks.
 var indexFiles = []string{"index.db", "thw.db"}
 
-// openShadow mends all streams of a store, whose server must not be running.
+// openShadow repairs all streams of a store, whose server must not be running.
 func openShadow(o Options) (*shadow, error) {
 	dir := o.Dir
 	damage, err := openDamage(dir, o.Logger)
@@ -52,7 +52,7 @@ func openShadow(o Options) (*shadow, error) {
 		s := sh.newStream(name)
 		deletions, err := s.loadDeletions()
 		if err == nil {
-			err = s.mend(sh.linked, first)
+			err = s.repair(sh.linked, first)
 		}
 		sh.mu.Lock()
 		defer sh.mu.Unlock()
@@ -95,8 +95,8 @@ func canLink(dir string) (bool, error) {
 // errNoSettings means that a stream has messages, but that nothing says what kind of stream it is. It gets them back when it is made again.
 var errNoSettings = errors.New("the settings are lost")
 
-// mend brings back all that was synced, and links the blocks. first is true if the store had no shadow.
-func (s *shadowStream) mend(linked, first bool) error {
+// repair brings back all that was synced, and links the blocks. first is true if the store had no shadow.
+func (s *shadowStream) repair(linked, first bool) error {
 	d, err := s.load()
 	if err != nil {
 		return err

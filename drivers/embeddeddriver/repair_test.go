@@ -76,7 +76,7 @@ func remove(path string) func(*testing.T, string) {
 	return func(t *testing.T, dir string) { ok(t, os.RemoveAll(dir+path)) }
 }
 
-func TestDamageIsMended(t *testing.T) {
+func TestDamageIsRepaired(t *testing.T) {
 	t.Parallel()
 	all := []ending{stopped, killed, released}
 	for _, c := range []struct {
