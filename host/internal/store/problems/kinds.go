@@ -104,7 +104,7 @@ var Kinds = []Kind{
 	{Restarts, Page, operator, "a host has crashed 3 times within 15 minutes. Ten starts in that time are a ticket", "15 minutes have passed, or you acknowledge it"},
 	{HostAway, Ticket, operator, "another host does not answer", "it answers, or leaves the list of hosts"},
 	{Restored, Page, operator, "a broker has lost its latest data, as in a restore", "an hour has passed, or you acknowledge it"},
-	{Damaged, Page, operator, "a file of the embedded broker has lost data", "a week has passed, or you acknowledge it"},
+	{Damaged, Page, operator, "a file of the broker inside a host has lost data", "a week has passed, or you acknowledge it"},
 	{Unread, Ticket, operator, "a host cannot read the pauses, cancellations or erasures, and uses its last copy", "it can read them"},
 	{OtherStore, Ticket, operator, "hosts share a queue, but not their store", "they have one store"},
 	{OlderHost, Ticket, operator, "a host is too old for something that is in use", "it is upgraded or stopped"},
