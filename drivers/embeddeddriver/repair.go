@@ -1,7 +1,6 @@
 package embeddeddriver
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -14,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/guesthand/guesthand/drivers/natsdriver"
@@ -112,8 +110,14 @@ func (s *shadowStream) repair(linked, first bool) error {
 	if err != nil {
 		return err
 	}
-	if first { // the server has confirmed all that it wrote
-		confirmed = sizes
+	if first {
+		confirmed = sizes // the server has confirmed all that it wrote
+		err = s.rescue(sizes)
+	} else if !stopped { // the server compares only the end of the last block with the index, and zeros there can match
+		err = s.removeIndex()
+	}
+	if err != nil {
+		return err
 	}
 	for index, size := range confirmed {
 		if sizes[index] < size {
@@ -134,7 +138,7 @@ func (s *shadowStream) repair(linked, first bool) error {
 	if err != nil {
 		return err
 	}
-	s.created, s.first, s.rebuilt = d.stream().Created, d.First, !stopped || !indexed
+	s.created, s.first, s.rebuilt = d.stream().Created, d.First, !indexed
 	if !stopped {
 		if err := d.renewConsumers(); err != nil {
 			return err
@@ -177,7 +181,7 @@ func (s *shadowStream) restoreBlocks() (confirmed map[int]int64, err error) {
 		if live, err := os.Stat(block); err == nil && os.SameFile(live, held) {
 			continue
 		}
-		if err := errors.Join(makeSynced(filepath.Dir(block)), s.removeIndex(), os.RemoveAll(block)); err != nil {
+		if err := errors.Join(makeSynced(filepath.Dir(block)), os.RemoveAll(block)); err != nil {
 			return nil, err
 		}
 		// A rename would leave the block without its link for a moment. It serves in a store that was copied to a disk without links.
@@ -277,14 +281,8 @@ func (s *shadowStream) restoreFiles(d *description) error {
 
 // restoreSettings writes the settings of a stream or consumer, and the checksum that the server expects for that name.
 func restoreSettings(dir, name string, settings []byte) error {
-	key := sha256.Sum256([]byte(name))
-	sum, err := highwayhash.New64(key[:])
-	if err != nil {
-		return err
-	}
-	sum.Write(settings)
 	return errors.Join(os.MkdirAll(dir, 0o700), restoreFile(filepath.Join(dir, server.JetStreamMetaFile), settings),
-		restoreFile(filepath.Join(dir, server.JetStreamMetaFileSum), hex.AppendEncode(nil, sum.Sum(nil))))
+		restoreFile(filepath.Join(dir, server.JetStreamMetaFileSum), hex.AppendEncode(nil, checksum(name, settings))))
 }
 
 // linkBlocks gives each block its link, and removes the links and temporary files of the last run.

@@ -205,6 +205,40 @@ func TestStreamFromABackupRuns(t *testing.T) {
 	openAll(t, embeddeddriver.Options{Dir: dir}).runs("retry", "a", "b")
 }
 
+// 0.8.0 could number the messages of a stream from 1 again after a power cut.
+func TestRepeatedSequencesAreRescued(t *testing.T) {
+	t.Parallel()
+	store := func(ids ...string) string {
+		b, disk := onImitatedDisk(t, embeddeddriver.Options{})
+		queuetest.SendIDs(t, b.q, ids...)
+		b.put("k", []byte("v"))
+		return released.end(t, b, disk)
+	}
+	dir, later := store("a", "b"), store("c", "d", "e")
+	for _, block := range []string{workDir + "msgs/1.blk", bucketDir + "msgs/1.blk"} {
+		change(block, func(data []byte) []byte { return append(data, must(os.ReadFile(later+block))(t)...) })(t, dir)
+	}
+	b := openAll(t, embeddeddriver.Options{Dir: dir})
+	b.runs("a", "b", "c", "d", "e")
+	if got := b.Damage(); len(got) != 1 || !strings.HasPrefix(got[0].Text, dir+bucketDir) {
+		t.Errorf("Damage() = %v, want only the bucket", got)
+	}
+}
+
+// The index of an empty stream has zeros as the checksum of the last message, like a block with zeros at its end.
+func TestIndexOfAnEmptyStreamIsNotTrusted(t *testing.T) {
+	t.Parallel()
+	b, disk := onImitatedDisk(t, embeddeddriver.Options{})
+	closeAll(t, b)
+	b = reopen(t, disk.Dir)
+	queuetest.SendIDs(t, b.q, "a")
+	dir := disk.Cut(t, "/")
+	change(workDir+"msgs/1.blk", func(data []byte) []byte { return append(data, make([]byte, 100)...) })(t, dir)
+	ahead := time.Now().Add(time.Hour) // the clock was set back
+	ok(t, os.Chtimes(dir+workDir+"msgs/index.db", ahead, ahead))
+	reopen(t, dir).runs("a")
+}
+
 // After a rollback, the shadow has values that 0.8.0 has deleted since.
 func TestShadowOfAnEarlierRunIsIgnored(t *testing.T) {
 	t.Parallel()

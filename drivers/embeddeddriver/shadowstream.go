@@ -11,7 +11,7 @@ import (
 type shadowStream struct {
 	live, dir string // the folders of the stream and of its shadow
 	damage    *damage
-	rebuilt   bool // at its start, the server may derive the stream from the blocks alone
+	rebuilt   bool // at its start, the server derives the stream from the blocks alone
 
 	// Guarded by the lock of the shadow.
 	next       *round // has not begun yet

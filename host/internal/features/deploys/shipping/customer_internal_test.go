@@ -61,7 +61,8 @@ func TestHostsAgreeOnALife(t *testing.T) {
 	}
 	earlier, first, second := of("a", 1, 2), of("b", 10, 20), of("c", 10, 21)
 	for _, order := range [][]record.Record{{earlier, first, second}, {second, first, earlier}} {
-		checktest.Equal(t, "the life", keeperOf(order...).owners.LifeOf("acme"), first.Owner.Life)
+		life := keeperOf(order...).owners.LifeOf("acme")
+		checktest.Equal(t, "the times of the life", []int64{life.After.Unix(), life.Began.Unix()}, []int64{10, 20})
 	}
 }
 
