@@ -261,6 +261,9 @@ func TestAbsent(t *testing.T) {
 	t.Parallel()
 	all := trio(t)
 	ds := together(t, all...)
+	if got := ds[0].Damage(); got != nil {
+		t.Errorf("Damage() = %v in a cluster, want none", got)
+	}
 	await := func(want string) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {

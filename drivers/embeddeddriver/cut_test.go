@@ -159,6 +159,11 @@ func (d *Driver) SyncAll(t *testing.T) {
 	}
 }
 
+// SyncMessages is what a write waits for.
+func (d *Driver) SyncMessages(t *testing.T, stream string) error {
+	return d.shadow.SyncMessages(t.Context(), stream)
+}
+
 // SyncsEachWrite reports whether the server does that.
 func (d *Driver) SyncsEachWrite() bool { return d.server.Load().JetStreamConfig().SyncAlways }
 

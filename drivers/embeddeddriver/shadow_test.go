@@ -413,6 +413,24 @@ func TestFailedSyncConfirmsNothing(t *testing.T) {
 	}
 }
 
+// A write may wait for its sync while another caller deletes the stream, or closes the driver.
+func TestSyncOfWhatIsGone(t *testing.T) {
+	t.Parallel()
+	b, disk := onImitatedDisk(t, embeddeddriver.Options{})
+	const stream = "KV_guesthand-kv_aDOTb"
+	nc := must(b.Connect())(t)
+	defer nc.Close()
+	ok(t, must(nc.JetStream())(t).DeleteStream(stream))
+	ok(t, b.SyncMessages(t, stream))
+	if _, err := os.Stat(filepath.Join(disk.Dir, "shadow.1", stream)); err == nil {
+		t.Error("the deleted stream still has its shadow")
+	}
+	closeAll(t, b)
+	if err := b.SyncMessages(t, "guesthand_q"); !errors.Is(err, drivers.ErrClosed) {
+		t.Errorf("a sync after Close = %v, want ErrClosed", err)
+	}
+}
+
 func TestWithoutHardLinks(t *testing.T) {
 	t.Parallel()
 	disk := embeddeddriver.NewImitatedDisk(t)
