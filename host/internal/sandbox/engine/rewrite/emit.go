@@ -66,7 +66,7 @@ func (e *emitter) declare(f *function) {
 	if extra > 0 {
 		added = append(added, byte(extra), typeI32)
 	}
-	if (e.shape.remainders && e.p.avoidsRemainders) || slices.ContainsFunc(e.selects, isFloat) {
+	if (e.shape.remainders && e.p.onArm64) || slices.ContainsFunc(e.selects, isFloat) {
 		e.spare = uint32(f.locals + extra)
 		added = append(added, spareLocals...)
 	}
@@ -125,10 +125,13 @@ func (e *emitter) instructions(f *function) {
 		case in.padding > 0:
 			e.d = append(e.d, r.b[copied:start]...)
 			copied = e.unpadded(r.b, start, in)
-		case e.p.avoidsRemainders && isRemainder(in.op):
+		case e.p.onArm64 && isRemainder(in.op):
 			e.d = append(e.d, r.b[copied:start]...)
 			copied = r.pos
 			e.remainder(in.op)
+		case e.p.onArm64 && substitute(r.b[start:r.pos]) != "":
+			e.d = append(append(e.d, r.b[copied:start]...), substitute(r.b[start:r.pos])...)
+			copied = r.pos
 		case e.p.repairsSelects && isSelect(in.op):
 			e.d = append(e.d, r.b[copied:start]...)
 			copied = r.pos

@@ -2,8 +2,8 @@ package rewrite
 
 import "crypto"
 
-// AvoidRemainders makes Meter write what it writes on arm64.
-func (m *Module) AvoidRemainders() { m.avoidsRemainders = true }
+// AsOnArm64 makes Meter write what it writes on arm64.
+func (m *Module) AsOnArm64() { m.onArm64 = true }
 
 // RepairSelects says whether Meter writes selects as it does on amd64.
 func (m *Module) RepairSelects(repairs bool) { m.repairsSelects = repairs }

@@ -23,7 +23,7 @@ var (
 		[]byte{0xd5, 0xdc, 0xdd, 0xde, 0xdf}, // mul and extmul of i64
 		// On arm64.
 		[]byte{0x20},                   // replace_lane of f32
-		[]byte{0x64, 0xc4},             // bitmask of i8 and i64
+		[]byte{0x64},                   // bitmask of i8
 		[]byte{0x65, 0x66, 0x85, 0x86}, // narrow
 		[]byte{0xba},                   // dot
 		// On amd64.

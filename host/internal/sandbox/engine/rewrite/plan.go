@@ -62,7 +62,7 @@ type Module struct {
 	// moves is true if the module has memory.copy or memory.fill.
 	moves bool
 	// These are the constants of the same names. Tests set them on other processors too.
-	avoidsRemainders, repairsSelects bool
+	onArm64, repairsSelects bool
 }
 
 // plan is what Meter adds to a module.
@@ -88,7 +88,7 @@ func Read(core []byte) (*Module, error) {
 		return nil, err
 	}
 	p := &Module{m: m, shapes: make([]shape, len(m.funcs)), refAt: map[uint32]int{},
-		avoidsRemainders: avoidsRemainders, repairsSelects: repairsSelects}
+		onArm64: onArm64, repairsSelects: repairsSelects}
 	for i := range m.funcs {
 		if err := p.scan(i); err != nil {
 			return nil, err

@@ -1,10 +1,7 @@
 package rewrite
 
-import "runtime"
-
-// avoidsRemainders is true where wazero v1.12.0 miscompiles rem_s and rem_u. Its arm64 code writes the result's register twice,
-// and loses the quotient if the register is needed in between. A division writes its register once.
-const avoidsRemainders = runtime.GOARCH == "arm64"
+// On arm64, wazero v1.12.0 miscompiles rem_s and rem_u. It writes the result's register twice, and loses the quotient if the
+// register is needed in between. A division writes its register once.
 
 const (
 	opI32RemS = 0x6f

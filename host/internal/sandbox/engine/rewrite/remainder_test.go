@@ -21,7 +21,7 @@ func asOnArm64(t *testing.T, core []byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.AvoidRemainders()
+	m.AsOnArm64()
 	wasm, err := m.Meter(rewrite.Options{MaxDepth: 100})
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 //go:embed facts.go features.go flatten.go flatten_adapter.go flatten_exit.go fold.go goemit.go gofold.go gohash.go goloops.go
 //go:embed goparse.go inner.go instr.go isolate.go lazy.go link.go link_encode.go link_relocate.go lower.go lowercalls.go lowercode.go
 //go:embed lowertable.go module.go operands.go optimize.go outline.go plan.go portions.go reach.go reader.go remainder.go
-//go:embed rewrite.go select.go signature.go tune.go
+//go:embed rewrite.go select.go signature.go substitute.go tune.go
 var sources embed.FS
 
 // sourcesSum is only a checksum: every command that loads a module computes it, and no attacker chooses the input.

@@ -29,7 +29,15 @@ func TestGeneratedPrograms(t *testing.T) {
 	if testing.Short() { // also under the emulator
 		count = 24
 	}
-	comparePrograms(t, 0, count)
+	// On arm64, the first of these programs counts the bits of a negative byte. The second takes a bitmask while no register is free.
+	comparePrograms(t, append(seedsFrom(0, count), 1799567926119741, 1799567926119871))
+}
+
+func seedsFrom(first, count uint64) (seeds []uint64) {
+	for n := range count {
+		seeds = append(seeds, first+n)
+	}
+	return seeds
 }
 
 func TestNewPrograms(t *testing.T) {
@@ -40,7 +48,7 @@ func TestNewPrograms(t *testing.T) {
 	first := must(strconv.ParseUint(cmp.Or(os.Getenv(seedEnv), fmt.Sprint(time.Now().UnixMicro())), 10, 64))
 	seed := first
 	for ; seed == first || time.Now().Before(end); seed += batch {
-		t.Run(fmt.Sprint("from ", seed), func(t *testing.T) { comparePrograms(t, seed, batch) })
+		t.Run(fmt.Sprint("from ", seed), func(t *testing.T) { comparePrograms(t, seedsFrom(seed, batch)) })
 	}
 	t.Logf("compared %d programs on %s", seed-first, runtime.GOARCH)
 }
@@ -58,13 +66,13 @@ func TestNewProgramsOnArm64(t *testing.T) {
 }
 
 // comparePrograms gives each seed's program to wazero's interpreter, and then to the compiler, on one of the ways that lead there.
-func comparePrograms(t *testing.T, first, count uint64) {
+func comparePrograms(t *testing.T, seeds []uint64) {
 	interpreter := wazero.NewRuntimeWithConfig(t.Context(), wazero.NewRuntimeConfigInterpreter())
 	defer interpreter.Close(t.Context())
 	e := must(engine.New(engine.Options{}))
 	defer e.Close(t.Context())
 	all := instructions(t, interpreter)
-	for seed := first; seed < first+count; seed++ {
+	for _, seed := range seeds {
 		expecting := newProgram(seed, all).encode()
 		want, err := callOnce(t, interpreter, expecting(0), "digest")
 		if err != nil {
