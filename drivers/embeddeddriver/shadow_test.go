@@ -463,3 +463,32 @@ func TestShadowLetsGo(t *testing.T) {
 		t.Errorf("the links after the stop are %q, want none", got)
 	}
 }
+
+// The position on the disk can list a message as running that has ended, behind others that still run.
+func TestPowerCutKeepsMessagesBeforeAnEndedOne(t *testing.T) {
+	t.Parallel()
+	b, disk := onImitatedDisk(t, embeddeddriver.Options{})
+	plain := drivers.QueueOptions{Name: "plain", Create: true, Lease: 2 * time.Second}
+	q := must(b.OpenQueue(t.Context(), plain))(t)
+	queuetest.SendIDs(t, q, "first", "runs", "ends")
+	ds := receive(t, q, 3)
+	settle(t, q, drivers.Ack, ds[0])
+	queuetest.Eventually(t, "the server has written the position", func() bool {
+		data, err := os.ReadFile(filepath.Join(disk.Dir, streams, "guesthand_plain/obs/guesthand/o.dat"))
+		return err == nil && len(data) > 8 && data[3] == 1 // the sequence up to which all have ended
+	})
+	b.SyncAll(t)
+	settle(t, q, drivers.Ack, ds[2])
+	queuetest.SendIDs(t, q, "later", "last")
+
+	q = must(reopen(t, disk.Cut(t)).OpenQueue(t.Context(), plain))(t)
+	var got []string
+	for range 3 {
+		d := receive(t, q, 1)[0]
+		got = append(got, d.ID)
+		settle(t, q, drivers.Ack, d)
+	}
+	if slices.Sort(got); !slices.Equal(got, []string{"last", "later", "runs"}) {
+		t.Errorf("received %q, want the three that had not ended", got)
+	}
+}

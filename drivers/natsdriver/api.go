@@ -296,6 +296,11 @@ func (d *Driver) purge(ctx context.Context, stream, subject string, upTo uint64)
 }
 
 func (d *Driver) purgeUnsynced(ctx context.Context, stream, subject string, upTo uint64) (removed bool, err error) {
+	// With any filter, the server can move the position of an unfiltered consumer past messages that have not ended, and then never
+	// delivers them again. So a queue's stream is purged only as a whole.
+	if subject == ">" {
+		subject = ""
+	}
 	in := struct {
 		Subject string `json:"filter"`
 		Before  uint64 `json:"seq"`

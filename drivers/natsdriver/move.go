@@ -182,7 +182,7 @@ func (m *mover) all(ctx context.Context, c jetstream.StreamConfig, progress func
 			err = m.send(ctx, batch)
 		}
 		if err == nil && next > seq && m.removes {
-			_, err = m.from.purge(ctx, m.stream, "", next-1)
+			_, err = m.from.purge(ctx, m.stream, ">", next-1)
 		}
 		if err != nil {
 			return err

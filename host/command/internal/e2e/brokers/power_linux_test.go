@@ -39,6 +39,11 @@ lease = "3s"
 concurrency = 8
 fair = "header:Tenant"
 retry = { max_attempts = 20, base = "50ms", max_stalls = 1000 }
+[queues.simple]
+broker = "b"
+lease = "3s"
+concurrency = 8
+retry = { max_attempts = 20, base = "50ms", max_stalls = 1000 }
 [handlers.parent]
 send = ["q"]
 [handlers.value]
@@ -136,7 +141,15 @@ func (l *powerLoad) send(ctx context.Context, c *admin.Client, jobs []string) {
 			"Tenant": {id[:max(1, len(id)-2)]}, "Padding": {strings.Repeat("x", 1+rand.N(30_000))},
 			abi.HeaderPriority: {[]string{"high", "normal", "low"}[rand.N(3)]}}}
 	}
-	sent, err := c.Send(ctx, "q", ms)
+	queue := "q"
+	if rand.N(3) == 0 { // without priorities, the consumer has no filter, and the server treats it differently
+		queue = "simple"
+		for i := range ms {
+			ms[i].Job = []string{"plain", "retry", "value"}[rand.N(3)]
+			delete(ms[i].Headers, abi.HeaderPriority)
+		}
+	}
+	sent, err := c.Send(ctx, queue, ms)
 	for i, s := range sent {
 		if err == nil && s.Err == nil {
 			l.note(func() { l.confirmed[ms[i].Job+"/"+ms[i].ID] = true })
