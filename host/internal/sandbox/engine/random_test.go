@@ -138,6 +138,9 @@ func TestDurableMessagesDrawTheirOwnNumbers(t *testing.T) {
 	e := cachingEngine(t, engine.Options{})
 	for name, wasm := range map[string][]byte{"pcg": drawer(t), "time": drawer(t), "copies": drawer(t), "python": python,
 		"javascript": sdk.JavaScript("h.js", []byte("Math.random(); export default () => Math.random();"))} {
+		if plain && name == "time" {
+			continue // without an image, each run starts by itself and seeds from the real clock, as a program of its own would
+		}
 		cfg := engine.Config{Values: map[string]string{"case": name}, Origin: engine.NewOrigin(), Durable: true}
 		m, elsewhere := started(t, e, wasm, cfg), started(t, e, wasm, cfg)
 		now := time.Now()
@@ -145,7 +148,7 @@ func TestDurableMessagesDrawTheirOwnNumbers(t *testing.T) {
 		other := one
 		other.Seed = []byte{2}
 		drawn := durableResult(t, m, one)
-		if durableResult(t, m, other) == drawn || !one.Reseeded {
+		if durableResult(t, m, other) == drawn || one.Reseeded == plain {
 			t.Errorf("%s: Reseeds() = %t, and want that no other message draws %s", name, one.Reseeded, drawn)
 		}
 		if got := durableResult(t, elsewhere, one); got != drawn {
