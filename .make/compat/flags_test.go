@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -70,6 +71,9 @@ func releasedCommands(t *testing.T) map[string][]flag {
 	return all
 }
 
+// choices has a valid value for each flag that takes only certain words.
+var choices = map[string]string{"--severity": "page"}
+
 // The tree has every command of the release, with its flags and their defaults. The test asks the binary instead of
 // reading its help, which leaves out deprecated commands and flags.
 func TestFlags(t *testing.T) {
@@ -82,7 +86,7 @@ func TestFlags(t *testing.T) {
 		for _, f := range commands[name] {
 			for _, spelling := range strings.Fields(f.short + " " + f.long) {
 				if args = append(args, spelling); f.takesValue {
-					args = append(args, "0")
+					args = append(args, cmp.Or(choices[f.long], "0"))
 				}
 			}
 		}
